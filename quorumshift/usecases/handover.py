@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.cluster.health import Verdict
+from dataclasses import dataclass
+
+from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.guard import termination_guard
 from quorumshift.domain.handover.planned import Planned, StepResult
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.rollout.rollout import Progress
+from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
+from quorumshift.domain.rollout.rollout import WAS_STOPPED, HookResult, Progress
 from quorumshift.domain.wording import comma_list
 from quorumshift.ports import Clock, DeploymentReader, RaftControl
 from quorumshift.usecases.observer import Observer
@@ -24,6 +28,22 @@ TRY_EVERY_SECONDS = 0.25
 """The pause between two tries."""
 _MAY_BE_EARLY = (StepKind.ADMIT, StepKind.PROMOTE, StepKind.REMOVE)
 """The steps that Raft may refuse only because they come too early."""
+FRESH_SECONDS = 1.0
+"""How old the look may be on which blue is told that it may end."""
+
+
+@dataclass(frozen=True, slots=True)
+class LastLook:
+    """Whether blue may end.
+
+    ``found``: the answer, with its evidence.
+    ``cluster``: what was seen.
+    ``at``: when the look was over, in epoch seconds.
+    """
+
+    found: HookResult
+    cluster: ClusterObservation
+    at: float
 
 
 class Handover:
@@ -119,10 +139,29 @@ class Handover:
         answer = self._raft.observe(others).reports
         return [address for address in others if address not in answer]
 
-    def check_blue_may_end(self, deployment: str) -> tuple[Look, Verdict]:
-        """A fresh look, and whether every blue task may end now."""
+    def last_look(self, deployment: str) -> LastLook:
+        """Whether every blue task may end now. If so, every voter is locked: until blue has ended,
+        a stop may still end green tasks that are not locked."""
+        last = self._may_blue_end(deployment)
+        if last.found.passed:
+            self._locks.lock_all(last.cluster)
+        return self.refreshed(last, deployment)
+
+    def refreshed(self, last: LastLook, deployment: str) -> LastLook:
+        """``last``, or a new look if it is no longer fresh."""
+        fresh = self._clock.now() - last.at <= FRESH_SECONDS
+        return last if fresh else self._may_blue_end(deployment)
+
+    def _may_blue_end(self, deployment: str) -> LastLook:
         look = self.look(deployment)
-        return look, termination_guard(look.cluster, Colour.BLUE, self._policy)
+        guard = termination_guard(look.cluster, Colour.BLUE, self._policy)
+        found = HookResult(
+            HANDOVER_STAGE,
+            guard.decision is Decision.PROCEED and not look.stopped,
+            WAS_STOPPED if look.stopped else guard.sentence,
+            dict(to_json(guard.evidence)),
+        )
+        return LastLook(found, look.cluster, self._clock.now())
 
     def _do(self, step: Step, via: list[str]) -> None:
         if step.kind in (StepKind.LOCK, StepKind.RELEASE):

@@ -77,8 +77,18 @@ def answer(
     evidence: Callable[[], Evidence],
     patience: Patience,
 ) -> None:
-    """Log the evidence, then answer CodeDeploy. The answer matters more, so logging is only tried
-    for half a minute."""
+    """Log the evidence, then answer CodeDeploy."""
+    log(question, found, evidence, patience)
+    if question.execution:
+        asked, of = question.execution, question.deployment
+        patience.keep(lambda: answers.answer(of, asked, found.passed))
+
+
+def log(
+    question: Question, found: HookResult, evidence: Callable[[], Evidence], patience: Patience
+) -> None:
+    """Log the evidence. Never raises: the answer matters more, so this is only tried for half a
+    minute."""
     line = {"deployment": question.deployment, **to_json(found)}
     print(as_json(line, indent=None))  # so that it is also in the log of the function
     try:
@@ -90,6 +100,3 @@ def answer(
             one_line(f"the evidence was not logged: {type(error).__name__}: {error}"),
             file=sys.stderr,
         )
-    if question.execution:
-        asked, of = question.execution, question.deployment
-        patience.keep(lambda: answers.answer(of, asked, found.passed))

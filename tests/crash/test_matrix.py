@@ -108,6 +108,16 @@ def test_a_lost_lock_that_nobody_replaces_is_found() -> None:
     assert "exposed" in run(read(schedule)).kinds
 
 
+@pytest.mark.parametrize("kind", ["slow", "refused"])
+def test_blue_may_not_end_on_an_old_look(kind: str) -> None:
+    """AWS takes long to lock a vote or to log, and meanwhile the cluster runs out of space. Only
+    the answer itself cannot be called back."""
+    calls = [call for call in plain().calls if call.by == "AnswerSucceeded"]
+    for call in (call for call in calls if call.api in ("ecs", "logs")):
+        schedule = f"{kind}@{call.number} nospace@{call.at - BEGAN + 1:.2f}+96#1"
+        assert run(read(schedule)).wrong == (), call
+
+
 def last_call(operation: str, size: int) -> float:
     """When a run without a fault makes it for the last time, in seconds."""
     calls = plain(size).calls

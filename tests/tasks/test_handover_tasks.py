@@ -76,6 +76,31 @@ def test_before_the_yes_every_vote_is_locked_that_ecs_allows(refused: bool, aws:
     assert len(aws.service.locked & aws.service.voters()) == (2 if refused else 3)
 
 
+@pytest.mark.parametrize(
+    ("hook", "api", "call"),
+    [
+        ("hook-1", "ecs", "update_task_protection"),
+        (RETURNED, "ecs", "update_task_protection"),
+        (RETURNED, "logs", "put_log_events"),
+    ],
+)
+@pytest.mark.parametrize("stopped", [False, True])
+def test_after_a_slow_call_it_looks_again(
+    hook: str, api: str, call: str, stopped: bool, aws: MemoryAws
+) -> None:
+    """ECS hears the yes only when the handover has ended, which is after the log."""
+    state = run(aws, {**ASKED, "lifecycleEventHookExecutionId": hook})
+
+    def slow(**_: Any) -> None:
+        aws.service.clock.sleep(15)
+        if stopped:
+            aws.service.stop(DEPLOYMENT)
+        raise refusal("ThrottlingException")
+
+    aws.apis[api].answers[call] = slow
+    assert answer_succeeded.handler(state, None)["answered"] is not stopped
+
+
 def test_yes_is_not_said_while_blue_is_needed(aws: MemoryAws) -> None:
     answer = answer_succeeded.handler(dict(ASKED), None)
     assert not answer["answered"]

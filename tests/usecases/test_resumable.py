@@ -8,7 +8,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Colour, quorum
 from quorumshift.domain.cluster.policy import Policy
@@ -99,8 +98,7 @@ def check(service: MemoryService) -> None:
 def check_done(service: MemoryService, last: Planned) -> None:
     assert (last.decision, last.goal) == (TurnDecision.DONE, Colour.GREEN), last.reason
     assert service.voters() == {"g1", "g2", "g3"}
-    _, guard = Driver(service).handover.check_blue_may_end(DEPLOYMENT)
-    assert guard.decision is Decision.PROCEED
+    assert Driver(service).handover.last_look(DEPLOYMENT).found.passed
 
 
 @pytest.mark.parametrize("killed", range(TURNS))

@@ -8,7 +8,6 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Colour, Task, quorum
 from quorumshift.domain.cluster.policy import Policy
@@ -73,9 +72,7 @@ def test_the_votes_move_from_blue_to_green_and_blue_may_end(size: int) -> None:
     planned = run(service)
     assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.GREEN)
     assert service.voters() == {f"g{number}" for number in range(1, size + 1)}
-    look, guard = machine(service).check_blue_may_end(DEPLOYMENT)
-    assert guard.decision is Decision.PROCEED
-    assert not look.stopped
+    assert machine(service).last_look(DEPLOYMENT).found.passed
 
 
 @pytest.mark.parametrize("turn", range(0, 30, 3))
