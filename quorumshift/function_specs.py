@@ -384,21 +384,26 @@ _WITH_ECS: Mapping[str, tuple[str, ...]] = {
 """Action for a service that CodeDeploy deploys → those for one that ECS itself deploys."""
 
 
+def _translated(actions: tuple[str, ...]) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(each for one in actions for each in _WITH_ECS.get(one, (one,))))
+
+
 def _with_ecs(spec: FunctionSpec) -> FunctionSpec:
     """ECS waits for what a hook returns. So its last hook also looks whether the votes have moved,
     and in a rollback has them moved back."""
     waits = spec.name == HOOKS[-1]
     actions = (*spec.actions, *((*_OBSERVE, *_RESUME_HANDOVER) if waits else ()))
-    translated = [each for action in actions for each in _WITH_ECS.get(action, (action,))]
-    return replace(
-        spec,
-        actions=tuple(dict.fromkeys(translated)),
-        reaches_nodes=spec.reaches_nodes or waits,
-    )
+    return replace(spec, actions=_translated(actions), reaches_nodes=spec.reaches_nodes or waits)
 
 
 SPECS_BY_ECS = tuple(map(_with_ecs, SPECS))
 """The same functions for a service that ECS itself deploys."""
+_ANALYSE = ("cloudwatch:GetMetricData", *_MEASURE_TRAFFIC, *WRITE_EVIDENCE)
+COMPARE_METRICS = {"PollDeployment": _ANALYSE, HOOKS[-1]: _READ_EVIDENCE}
+"""Function → its further actions if the team's checks compare metrics: one judges them, and the
+last hook waits for its yes."""
+COMPARE_METRICS_BY_ECS = {name: _translated(more) for name, more in COMPARE_METRICS.items()}
+"""The same for a service that ECS itself deploys."""
 SLACK_SPEC = FunctionSpec(
     # It runs outside the VPC, because it must reach the internet. Its secret is not the one that
     # READ_SECRET is for, so infra/deployment/functions.py grants it.

@@ -150,6 +150,10 @@ class Settings:
     """ARN of the production listener."""
     test_url: str
     """The test listener, ``https://name:port``."""
+    balancer: str = ""
+    """The load balancer as CloudWatch names it, ``app/name/id``, if checks compare metrics."""
+    target_groups: tuple[str, ...] = ()
+    """The same for both target groups, ``targetgroup/name/id``."""
     snapshots: str = ""
     """The bucket for snapshots; empty: none is saved."""
     moved: MovedService | None = None
@@ -208,7 +212,10 @@ RESOURCES = tuple(one.name for one in fields(Settings) if "path" not in one.meta
 def _written(value: Any) -> str:
     if isinstance(value, tuple) and all(isinstance(each, str) for each in value):
         return " ".join(value)
-    if isinstance(value, (Policy, MovedService, tuple)):
+    if isinstance(value, tuple):  # of checks, each of which uses few of its keys
+        used = [{key: one for key, one in check.items() if one} for check in to_json(value)]
+        return json.dumps(used, separators=(",", ":"))
+    if isinstance(value, (Policy, MovedService)):
         return json.dumps(to_json(value), separators=(",", ":"))
     return str(value)
 

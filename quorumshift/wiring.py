@@ -38,7 +38,9 @@ if TYPE_CHECKING:
     from quorumshift.adapters.raft.security import Access
     from quorumshift.adapters.slack import SlackNotifier
     from quorumshift.domain.cluster.policy import Dialect, Policy
+    from quorumshift.domain.description.checks import OwnCheck
     from quorumshift.domain.rollout.moved_service import MovedService
+    from quorumshift.domain.rollout.rollout import Rollout
     from quorumshift.ports import (
         Clock,
         Evidence,
@@ -47,14 +49,15 @@ if TYPE_CHECKING:
         RaftControl,
         SentMessages,
     )
-    from quorumshift.usecases.approving import Approving
     from quorumshift.usecases.beginning import Beginning
+    from quorumshift.usecases.checks.analysing import Analysing
+    from quorumshift.usecases.checks.approving import Approving
+    from quorumshift.usecases.checks.hook_checks import HookChecks
+    from quorumshift.usecases.checks.own_checks import OwnChecks
     from quorumshift.usecases.ending import Ending
     from quorumshift.usecases.handover import Handover
-    from quorumshift.usecases.hook_checks import HookChecks
     from quorumshift.usecases.keeping import Keeping
     from quorumshift.usecases.observer import Observer
-    from quorumshift.usecases.own_checks import OwnChecks
     from quorumshift.usecases.recovering import Recovering
     from quorumshift.usecases.replacing import Replacing
     from quorumshift.usecases.serving import Measure
@@ -378,20 +381,49 @@ class Wiring:
             policy=self.policy,
             # ECS asks a hook before each step.
             own=self.own_checks if self.settings.engine != ECS else None,
+            analysing=self._analysing() if self.metric_checks else None,
         )
+
+    @property
+    def metric_checks(self) -> tuple[OwnCheck, ...]:
+        """The team's own checks that compare metrics."""
+        return tuple(check for check in self.settings.checks if check.holds)
+
+    def _analysing(self) -> Analysing:
+        from quorumshift.adapters.aws.metrics import CloudWatchMetrics
+        from quorumshift.usecases.checks.analysing import Analysing
+
+        return Analysing(
+            checks=self.metric_checks,
+            balancer=self.settings.balancer,
+            groups=self.settings.target_groups,
+            metrics=CloudWatchMetrics(self._client("cloudwatch")),
+            route=self.measure.route,
+            tasks=self.service,
+            evidence=self._evidence(),
+        )
+
+    def votes_may_move(self, rollout: Rollout) -> bool:
+        """Whether the metrics that the team compares were good. Raises ``Transient``."""
+        if not self.metric_checks:
+            return True
+        from quorumshift.usecases.checks.analysing import votes_may_move
+
+        return votes_may_move(rollout, self._evidence())
 
     @functools.cached_property
     def own_checks(self) -> OwnChecks | None:
-        """Asks the team's own checks. ``None``: it has none."""
+        """Asks the team's own paths and functions. ``None``: it has none."""
         settings = self.settings
-        if not settings.checks:
+        asked = tuple(check for check in settings.checks if not check.holds)
+        if not asked:
             return None
         from quorumshift.adapters.aws.check_functions import LambdaCheckFunctions
         from quorumshift.adapters.http_probe import HttpProbe
-        from quorumshift.usecases.own_checks import OwnChecks
+        from quorumshift.usecases.checks.own_checks import OwnChecks
 
         return OwnChecks(
-            checks=settings.checks,
+            checks=asked,
             service=settings.service,
             family=settings.family,
             test_url=settings.test_url,
@@ -461,6 +493,7 @@ class Wiring:
             self.handovers,
             self.clock,
             self.settings.termination_wait_minutes,
+            self.votes_may_move,
         )
 
     @functools.cached_property
@@ -509,7 +542,7 @@ class Wiring:
     @functools.cached_property
     def approving(self) -> Approving:
         """Has a deployment wait for a person."""
-        from quorumshift.usecases.approving import Approving
+        from quorumshift.usecases.checks.approving import Approving
 
         settings = self.settings
         return Approving(
@@ -526,7 +559,7 @@ class Wiring:
         """What the hooks check."""
         from quorumshift.adapters.aws.listeners import ListenerRoute, RuleRoute
         from quorumshift.adapters.http_probe import HttpProbe
-        from quorumshift.usecases.hook_checks import Addresses, HookChecks, TrialLoad
+        from quorumshift.usecases.checks.hook_checks import Addresses, HookChecks, TrialLoad
 
         settings, elbv2 = self.settings, self._client("elbv2")
         route = (

@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.handover.execution_input import HandoverInput
-from quorumshift.usecases.questions import Question, log
+from quorumshift.usecases.checks.questions import Question, log
 from quorumshift.usecases.votes_first import RETURNED
 from tasks.wiring import evidence, hook_answers, patience, wiring
 

@@ -13,7 +13,7 @@ from quorumshift.domain.messages.outcome import read_failure
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
 from quorumshift.domain.rollout.rollout import WAS_STOPPED, HookResult
 from quorumshift.domain.shown import one_line
-from quorumshift.usecases.questions import Question, answer
+from quorumshift.usecases.checks.questions import Question, answer
 from quorumshift.usecases.votes_first import RETURNED
 from tasks.wiring import evidence, hook_answers, patience, wiring
 

@@ -23,7 +23,7 @@ from quorumshift.domain.rollout.rollout import HookResult, Progress
 from quorumshift.names import HOOKS, kebab
 from quorumshift.settings import Settings
 from quorumshift.usecases.arriving import find_deployment
-from quorumshift.usecases.questions import Question, answer
+from quorumshift.usecases.checks.questions import Question, answer
 from quorumshift.usecases.resuming import Resuming
 from tasks.wiring import evidence, hook_answers, patience, wiring
 

@@ -48,6 +48,7 @@ OWN = {
         {"name": "smoke", "function": "orders-smoke:live"},
         {"name": "cart", "path": "/cart"},
         {"name": "prices", "function": "arn:aws:lambda:us-east-1:123456789012:function:prices"},
+        {"name": "time", "holds": "green.t < blue.t", "metrics": {"t": "Orders Time p99"}},
     ],
 }
 """Alarms and checks of the team's own."""

@@ -30,6 +30,8 @@ from quorumshift.domain.recovery.keeper import EVERY_SECONDS
 from quorumshift.function_specs import (
     ASK_OWN_CHECKS,
     ASK_OWN_CHECKS_BY_ECS,
+    COMPARE_METRICS,
+    COMPARE_METRICS_BY_ECS,
     FIND_DEFAULT_RULES,
     READ_SECRET,
     SLACK_SPEC,
@@ -106,6 +108,7 @@ class _Shared:
     ``answered_later``: whether the hooks are answered by a call, and not by what they return.
     ``checking``: the functions that ask the team's own checks.
     ``checks``: the functions that those checks name.
+    ``comparing``: function → more actions, for checks that compare metrics.
     """
 
     names: Names
@@ -125,6 +128,7 @@ class _Shared:
     answered_later: bool
     checking: tuple[str, ...]
     checks: tuple[str, ...]
+    comparing: Mapping[str, tuple[str, ...]]
 
 
 class Functions(Construct):
@@ -153,6 +157,7 @@ class Functions(Construct):
         super().__init__(scope, "Functions")
         by_codedeploy = configuration.deployment.engine == CODEDEPLOY
         asking = ASK_OWN_CHECKS if by_codedeploy else ASK_OWN_CHECKS_BY_ECS
+        comparing = COMPARE_METRICS if by_codedeploy else COMPARE_METRICS_BY_ECS
         common = _Shared(
             names,
             grants,
@@ -174,6 +179,7 @@ class Functions(Construct):
             by_codedeploy,
             asking if configuration.checks else (),
             configuration.functions_of_checks,
+            comparing if configuration.compares_metrics else {},
         )
         specs = SPECS if common.answered_later else SPECS_BY_ECS
         specs = (*specs, SLACK_SPEC) if common.webhook else specs
@@ -258,7 +264,7 @@ class Functions(Construct):
 
     def _role(self, spec: FunctionSpec, group: str, common: _Shared) -> iam.IRole:
         arns = common.grants.arns
-        actions = [*spec.actions, *TRACING]
+        actions = [*spec.actions, *TRACING, *common.comparing.get(spec.name, ())]
         if spec.reaches_nodes:
             actions += (*NETWORK_INTERFACES, *common.of_nodes)
         if spec.name in common.checking:

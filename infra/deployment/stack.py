@@ -156,6 +156,7 @@ def _settings(
     traffic: TrafficResources,
     snapshots: str,
 ) -> Settings:
+    compares = configuration.compares_metrics
     return Settings.of(
         configuration,
         deploy=arns.state_machine(names.deploy),
@@ -164,6 +165,8 @@ def _settings(
         repository=f"{registry()}/{names.repository}",
         listener=traffic.production_listener,
         test_url=traffic.test_url(configuration),
+        balancer=traffic.balancer if compares else "",
+        target_groups=(traffic.blue.full_name, traffic.green.full_name) if compares else (),
         snapshots=snapshots,
         database_ca=DATABASE_CA if configuration.registry.certificates else "",
     )

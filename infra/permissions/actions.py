@@ -43,6 +43,7 @@ WITHOUT_RESOURCE = frozenset(
         # Refusals in accounts name ``*`` as its resource, although a family is listed as its type.
         "ecs:RegisterTaskDefinition",
         "application-autoscaling:DescribeScalableTargets",
+        "cloudwatch:GetMetricData",
         "codedeploy:GetDeploymentTarget",
         "codedeploy:PutLifecycleEventHookExecutionStatus",
         "codedeploy:StopDeployment",

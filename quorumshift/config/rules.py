@@ -8,6 +8,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from quorumshift.config.adopt_rules import check_adopt
 from quorumshift.config.listeners import check_listeners
+from quorumshift.config.own_checks import check_own_checks
 from quorumshift.config.schema import Origin
 from quorumshift.config.variables import check_secret, check_variables
 from quorumshift.domain.description.choices import CODEDEPLOY, ECS, TLS_OFF, VERIFY_FULL
@@ -22,11 +23,6 @@ _OF_CODEDEPLOY = re.compile(r"[A-Za-z0-9_.-]+")
 _LONGEST_WATCH_MINUTES = 1380
 _OWN_ALARMS = 4
 """CodeDeploy watches ten, and each target group has three of ours."""
-_OWN_CHECKS = 5
-"""The environment variables of a function may have 4 KB in all."""
-_OWN_CHECKS_SECONDS = 60
-"""For all of them together: the function that asks between two steps may run for less than two
-minutes."""
 _FARGATE_MEMORY = {
     256: (512, 1024, 2048),
     512: tuple(range(1024, 4097, 1024)),
@@ -45,7 +41,7 @@ def check(configuration: Configuration, origin: Origin) -> None:
     _check_schedule(configuration, origin)
     _check_freeze(configuration, origin)
     _check_alarms(configuration, origin)
-    _check_own_checks(configuration, origin)
+    check_own_checks(configuration.checks, origin)
     _check_size(configuration, origin)
     _check_ports(configuration, origin)
     check_variables(configuration, origin)
@@ -127,27 +123,6 @@ def _check_alarms(configuration: Configuration, origin: Origin) -> None:
     if len(own) > _OWN_ALARMS:
         said = f"must name at most {_OWN_ALARMS} alarms, not {len(own)}"
         origin.refuse("alarms.own", f"{said}: CodeDeploy takes ten, and six are made for you")
-
-
-def _check_own_checks(configuration: Configuration, origin: Origin) -> None:
-    checks = configuration.checks
-    names = [check.name for check in checks]
-    for number, check in enumerate(checks, 1):
-        where = f"checks[{number}]"
-        if bool(check.path) == bool(check.function):
-            origin.refuse(where, "must have either path or function")
-        if check.status and not check.path:
-            origin.refuse(f"{where}.status", "needs path: a function answers in JSON")
-        if 0 < check.status < 100:
-            origin.refuse(f"{where}.status", f"must be 0, or 100 to 599, not {check.status}")
-        if check.name in names[: number - 1]:
-            origin.refuse(f"{where}.name", f'must differ: there is another check "{check.name}"')
-    if len(checks) > _OWN_CHECKS:
-        origin.refuse("checks", f"may be there {_OWN_CHECKS} times, not {len(checks)}")
-    together = sum(check.seconds for check in checks)
-    if together > _OWN_CHECKS_SECONDS:
-        said = f"must be at most {_OWN_CHECKS_SECONDS} for all checks together, not {together}"
-        origin.refuse(f"checks[{len(checks)}].seconds", f"{said}: they are asked one by one")
 
 
 def _check_zone(name: str, zone: str, origin: Origin) -> None:

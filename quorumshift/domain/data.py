@@ -18,7 +18,7 @@ import enum
 import functools
 import types
 import typing
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any, TypeVar
 
 T = TypeVar("T")
@@ -70,7 +70,7 @@ def _writer(kind: type) -> Callable[[Any], Any]:
         return lambda value: sorted(map(to_json, value))
     if issubclass(kind, (tuple, list)):
         return lambda value: [to_json(item) for item in value]
-    if issubclass(kind, dict):
+    if issubclass(kind, Mapping):
         return lambda value: {str(key): to_json(item) for key, item in value.items()}
     if issubclass(kind, _PLAIN):
         return lambda value: value
@@ -104,7 +104,7 @@ def _reader(kind: Any) -> Reader:
         return functools.partial(_read_dataclass, typing.cast(type, kind))
     if origin in (tuple, frozenset, list):
         return functools.partial(_read_list, origin, _reader(arguments[0]))
-    if origin is dict:
+    if origin in (dict, Mapping):
         return functools.partial(_read_object, _reader(arguments[1]))
     if issubclass(kind, enum.Enum):
         return functools.partial(_read_member, kind)

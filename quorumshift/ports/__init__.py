@@ -5,7 +5,7 @@ failure that another try may cure. The words are the domain's and not those of o
 engine, so that ECS's own blue/green deployments fit behind the same protocols as CodeDeploy's.
 """
 
-from quorumshift.ports.checks import CheckFunctions
+from quorumshift.ports.checks import CheckFunctions, MetricReader
 from quorumshift.ports.clock import Clock
 from quorumshift.ports.deployments import (
     AlarmReader,
@@ -72,6 +72,7 @@ __all__ = [
     "ImageResolver",
     "LoadSeen",
     "MemberRestart",
+    "MetricReader",
     "NodeRegistry",
     "Notifier",
     "OwnDeployment",

@@ -1,11 +1,15 @@
-"""Functions with which a team checks its own new version."""
+"""Functions and metrics with which a team checks its own new version."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
-from quorumshift.domain.rollout.own_checks import Answer
+from quorumshift.domain.rollout.checks.own_checks import Answer
+
+if TYPE_CHECKING:
+    from quorumshift.domain.rollout.checks.analysis import Series
+    from quorumshift.domain.rollout.checks.metrics import Metric
 
 
 class CheckFunctions(Protocol):
@@ -13,3 +17,10 @@ class CheckFunctions(Protocol):
 
     def ask(self, function: str, event: Mapping[str, Any], seconds: float) -> Answer:
         """What ``function``, a name or an ARN, answers within about so many seconds."""
+
+
+class MetricReader(Protocol):
+    """The metrics of the account."""
+
+    def read(self, metrics: Mapping[str, Metric], since: float, until: float) -> Series:
+        """Each of them by the minute, between two times in epoch seconds. Raises ``Transient``."""

@@ -33,11 +33,11 @@ from quorumshift.ports import (
     HookAnswers,
     SentMessages,
 )
+from quorumshift.usecases.checks.questions import Question, answer
 from quorumshift.usecases.ending import Ending
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.overtaking import other_deployment
 from quorumshift.usecases.patience import Patience
-from quorumshift.usecases.questions import Question, answer
 from quorumshift.usecases.reconciling import Reconciling
 from quorumshift.usecases.replacing import Replacing
 from quorumshift.usecases.vote_locks import VoteLocks

@@ -9,7 +9,7 @@ from quorumshift.domain.handover.turns import LONGEST_SECONDS
 from quorumshift.domain.recovery.resume import EndedHandover, Recovery, recovery_of
 from quorumshift.domain.shown import one_line
 from quorumshift.ports import DeploymentReader, Handovers
-from quorumshift.usecases.questions import Question
+from quorumshift.usecases.checks.questions import Question
 
 
 @dataclass(frozen=True, slots=True)

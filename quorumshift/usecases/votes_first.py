@@ -14,7 +14,7 @@ from quorumshift.domain.cluster.observation import Colour, Membership
 from quorumshift.domain.recovery.keeper import GRACE_SECONDS
 from quorumshift.domain.recovery.rollback import members_to_remove
 from quorumshift.domain.rollout.hook_call import HookCall, HookReply, HookStatus
-from quorumshift.domain.rollout.rollout import Progress
+from quorumshift.domain.rollout.rollout import Progress, Rollout
 from quorumshift.domain.rollout.service_stages import GUARDED, RECONCILE
 from quorumshift.ports import Clock, DeploymentReader, Handovers
 from quorumshift.usecases.arriving import describe_asked
@@ -35,13 +35,14 @@ _WATCH_SECONDS = 60
 @dataclass(frozen=True, slots=True)
 class VotesFirst:
     """The ports are described in ``ports``. ``watch_minutes``: how long green serves all users
-    before the votes move, in AWS's time."""
+    before the votes move, in AWS's time. ``votes_may_move``: whether its metrics were good."""
 
     observer: Observer
     deployments: DeploymentReader
     handovers: Handovers
     clock: Clock
     watch_minutes: int
+    votes_may_move: Callable[[Rollout], bool]
 
     def answer(self, call: HookCall) -> HookReply:
         """What to return to ECS. Raises ``Transient``."""
@@ -56,6 +57,8 @@ class VotesFirst:
         if (left := self.watch_minutes * 60 - watched.waited) > 0:
             pause = min(_WATCH_SECONDS, left)
             return replace(watched, waited=watched.waited + pause).again(pause)
+        if not self.votes_may_move(rollout):
+            return watched.again(_WATCH_SECONDS)
         self.handovers.start(call.deployment, RETURNED, Colour.GREEN)
         return self._hold(watched, lambda: self._handed_over(call.deployment))
 

@@ -17,7 +17,7 @@ from quorumshift.domain.recovery.rollback import (
 )
 from quorumshift.domain.rollout.answers import answers_that_count
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
-from quorumshift.domain.rollout.own_checks import BETWEEN_STEPS, is_due
+from quorumshift.domain.rollout.checks.own_checks import BETWEEN_STEPS, is_due
 from quorumshift.domain.rollout.poll import RolloutDecision, RolloutObservation, interpret
 from quorumshift.domain.rollout.rollout import HookResult, Progress, Rollout, StageStatus
 from quorumshift.domain.shown import one_line
@@ -29,9 +29,10 @@ from quorumshift.ports import (
     GreenTasks,
     Handovers,
 )
+from quorumshift.usecases.checks.analysing import Analysing
+from quorumshift.usecases.checks.own_checks import OwnChecks
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.overtaking import describe_owner
-from quorumshift.usecases.own_checks import OwnChecks
 from quorumshift.usecases.vote_locks import VoteLocks
 
 
@@ -66,7 +67,7 @@ class Undone:
 @dataclass(frozen=True, slots=True)
 class Watch:
     """Everything a look may ask; see ``ports``. ``own``: the team's own checks, unless a hook asks
-    them between two steps of the traffic."""
+    them between two steps of the traffic. ``analysing``: those that compare metrics."""
 
     observer: Observer
     locks: VoteLocks
@@ -78,6 +79,7 @@ class Watch:
     clock: Clock
     policy: Policy
     own: OwnChecks | None = None
+    analysing: Analysing | None = None
 
     def look(
         self, deployment: str, previous: RolloutObservation | None, pace: Pace, missed: int = 0
@@ -98,6 +100,7 @@ class Watch:
         )
         try:
             fresh = self._ask_own(self._gather(deployment, counted), before.checks)
+            fresh = self.analysing.look(fresh) if self.analysing else fresh
         except Transient as error:
             fresh = replace(counted, at=self.clock.now(), unseen=str(error))
         seen = interpret(fresh, previous, self.policy)

@@ -17,7 +17,7 @@ from quorumshift.domain.rollout.rollout import WAS_STOPPED, HookResult, Progress
 from quorumshift.domain.rollout.service_stages import RECONCILE
 from quorumshift.domain.shown import one_line
 from quorumshift.usecases.arriving import describe_asked
-from quorumshift.usecases.questions import Question, ask
+from quorumshift.usecases.checks.questions import Question, ask
 from quorumshift.wiring import Wiring
 from tasks.wiring import evidence, hook_answers, patience, wiring
 

@@ -6,13 +6,16 @@ ECS is answered when the handover has ended. It also asks this hook before tasks
 from __future__ import annotations
 
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.errors import Transient
 from quorumshift.domain.rollout.rollout import HookResult
-from quorumshift.usecases.questions import Question
+from quorumshift.usecases.checks.questions import Question
 from quorumshift.wiring import Wiring
 from tasks.hooks import hook
 
 
 def _start(w: Wiring, question: Question) -> HookResult | None:
+    if w.metric_checks and not w.votes_may_move(w.deployments.describe(question.deployment)):
+        raise Transient("the checks of the metrics have not said yes with all users on green")
     if w.handovers.start(question.deployment, question.execution, Colour.GREEN):
         return None
     reason = "a handover was already started for another call of this hook"

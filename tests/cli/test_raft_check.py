@@ -168,7 +168,9 @@ def test_the_spare_is_removed_after_an_interrupt(
         promote(self, *given)
 
     monkeypatch.setattr(HttpRaft, "promote", interrupted)
-    monkeypatch.setattr("quorumshift.usecases.raft_check.RaftCheck._ask_for_nobody", lambda *_: 0)
+    monkeypatch.setattr(
+        "quorumshift.usecases.probes.raft_check.RaftCheck._ask_for_nobody", lambda *_: 0
+    )
     code, found = checked(capsys, cluster, "--change", "--spare", cluster.spare(0))
     assert (code, found["removal"][0]) == (130, "ok")
     assert cluster._memory.cluster.at(cluster.spare(0)) is None

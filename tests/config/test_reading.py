@@ -20,6 +20,7 @@ ETCD = ROOT / "examples" / "etcd" / "quorumshift.toml"
 
 
 SNAKETRON = ROOT / "quorumshift.toml"
+COMPARED = '[[checks]]\nname = "a"\nholds = "green.t < 1"\n'
 CHECK = '[[checks]]\nname = "cart"\npath = "/cart"\n'
 TRIED = '[[checks]]\nname = "tried"\nfunction = "smoke:live"\n'
 
@@ -114,7 +115,7 @@ def test_there_may_be_several_checks_and_each_is_written_back_as_it_was(write: A
     given = [{"name": "other", "path": "/"}]
     assert load(write(SMALLEST + CHECK), {"checks": given}).checks == (OwnCheck("other", "/"),)
     said = refusal(write(SMALLEST), {"checks": [{"name": "other"}]})
-    assert said.startswith("checks[1], given as an option, must have either")
+    assert said.startswith("checks[1], given as an option, must have one of")
 
 
 def test_a_configuration_cannot_be_changed_by_who_reads_it(write: Any) -> None:
@@ -263,9 +264,14 @@ def test_a_mistake_is_named_with_its_line(
             ["raft.lock_minutes must be 60 to 2,880, not 59", "too early to protect the votes"],
         ),
         ("[alarms]\nperiod_seconds = 90\n", 4, ["multiple of 60"]),
-        ('[[checks]]\nname = "a"\n', 3, ["checks[1] must have either path or function"]),
-        (CHECK + 'function = "f"\n', 3, ["checks[1] must have either path or function"]),
+        ('[[checks]]\nname = "a"\n', 3, ["checks[1] must have one of path, function and holds"]),
+        (CHECK + 'function = "f"\n', 3, ["checks[1] must have one of path, function and holds"]),
         ('[[checks]]\nname = "a"\nfunction = "f"\nstatus = 204\n', 6, ["status needs path"]),
+        (COMPARED, 5, ["checks[1].holds uses t; add metrics.t"]),
+        (COMPARED.replace("< 1", "<"), 5, ["checks[1].holds cannot be read: "]),
+        (COMPARED + 'metrics.t = "A B Mean"', 6, ["metrics.t cannot be read: Mean is no"]),
+        (CHECK + 'metrics.t = "A B Sum"', 6, ["checks[1].metrics.t is not used in holds"]),
+        (CHECK.replace("/cart", "/cart" * 300), 3, ["1,300 characters in all, not 1,508"]),
         (CHECK + "status = 99\n", 6, ["must be 0, or 100 to 599, not 99"]),
         (CHECK + CHECK, 7, ["checks[2].name must differ", '"cart"']),
         (CHECK + "seconds = 51\n" + TRIED, 7, ["checks[2].seconds must be at most 60", "not 61"]),

@@ -20,8 +20,8 @@ import quorumshift.domain.handover.locks
 import quorumshift.domain.handover.search.search
 import quorumshift.domain.handover.turns
 import quorumshift.domain.recovery.rollback
+import quorumshift.usecases.checks.questions
 import quorumshift.usecases.handover
-import quorumshift.usecases.questions
 import quorumshift.usecases.watching
 import tasks.hooks
 import tasks.notify_rolling_back
@@ -223,7 +223,7 @@ def locks_of_others_are_given_back(patch: Patch) -> None:
 
 def hooks_take_an_error_of_aws_for_a_no(patch: Patch) -> None:
     """10: one transient error rolls the deployment back."""
-    asked = quorumshift.usecases.questions.ask
+    asked = quorumshift.usecases.checks.questions.ask
 
     def hasty(name: str, *given: Any) -> Any:
         question, answers, evidence, check, patience = given

@@ -19,7 +19,7 @@ from quorumshift.adapters.aws.logs.evidence import EvidenceLog
 from quorumshift.domain.description.choices import CODEDEPLOY
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.recovery.keeper import EVERY_SECONDS
-from quorumshift.usecases.approving import Approving
+from quorumshift.usecases.checks.approving import Approving
 from tests.adapters.raft.memory_raft import MemoryRaft
 from tests.crash.alike import outcome
 from tests.crash.aws import ALARM, Aws

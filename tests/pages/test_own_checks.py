@@ -7,7 +7,7 @@ import re
 import tomllib
 
 from quorumshift.config import load
-from quorumshift.domain.rollout.own_checks import Answer, event, read_answer
+from quorumshift.domain.rollout.checks.own_checks import Answer, event, read_answer
 from quorumshift.domain.rollout.rollout import Progress, Rollout, Traffic
 from tests.pages.blocks import ROOT, blocks
 from tests.synthesized import ETCD
@@ -34,3 +34,8 @@ def test_what_the_page_lets_it_return_is_read() -> None:
 def test_the_checks_on_the_page_can_be_configured() -> None:
     checks = tomllib.loads(_BLOCKS["toml"])["checks"]
     assert [check.name for check in load(ETCD, {"checks": checks}).checks] == ["cart", "smoke"]
+
+
+def test_the_comparisons_on_the_page_can_be_configured() -> None:
+    (block,) = (one for one in blocks() if one.heading == "Green against blue")
+    assert len(load(ETCD, tomllib.loads(block.text)).checks) == 3

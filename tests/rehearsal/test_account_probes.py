@@ -25,7 +25,7 @@ from quorumshift.adapters.aws.sandbox.surroundings import Builder
 from quorumshift.cli.main import main
 from quorumshift.cli.verbs.probe import PREFIX
 from quorumshift.domain.account.questions import QUESTIONS
-from quorumshift.usecases.account_probes import AccountProbes
+from quorumshift.usecases.probes.account_probes import AccountProbes
 from quorumshift_rehearsal.samples import ETCD
 from tests.pages.programs import refusal
 from tests.report.matching import fitting

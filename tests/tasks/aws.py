@@ -184,7 +184,11 @@ class MemoryAws:
         return info
 
     def _target(self) -> dict[str, Any]:
-        words = {StageStatus.DONE: "Succeeded", StageStatus.FAILED: "Failed"}
+        words = {
+            StageStatus.DONE: "Succeeded",
+            StageStatus.FAILED: "Failed",
+            StageStatus.RUNNING: "InProgress",
+        }
         traffic = self.service.rollout.traffic
         weights = {"Blue": traffic.blue, "Green": traffic.green} if traffic else {}
         return {

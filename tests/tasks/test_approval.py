@@ -7,7 +7,7 @@ import json
 import pytest
 
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.usecases.approving import Approving
+from quorumshift.usecases.checks.approving import Approving
 from tasks.hooks import after_allow_test_traffic
 from tasks.wiring import wiring
 from tests.adapters.aws.api import refusal

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import tomllib
 from collections.abc import Iterator
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 import tomli_w
 
+from awsstage.cloudwatch.metrics import STATISTICS
 from awsstage.core.preflight import CannotStart
 from quorumshift.config import Configuration, OwnCheck, load, override
+from quorumshift.domain.data import to_json
 from quorumshift.domain.description.checks import function_name
 from quorumshift.domain.description.choices import TLS_OFF
+from quorumshift.domain.rollout.checks.metrics import BALANCER, parse_metric
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT, SCHEDULED, VERSION_2, Way
 from quorumshift_rehearsal.faults.table import INTERRUPTS, Deed, Fault
@@ -88,7 +91,7 @@ class Options:
         if plain.alarms.own:
             changed["alarms.own"] = []  # they are not on this machine
         if plain.checks:
-            changed["checks"] = [asdict(check) for check in self._checks(plain)]
+            changed["checks"] = to_json(tuple(self._checks(plain)))
         if plain.notifications.slack_secret:
             # Nothing leaves the machine.
             changed["notifications.slack_secret"] = ""
@@ -117,7 +120,7 @@ class Options:
             name = function_name(check.function)
             if name in given:
                 yield replace(check, function=name)
-            elif check.path and check.path in (plain.service.trial, _DATA):
+            elif _is_measured(check) or (check.path and check.path in (plain.service.trial, _DATA)):
                 yield check
 
     @property
@@ -128,7 +131,8 @@ class Options:
         missing = [check.name for check in plain.checks if check.name not in asked]
         return (
             f"left out of [[checks]]: {', '.join(missing)}. For a function, give --function "
-            f"NAME=FILE; of paths, the sample has {_DATA} and service.trial_path"
+            f"NAME=FILE; of paths, the sample has {_DATA} and service.trial_path; of metrics, "
+            f"there is {BALANCER} without percentiles"
             if missing
             else ""
         )
@@ -198,3 +202,10 @@ class Options:
                 f"{wrong} needs a version 2, and the schedule deploys what serves; "
                 "leave one of the two out"
             )
+
+
+def _is_measured(check: OwnCheck) -> bool:
+    """Whether it compares metrics, and only such as the embedded load balancer has."""
+    metrics = [parse_metric(text) for text in check.metrics.values()]
+    known = (one.namespace == BALANCER and one.statistic in STATISTICS for one in metrics)
+    return bool(metrics) and all(known)

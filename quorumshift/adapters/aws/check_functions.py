@@ -11,7 +11,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from quorumshift.adapters.aws.function_errors import error
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.rollout.own_checks import Answer, read_answer, shortened
+from quorumshift.domain.rollout.checks.own_checks import Answer, read_answer, shortened
 
 
 class LambdaCheckFunctions:

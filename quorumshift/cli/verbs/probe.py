@@ -106,7 +106,7 @@ def _ask(
     from quorumshift.adapters.aws.sandbox.service import EcsSandbox
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.report.account import left_as_text
-    from quorumshift.usecases.account_probes import AccountProbes
+    from quorumshift.usecases.probes.account_probes import AccountProbes
 
     clock = SystemClock()
     removals = Removals(clock, tell)

@@ -81,7 +81,7 @@ def _run(options: argparse.Namespace) -> int:
     from quorumshift.domain.doctor import CheckState
     from quorumshift.domain.shown import as_json as written
     from quorumshift.report.doctor import as_json, as_text, coloured
-    from quorumshift.usecases.raft_check import RaftCheck
+    from quorumshift.usecases.probes.raft_check import RaftCheck
 
     if options.spare and not options.change:
         raise InvalidRequest("--spare needs --change, because the node is admitted and removed")

@@ -3,6 +3,7 @@ in full."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from quorumshift.domain.description.keys import OPTIONAL_PATH, key
@@ -12,7 +13,7 @@ _FUNCTION = r"[A-Za-z0-9_-]{1,64}(:[A-Za-z0-9_-]{1,128})?"
 
 @dataclass(frozen=True, slots=True)
 class OwnCheck:
-    """``[[checks]]``: a path of green, or a function of the team's, that must say yes."""
+    """``[[checks]]``: a path of green, a function of the team's, or metrics, that must say yes."""
 
     name: str = key(
         pattern=r"[A-Za-z0-9][A-Za-z0-9 ._-]{0,39}",
@@ -20,7 +21,7 @@ class OwnCheck:
     )
     """What people read when it says no."""
     path: str = key("", **OPTIONAL_PATH)
-    """Asked of green through the test listener; empty: the function is asked."""
+    """Asked of green through the test listener."""
     status: int = key(0, least=0, most=599)
     """What ``path`` must answer; 0: any of 200 to 299."""
     function: str = key(
@@ -28,9 +29,15 @@ class OwnCheck:
         pattern=rf"|{_FUNCTION}|arn:aws[a-z-]*:lambda:[a-z0-9-]+:\d{{12}}:function:{_FUNCTION}",
         says="the name or the ARN of a Lambda function, or empty",
     )
-    """Asked with a JSON event (``domain/rollout/own_checks.py``)."""
+    """Asked with a JSON event (``domain/rollout/checks/own_checks.py``)."""
     seconds: int = key(10, least=1, most=60)
     """How long it may take, with every try."""
+    holds: str = key("", pattern=r".{0,300}", says="one line of up to 300 characters")
+    """What must be true of the metrics, minute by minute (``domain/rollout/checks/metrics.py``)."""
+    metrics: Mapping[str, str] = key({}, names=r"[a-z][a-z0-9_]*")  # it makes a field
+    """A name in ``holds`` → the metric of CloudWatch."""
+    minutes: int = key(2, least=1, most=5)
+    """So many good minutes in a row are a yes, and so many bad ones a no."""
 
 
 def function_name(function: str) -> str:

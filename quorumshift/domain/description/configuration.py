@@ -78,3 +78,8 @@ class Configuration:
     def functions_of_checks(self) -> tuple[str, ...]:
         """The functions that the team's own checks name, each once: names or ARNs."""
         return tuple(dict.fromkeys(one.function for one in self.checks if one.function))
+
+    @property
+    def compares_metrics(self) -> bool:
+        """Whether one of the team's own checks is about metrics."""
+        return any(one.holds for one in self.checks)

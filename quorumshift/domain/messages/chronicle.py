@@ -57,7 +57,7 @@ class News:
     ``at``: epoch seconds.
     ``kind``: ``state``, ``request``, ``build``, ``revision``, ``raft``, ``deployment``, ``stage``,
     ``traffic``, ``hook``, ``alarm``, ``task``, ``votes``, ``error``, ``stop``, ``rollback``,
-    ``outcome``, ``redrive`` or ``end``.
+    ``metrics``, ``outcome``, ``redrive`` or ``end``.
     ``text``: one line.
     ``data``: the same as JSON values.
     ``chapter``: the part of the deployment that it belongs to, such as ``Deployment: Install``.

@@ -155,6 +155,8 @@ def _all(document: Document) -> Iterator[Finding]:
     for check in checks(document):
         text = f"{check['name']}: {'yes' if check['passed'] else 'NO'}. {check['reason']}"
         yield Finding("hook", f"hook {check['name']}", text, dict(check))
+    waits = table(table(document, "observation"), "analysis").get("waits")
+    yield Finding("metrics", "analysis", str(waits or ""))
     yield from _alarms(document)
     yield from _failures(document)
     yield from _cluster(document)

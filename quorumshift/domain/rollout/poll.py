@@ -12,7 +12,8 @@ from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.rollout.approval import APPROVAL, approval_of
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
-from quorumshift.domain.rollout.own_checks import BETWEEN_STEPS, refused_by_own
+from quorumshift.domain.rollout.checks.analysis import METRICS, Analysis
+from quorumshift.domain.rollout.checks.own_checks import BETWEEN_STEPS, refused_by_own
 from quorumshift.domain.rollout.rollout import (
     Alarm,
     EndedBy,
@@ -91,6 +92,7 @@ class RolloutObservation:
     and ``waited`` is from the look before.
     ``missed``: how many looks have failed so far (``domain/rollout/failed_polls.py``).
     ``renewed``: ``waited`` when the vote locks were last renewed.
+    ``analysis``: of the metrics, while the team's checks compare some.
     """
 
     at: float
@@ -107,6 +109,7 @@ class RolloutObservation:
     unseen: str = ""
     missed: int = 0
     renewed: int = 0
+    analysis: Analysis | None = None
 
 
 def interpret(
@@ -153,7 +156,8 @@ def _danger(seen: RolloutObservation, policy: Policy) -> RolloutAssessment | Non
     worries = {worry.what: worry for worry in seen.worries}
     for check in seen.checks:
         worry = worries.get(f"check {check.name}")
-        patience = 0 if check.name == BETWEEN_STEPS else PATIENCE  # the engine knows nothing of it
+        # The engine knows nothing of what a poll found.
+        patience = 0 if check.name in (BETWEEN_STEPS, METRICS) else PATIENCE
         if worry and seen.waited - worry.waited >= patience:
             return _check_failed(check)
     patience = 0 if seen.rollout.irreversible else PATIENCE  # then the engine heeds no alarm

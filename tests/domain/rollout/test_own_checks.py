@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.rollout.own_checks import (
+from quorumshift.domain.rollout.checks.own_checks import (
     BETWEEN_STEPS,
     LONGEST_REASON,
     Answer,
@@ -60,8 +60,8 @@ def test_what_counts_is_yes_or_no() -> None:
 
 def test_only_a_no_of_the_teams_checks_is_theirs() -> None:
     yes, no = Answer(True, "fine"), Answer(False, "slow")
-    passed = judged(SO_FAR, {"a": yes, "b": yes}, ROLLOUT)
-    refused = judged(SO_FAR, {"a": yes, "b": no}, ROLLOUT)
+    passed = judged(SO_FAR, {"a": yes, "b": yes}, 10)
+    refused = judged(SO_FAR, {"a": yes, "b": no}, 10)
     assert passed.reason == "Your own checks said yes with 10 % of the traffic on green: a, b."
     assert refused.reason == 'your check "b" said no with 10 % of the traffic on green: slow'
     assert (passed.passed, refused.passed) == (True, False)
@@ -87,7 +87,7 @@ def test_they_are_due_once_at_each_step_that_is_not_the_last() -> None:
     assert not is_due(replace(ROLLOUT, progress=Progress.STOPPED), ())
     assert not is_due(replace(ROLLOUT, ignores_alarms=True), ())
     other = HookResult("BeforeAllowTraffic", False, "no")
-    asked = judged(SO_FAR, {"a": Answer(True)}, ROLLOUT)
+    asked = judged(SO_FAR, {"a": Answer(True)}, 10)
     assert not is_due(ROLLOUT, (other, asked))
     assert is_due(at(20), (other, asked))
-    assert not is_due(at(20), (judged(SO_FAR, {"a": Answer(False)}, ROLLOUT),))
+    assert not is_due(at(20), (judged(SO_FAR, {"a": Answer(False)}, 10),))

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from quorumshift.config.own_checks import MOST_CHARACTERS
 from quorumshift.domain.description.checks import OwnCheck
 from quorumshift.function_specs import FUNCTIONS
 from quorumshift.settings import Settings
@@ -36,6 +37,11 @@ def test_only_who_asks_may_call_the_functions_that_checks_name(
     assert may == {"AfterAllowTestTraffic", between_steps}
     logs = template.granted(role(template, between_steps))["logs:PutLogEvents"]
     assert any("/quorumshift/sample/evidence" in log for log in logs)
+    poll = template.granted(role(template, "PollDeployment"))
+    route = "DescribeRules" if engine else "DescribeListeners"
+    assert {"cloudwatch:GetMetricData", f"elasticloadbalancing:{route}"} <= poll.keys()
+    assert any("/quorumshift/sample/evidence" in log for log in poll["logs:PutLogEvents"])
+    assert "logs:GetLogEvents" in template.granted(role(template, "AfterAllowTraffic"))
 
 
 def variables(template: Template) -> dict[str, str]:
@@ -47,10 +53,14 @@ def variables(template: Template) -> dict[str, str]:
 
 def test_the_functions_know_the_checks() -> None:
     checks = Settings.read(variables(Template(merged(synthesized(ETCD, OWN))))).checks
-    assert [check.name for check in checks] == ["smoke", "cart", "prices"]
+    assert [check.name for check in checks] == ["smoke", "cart", "prices", "time"]
 
 
 def test_there_is_room_for_as_many_checks_as_are_allowed(snaketron: Template) -> None:
-    long = OwnCheck("n" * 40, function=f"{LAMBDA}{'f' * 64}:{'a' * 128}", seconds=12)
-    most = replace(Settings.read(variables(snaketron)), checks=(long,) * 5).environment()
+    long = OwnCheck("n" * 40, holds="h" * (MOST_CHARACTERS // 5 - 16), metrics={"a": "b"})
+    group = f"targetgroup/{'g' * 32}/{'0' * 16}"
+    known = Settings.read(variables(snaketron))
+    most = replace(
+        known, checks=(long,) * 5, balancer=group, target_groups=(group,) * 2
+    ).environment()
     assert sum(len(name) + len(value) for name, value in most.items()) < MOST_BYTES

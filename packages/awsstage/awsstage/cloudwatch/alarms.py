@@ -29,6 +29,7 @@ from awsstage.cloudwatch.alarm_states import (
     judge,
     reason,
 )
+from awsstage.cloudwatch.metric_data import MetricData
 from awsstage.cloudwatch.metric_math import result
 from awsstage.cloudwatch.metrics import MetricStore, value
 from awsstage.core.statistics import LATENESS, NAMESPACE, period
@@ -67,6 +68,7 @@ class AlarmEngine:
         from moto.cloudwatch.models import CloudWatchBackend
 
         wrap(CloudWatchBackend, "put_metric_alarm", _PUT_METRIC_ALARM, _put_metric_alarm)
+        MetricData(self.world).install()
 
     def start(self) -> None:
         """Begin to evaluate."""

@@ -41,7 +41,7 @@ class MetricStore:
         for datum in fresh:
             dimensions = frozenset((str(one.name), str(one.value)) for one in datum.dimensions)
             series = self._series.setdefault((datum.namespace, datum.name, dimensions), {})
-            bucket = int(_seconds(datum.timestamp) // self._period)
+            bucket = int(seconds_of(datum.timestamp) // self._period)
             _merge(series.setdefault(bucket, Statistic()), datum)
 
     def statistic(
@@ -69,7 +69,8 @@ def value(statistic: Statistic, name: str) -> float:
     return values[name]
 
 
-def _seconds(stamp: datetime) -> float:
+def seconds_of(stamp: datetime) -> float:
+    """Since 1970. moto keeps times in UTC without saying so."""
     return (stamp if stamp.tzinfo else stamp.replace(tzinfo=UTC)).timestamp()
 
 

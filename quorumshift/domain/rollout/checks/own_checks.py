@@ -78,9 +78,9 @@ def counted(answer: Answer, seconds: int, *, late: bool) -> Answer:
     return answer if answer.ok or answer.reason else Answer(False, "it gave no reason")
 
 
-def judged(so_far: HookResult, said: Mapping[str, Answer], rollout: Rollout) -> HookResult:
-    """``so_far``, a yes, after the team's checks were asked too. ``said``: check → what counts."""
-    green = green_percent(rollout)
+def judged(so_far: HookResult, said: Mapping[str, Answer], green: float) -> HookResult:
+    """``so_far``, a yes, after the team's checks were asked too. ``said``: check → what counts.
+    ``green``: its share of the users, in percent."""
     place = f" with {green:g} % of the traffic on green" if green else ""
     rows = [{"name": name, "ok": one.ok, "reason": one.reason} for name, one in said.items()]
     evidence = {**so_far.evidence, _SAID: rows, **at_step(green)}

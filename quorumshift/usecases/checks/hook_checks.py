@@ -11,7 +11,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour, N
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import ChangeRefused
-from quorumshift.domain.rollout.own_checks import is_due
+from quorumshift.domain.rollout.checks.own_checks import is_due
 from quorumshift.domain.rollout.rollout import HookResult
 from quorumshift.ports import (
     Clock,
@@ -23,8 +23,8 @@ from quorumshift.ports import (
     TaskDiscovery,
     TrialRoute,
 )
+from quorumshift.usecases.checks.own_checks import OwnChecks
 from quorumshift.usecases.observer import PAUSE, Observer, Seen
-from quorumshift.usecases.own_checks import OwnChecks
 from quorumshift.usecases.vote_locks import VoteLocks
 
 _REQUESTS_A_TASK = 3

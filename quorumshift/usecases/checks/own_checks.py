@@ -7,10 +7,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.domain.description.checks import OwnCheck
-from quorumshift.domain.rollout.own_checks import (
+from quorumshift.domain.rollout.checks.own_checks import (
     Answer,
     counted,
     event,
+    green_percent,
     judged,
     read_status,
 )
@@ -48,7 +49,7 @@ class OwnChecks:
             said[check.name] = self._answer(check, asked)
             if not said[check.name].ok:
                 break
-        return judged(so_far, said, rollout)
+        return judged(so_far, said, green_percent(rollout))
 
     def _answer(self, check: OwnCheck, asked: Mapping[str, Any]) -> Answer:
         """Yes or no. What is no answer is tried again while there is time."""

@@ -1,0 +1,63 @@
+"""The rules of ``[[checks]]``."""
+
+from __future__ import annotations
+
+import json
+
+from quorumshift.config.schema import Origin
+from quorumshift.domain.description.checks import OwnCheck
+from quorumshift.domain.rollout.checks.metrics import Condition, parse_metric
+
+_MOST = 5
+MOST_CHARACTERS = 1300
+"""Of all paths, functions, conditions and metrics: the environment variables of a function may have
+4 KB in all."""
+_MOST_SECONDS = 60
+"""For all of them together: the function that asks between two steps may run for less than two
+minutes."""
+
+
+def check_own_checks(checks: tuple[OwnCheck, ...], origin: Origin) -> None:
+    """Raise ``InvalidConfiguration`` for the first rule that does not hold."""
+    names = [check.name for check in checks]
+    for number, check in enumerate(checks, 1):
+        where = f"checks[{number}]"
+        if sum(map(bool, (check.path, check.function, check.holds))) != 1:
+            origin.refuse(where, "must have one of path, function and holds")
+        if check.status and not check.path:
+            origin.refuse(f"{where}.status", "needs path: a function answers in JSON")
+        if 0 < check.status < 100:
+            origin.refuse(f"{where}.status", f"must be 0, or 100 to 599, not {check.status}")
+        if check.name in names[: number - 1]:
+            origin.refuse(f"{where}.name", f'must differ: there is another check "{check.name}"')
+        _check_metrics(check, where, origin)
+    if len(checks) > _MOST:
+        origin.refuse("checks", f"may be there {_MOST} times, not {len(checks)}")
+    together = sum(check.seconds for check in checks if not check.holds)
+    if together > _MOST_SECONDS:
+        said = f"must be at most {_MOST_SECONDS} for all checks together, not {together}"
+        origin.refuse(f"checks[{len(checks)}].seconds", f"{said}: they are asked one by one")
+    if (length := sum(map(_length, checks))) > MOST_CHARACTERS:
+        said = f"may have {MOST_CHARACTERS:,} characters in all, not {length:,}"
+        origin.refuse("checks", f"{said}: they must fit into a function's environment")
+
+
+def _length(check: OwnCheck) -> int:
+    return len(json.dumps([check.path + check.function + check.holds, dict(check.metrics)]))
+
+
+def _check_metrics(check: OwnCheck, where: str, origin: Origin) -> None:
+    try:
+        names = Condition(check.holds).names if check.holds else []
+    except ValueError as error:
+        origin.refuse(f"{where}.holds", f"cannot be read: {error}")
+    used = {name.partition(".")[2] for name in names}
+    for name in sorted(used - check.metrics.keys()):
+        origin.refuse(f"{where}.holds", f'uses {name}; add metrics.{name} = "…"')
+    for name, text in check.metrics.items():
+        if name not in used:
+            origin.refuse(f"{where}.metrics.{name}", "is not used in holds")
+        try:
+            parse_metric(text)
+        except ValueError as error:
+            origin.refuse(f"{where}.metrics.{name}", f"cannot be read: {error}")
