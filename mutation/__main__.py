@@ -77,7 +77,8 @@ def _killed(outcomes: list[Outcome]) -> float:
 
 
 def _share(outcomes: list[Outcome]) -> str:
-    return f"{sum(each.died for each in outcomes)} killed ({_killed(outcomes):.1f} %)"
+    died, late = sum(each.died for each in outcomes), sum(e.how == "time" for e in outcomes)
+    return f"{died} killed ({_killed(outcomes):.1f} %), {late} of them by the time limit"
 
 
 def _table(outcomes: list[Outcome]) -> str:

@@ -27,9 +27,14 @@ TESTS = _Tests(
         "tests/tasks",
         "tests/report",
         "tests/workflows",
+        "tests/config",
+        "tests/cli/test_plan.py",
+        "tests/pages/test_when_it_fails.py",
     ),
-    # Minutes of processor time.
-    left_out=("tests/domain/handover/model/test_model_check.py",),
+    left_out=(
+        "tests/domain/handover/model/test_model_check.py",  # minutes of processor time
+        "tests/report/web/test_in_a_browser.py",  # Chromium needs more memory than a mutant may have
+    ),
     # They look at every module, at what it makes while it is imported.
     of_all=("tests/domain/test_conventions.py",),
 )

@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -27,7 +28,7 @@ from mutation.live import (
 )
 from mutation.places import PRODUCT, ROOT, TESTS
 from mutation.sites import Mutant, mutants
-from mutation.traces import Traces, arguments, test_files
+from mutation.traces import LOG, Traces, arguments, test_files
 
 BUDGET = 6.0
 """Seconds of processor time, while traced, that the tests of one mutant take."""
@@ -36,7 +37,7 @@ IMPORTS = 3
 """Test files that are imported anew for a mutant that acts at import."""
 
 KILLED, SURVIVED, BROKEN = 0, 1, 3
-SPARE = 3.0
+SPARE = 10.0
 """Seconds beyond half as long again, after which a mutant counts as one that never ends."""
 
 
@@ -235,6 +236,7 @@ class _Session:
         self.items: dict[str, pytest.Item] = {}
         self.caches = caches()
         self.failed = False
+        self.unchanged = True
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
@@ -251,18 +253,22 @@ class _Session:
             row = (numbers[id(outcome.mutant)], int(outcome.died), outcome.how, outcome.tests)
             os.write(self.writes, ("\t".join(map(str, row)) + "\n").encode())
 
+        self._pass_without_a_change()
         for module in self.modules:
-            self._pass_without_a_change(module)
             _try_all(module, self.choice, self.jobs, tell, self._act)
         return True
 
-    def _pass_without_a_change(self, module: Module) -> None:
-        """Or every mutant would seem to be killed."""
-        tests = self.choice.tests(module.mutants[0])
-        child = _forked(partial(self._run, tests), BUDGET)
+    def _pass_without_a_change(self) -> None:
+        """Every test that is to be used, within a mutant's limits. One that fails anyway would seem
+        to kill whatever it is chosen for."""
+        every = (mutant for module in self.modules for mutant in module.mutants)
+        tests = sorted({test for mutant in every for test in self.choice.tests(mutant)})
+        seconds = sum(self.choice.traces.seconds[test] for test in tests)
+        child = _forked(partial(self._run, tests), seconds)
         code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
         if code != SURVIVED:
-            raise pytest.UsageError(f"{module.path}: its tests fail without a change ({code})")
+            raise pytest.UsageError(f"tests fail without a change ({code}), see {LOG}")
+        self.unchanged = False
 
     def _act(self, mutant: Mutant, tree: ast.Module, tests: list[str]) -> int:
         file = str(ROOT / mutant.path)
@@ -275,7 +281,8 @@ class _Session:
 
     def _run(self, tests: list[str]) -> int:
         chosen = [self.items[test] for test in tests]
-        for item, following in zip(chosen, [*chosen[1:], None], strict=True):
+        for item, following in pairwise([*chosen, None]):
+            assert item is not None
             item.ihook.pytest_runtest_protocol(item=item, nextitem=following)
             if self.failed:
                 return KILLED
@@ -283,6 +290,8 @@ class _Session:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         self.failed = self.failed or report.failed
+        if report.failed and self.unchanged:
+            LOG.write_text(f"{report.nodeid}\n{report.longreprtext}\n")
 
 
 class _Chosen:
