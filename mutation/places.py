@@ -33,7 +33,7 @@ TESTS = _Tests(
     ),
     left_out=(
         "tests/domain/handover/model/test_model_check.py",  # minutes of processor time
-        "tests/report/web/test_in_a_browser.py",  # Chromium needs more memory than a mutant may have
+        "tests/report/web/test_in_a_browser.py",  # more memory than a mutant may have
     ),
     # They look at every module, at what it makes while it is imported.
     of_all=("tests/domain/test_conventions.py",),

@@ -109,6 +109,7 @@ def test_the_keys_of_the_json_do_not_change() -> None:
     document = json.loads(as_json(prospect("locks-come-before-the-first-change")))
     assert sorted(document) == [
         "busy",
+        "changes",
         "deployment",
         "dialect",
         "ending",

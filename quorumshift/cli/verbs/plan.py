@@ -17,6 +17,7 @@ from quorumshift.domain.errors import InvalidConfiguration, ObservationFailed
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.look import Look
+    from quorumshift.domain.handover.calls import Change
     from quorumshift.domain.handover.prospect import Prospect
 
 SAFE = 0
@@ -95,12 +96,28 @@ def _prospect(options: argparse.Namespace, service: Service) -> Prospect:
             irreversible = service.deployments.describe(deployment).irreversible
     goal = Colour(options.goal) if options.goal else look.goal
     found = look_ahead(look.cluster, goal, dialect(raft.dialect), raft.policy)
+    is_next = found.imagined and found.safe and not (deployment or look.busy)
     return replace(
         found,
         deployment=deployment,
         stopped=look.stopped,
         irreversible=irreversible,
         busy=look.busy,
+        changes=_changes(found, service) if is_next else (),
+    )
+
+
+def _changes(prospect: Prospect, service: Service) -> tuple[Change, ...]:
+    from quorumshift.domain.description.choices import ECS
+    from quorumshift.domain.handover.calls import changes
+
+    described = service.configuration
+    return changes(
+        prospect.plan.path,
+        by_ecs=described.deployment.engine == ECS,
+        builds=bool(described.build_project),
+        saves=bool(described.raft.snapshot_days),
+        asks=bool(described.functions_of_checks),
     )
 
 

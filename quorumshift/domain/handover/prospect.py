@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from quorumshift.domain.cluster.health import Verdict
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
 from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.handover.calls import Change
 from quorumshift.domain.handover.forecast import (
     Objective,
     Outlook,
@@ -56,6 +57,8 @@ class Prospect:
     """Whether the deployment cannot be undone once the last old voter has left."""
     busy: str = ""
     """If no deployment was asked about: the one that is under way."""
+    changes: tuple[Change, ...] = ()
+    """What the next deployment will change; empty while one is under way, or if none is safe."""
 
 
 def look_ahead(

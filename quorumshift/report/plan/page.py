@@ -50,7 +50,7 @@ def as_text(prospect: Prospect, width: int = WIDTH) -> str:
     path = prospect.plan.path
     if path:
         parts += [path_table(path, nodes, width), grid(path, prospect.forecast, nodes, width)]
-        parts += [_wrapped(prospect, width)]
+        parts += [_changes(prospect, width), _wrapped(prospect, width)]
     return "\n\n".join("\n".join(lines) for lines in parts if lines)
 
 
@@ -172,6 +172,14 @@ def _goal(prospect: Prospect, nodes: Nodes) -> str:
         f"{text}, in {_count(len(rows) - 1, 'step')}; tolerance never below {lowest}; "
         + moved.get(moves, f"leadership moves {moves} times")
     )
+
+
+def _changes(prospect: Prospect, width: int) -> list[str]:
+    lines = ["What the deployment changes, and with which calls"] if prospect.changes else []
+    for change in prospect.changes:
+        lines.append(f"  {change.does}{change.only_if and f', if {change.only_if}'}")
+        lines += _row("", " ".join(change.calls), width)
+    return lines
 
 
 def _wrapped(prospect: Prospect, width: int) -> list[str]:
