@@ -41,9 +41,11 @@ soak:
 	$(RUN)/python -m tests.crash $(ARGS)
 
 # After a change of workflows/: renders the golden files that the infrastructure deploys.
+# After a change of a message: writes the failures in docs/when-it-fails.md.
 golden:
-	@scripts/setup.sh workflows
+	@scripts/setup.sh rehearsal infra workflows dev
 	$(RUN)/python -m workflows
+	$(RUN)/python -m tests.pages.failures
 
 # After a change of what the functions' libraries are: what goes to Lambda, for those without a lock.
 libraries:

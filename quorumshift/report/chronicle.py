@@ -20,6 +20,7 @@ from quorumshift.domain.messages.findings import (
     traffic,
     waits_for_approval,
 )
+from quorumshift.domain.messages.next_command import after_failure
 from quorumshift.domain.shown import one_line
 from quorumshift.report.folding import folded
 from quorumshift.states import SKIPPED, STATES
@@ -130,9 +131,8 @@ def next_command(document: Document, data: Document) -> str:
         return f"quorumshift stop {name}  (rolls it back; Ctrl-C only stops watching)"
     if ended is Ending.DEPLOYED:
         return "quorumshift rollback  (goes back to the revision before)"
-    if failures(data):
-        return f"quorumshift report {name}  (shows what the stopped tasks wrote)"
-    return "quorumshift status  (what serves, and whether the cluster is healthy)"
+    first = after_failure(document["error"], name, tasks_stopped=bool(failures(data)))
+    return f"{first.line}  ({first.does})"
 
 
 def facts(document: Document) -> dict[str, str]:
@@ -154,6 +154,7 @@ def facts(document: Document) -> dict[str, str]:
         "stands at": document["state"] if document["ending"] == Ending.RUNNING else "",
         "started": document["started"],
         "took": clock(document["seconds"]),
+        "next": document["cause"] and document.get("next"),
     }
     return {name: str(text) for name, text in rows.items() if text}
 
@@ -167,7 +168,7 @@ def record(execution: Execution, place: Place, now: float) -> dict[str, Any]:
         cause = f"the execution {_STATUS[execution.status]}"
     if place.state == SKIPPED:
         cause = str(document.get("skipped") or "another deployment was under way")
-    return {
+    told = {
         "execution": execution.name,
         "executionArn": execution.id,
         "ending": ending(execution.status, place).value,
@@ -185,6 +186,7 @@ def record(execution: Execution, place: Place, now: float) -> dict[str, Any]:
         "started": moment(execution.started),
         "seconds": round(end - execution.started, 1),
     }
+    return {**told, "next": next_command(told, document).partition("  ")[0]}
 
 
 def what(request: Document) -> str:

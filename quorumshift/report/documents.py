@@ -51,6 +51,7 @@ class Record(TypedDict):
     ``checks``: what the hooks, and a person who was asked, have said.
     ``started``: ISO 8601, in UTC.
     ``seconds``: how long it took, or has taken so far.
+    ``next``: the command that a person most likely needs now.
     """
 
     execution: str
@@ -69,6 +70,7 @@ class Record(TypedDict):
     checks: list[HookResult]
     started: str
     seconds: float
+    next: str
 
 
 class _Followed(TypedDict, total=False):

@@ -342,7 +342,7 @@ class Aws:
                 {
                     "AlarmName": name,
                     "StateValue": "ALARM" if name in self.alarms else "OK",
-                    "StateReason": "so",
+                    "StateReason": "Threshold Crossed",
                 }
                 for name in AlarmNames
             ]

@@ -142,6 +142,7 @@ class World:
         self.hub.looks = self.watcher.look
         self.raft = MemoryRaft(self.cluster)
         self.keeps = True
+        self.request: dict[str, Any] = {}
         self.frozen: dict[str, Task] = {}
         self.full_since = 0.0
         self.misled: list[tuple[float, float]] = []
@@ -352,7 +353,7 @@ class World:
         """Everything, until nothing is left to be done."""
         with self._wired():
             kinds = {fault.kind for fault in self.schedule}
-            given: dict[str, Any] = {"source": SOURCE} if BUILD in kinds else {}
+            given = {"source": SOURCE} if BUILD in kinds else self.request
             self.begin(FIRST, {**given, "approval": True} if APPROVE in kinds else given)
             self.hub.after(EVERY_SECONDS, self._keep)
             for fault in self.schedule:
@@ -384,7 +385,7 @@ class World:
         """Handlers called from here on see this world."""
         clients: dict[str, Any] = {}
 
-        def client(name: str) -> Any:
+        def client(name: str, read_seconds: int = 0) -> Any:
             if name not in clients:
                 clients[name] = self.calls.client(name)
             return clients[name]

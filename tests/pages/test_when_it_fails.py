@@ -4,6 +4,7 @@ each failure in the same words: what happened, how things stand, what to do next
 from __future__ import annotations
 
 import ast
+import json
 import re
 from pathlib import Path
 
@@ -11,38 +12,18 @@ import pytest
 
 from quorumshift.domain import errors
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.execution import Execution, Place
+from quorumshift.domain.messages.chronicle import Chronicle, Event, EventType
 from quorumshift.domain.rollout import poll
 from quorumshift.report.chronicle import as_text, record
 from quorumshift.report.summary import as_markdown
+from quorumshift.report.web.page import as_html
 from quorumshift.report.web.story import Story
-from tests.crash.faults import read
-from tests.crash.world import World
+from tests.pages.failures import FAILURES, MARK, PAGE, after, table, told
 
-ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs" / "when-it-fails.md").read_text(encoding="utf-8")
 OF_COMMANDS = {"InvalidConfiguration", "ObservationFailed"}
 """They end a command, which prints the whole message."""
 NEVER_LAST = {"QuorumshiftError", "ChangeRefused", "ChecksFailed", "MessageRefused"}
 """They are answered where they are raised: by the next plan, by a hook's no, by the watchdog."""
-NOTHING, UNDONE, LOOK = "Nothing was touched", "Its tasks hold all votes", "by hand"
-FAILURES = {
-    "denied@3": ("ClientError", NOTHING),
-    "build@0 stop:deploy@8 denied@1": ("BuildFailed", NOTHING),
-    "task@0.5": ("ClusterUnsafe", NOTHING),
-    "outage:raft@0.5+240": ("ClusterUnsettled", NOTHING),
-    "outage:lambda@0.5+30": ("Lambda.ServiceException", NOTHING),
-    "outage:ecs@0.5+3600": ("Transient", NOTHING),
-    "alarm@0.5+30": ("AlarmRang", UNDONE),
-    "task@4.5": ("CheckFailed", UNDONE),
-    "outage:ecs@16.5+10800": ("CheckNotMade", UNDONE),
-    "denied@134": ("ClientError", UNDONE),
-    "outage:raft@48.5+240": ("ClusterInDanger", UNDONE),
-    "denied@367": ("RolloutFailed", UNDONE),
-    "stop:deployment@66": ("StoppedByRequest", UNDONE),
-    "misled@100+600": ("TrafficAstray", LOOK),
-}
-"""What goes wrong (``tests/crash/faults.py``) → the name that it gets, and how things stand."""
 
 
 def names() -> set[str]:
@@ -61,37 +42,40 @@ def names() -> set[str]:
 
 
 def test_the_page_has_every_name() -> None:
-    told = set(re.findall(r"^\| `(\w+)` \|", PAGE, re.M))
-    assert told == names() | {"ClientError"}
+    listed = set(re.findall(r"^\| `(\w+)` \|", PAGE.read_text(encoding="utf-8"), re.M))
+    assert listed == names() | {"ClientError"}
 
 
-@pytest.mark.parametrize("schedule", FAILURES)
-def test_every_output_explains_it_alike(schedule: str) -> None:
-    name, stands = FAILURES[schedule]
-    world = World(read(schedule))
-    world.run()
-    one = world.first
-    assert one.ended is not None
-    assert one.ended.error == name
-    cause = one.ended.cause
-    assert stands in cause
-    assert re.search(r"Next: |start again|`quorumshift \w+`", cause), cause
+def test_the_page_says_what_the_product_says() -> None:
+    assert PAGE.read_text(encoding="utf-8").endswith(f"{MARK}\n{table()}"), "run: make golden"
 
-    execution = Execution(one.arn, one.name, "FAILED", one.started, one.stopped, {}, name, cause)
-    place = Place(one.state, dict(one.ended.state))
-    told = record(execution, place, one.started)
-    story = Story(Policy())
-    story.document = place.document
+
+@pytest.mark.parametrize("what", FAILURES)
+def test_every_output_has_the_name_the_evidence_what_was_done_and_the_next_command(
+    what: str,
+) -> None:
+    failure, (execution, place) = FAILURES[what], told(what)
+    assert execution.error == failure.name
+    assert failure.seen in execution.cause
+    assert failure.done in execution.cause
+    found, story = record(execution, place, 0), Story(Policy())
+    story.take(Event(1, execution.started, EventType.LEFT, place.state, place.document))
+    page = story.whole(execution, execution.started) | {"news": []}  # nobody has to read the log
+    message = next(text for _, _, text in after(what).aws.messages if execution.cause in text)
     outputs = {
-        "message": next(text for _, _, text in world.aws.messages if cause in text),
-        "terminal": as_text(told),
-        "JSON": str(told["cause"]),
-        "GitHub's summary": as_markdown(told, story),
-        "page": str(story.whole(execution, one.started)["cause"]),
+        "message": message,
+        "terminal": as_text(found),
+        "JSON": json.dumps(found),
+        "GitHub's summary": as_markdown(found, Chronicle()),
+        "page": " ".join(str(page[key]) for key in ("title", "cause", "next")),
+        "report": as_html(page),
     }
-    words = re.findall(r"\w+", cause)
     for output, text in outputs.items():
-        assert [word for word in words if word not in text] == [], output
-    message = outputs["message"]
-    assert f"({name})" in message.partition("\n")[0]
-    assert "\nCommands:\n  quorumshift " in message
+        for part in (failure.name, execution.cause, found["next"]):
+            assert letters(part) in letters(text), output
+    assert f"\nCommands:\n  {found['next']} " in message
+
+
+def letters(text: str) -> str:
+    """Each output folds and escapes in its own way."""
+    return re.sub(r"&#?\w+;|\\u[0-9a-f]{4}|[\W_]", "", text)

@@ -12,7 +12,8 @@ from typing import Any
 
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import from_json
-from quorumshift.domain.messages.findings import stopped_before, table
+from quorumshift.domain.messages.findings import failures, stopped_before, table
+from quorumshift.domain.messages.next_command import PLAN, STATUS, VERIFY, after_failure
 from quorumshift.domain.messages.notice import Command, Notice, command, compose, revision, watch
 from quorumshift.domain.request.request import REPLACE
 from quorumshift.domain.rollout.failed_polls import error_if_given_up
@@ -29,6 +30,7 @@ from quorumshift.domain.rollout.way_back import is_irreversible
 _LONGEST_CAUSE = 4000
 _UNANSWERED = "Deploy again when AWS answers (see https://health.aws.amazon.com)."
 _ADVICE = {
+    "BuildFailed": "Read that log, fix the build, and deploy again.",
     "ClientError": "`quorumshift doctor` says what is not allowed or missing.",
     "Transient": _UNANSWERED,
     "Lambda.": _UNANSWERED,
@@ -36,16 +38,12 @@ _ADVICE = {
     "Sandbox.": "Read the log of the function in CloudWatch Logs.",
     "States.": "Read the log of the function in CloudWatch Logs.",
 }
-"""What to do about errors that are not ours, and so give no advice: by the beginning of their
-names."""
+"""What to do about errors that give no advice themselves: by the beginning of their names."""
 _TOO_LATE = (
     "It began while this execution was waiting or preparing, so it stays. To replace it as well, "
     "deploy again."
 )
 _STORY = "what happened, event by event"
-_LOOK = Command("quorumshift status", "what serves, what runs, how the cluster stands")
-_READY = Command("quorumshift verify", "is the cluster ready for another deployment?")
-_PATH = Command("quorumshift plan", "where the votes are, and what each node's death would do")
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +109,7 @@ def deployed(service: str, state: Mapping[str, Any], another: str = "") -> Outco
     back = Command("quorumshift rollback", f"go back to {revision(state, 'from')}")
     if is_irreversible(state):
         text += f" It cannot be undone: {revision(state, 'from')} may not be able to read the data."
-        back = _LOOK
+        back = STATUS
     meaning = RolloutAssessment(RolloutDecision.SUCCEEDED, "", text)
     return _outcome(service, "deployed", state, meaning, "", (watch(state, _STORY), back))
 
@@ -121,7 +119,7 @@ def rolling_back(service: str, state: Mapping[str, Any], policy: Policy) -> Noti
     says how it ends."""
     meaning = why_undone(state, (), policy)
     deployment = (state.get("deployment") or {}).get("id")
-    commands = (watch(state, "follow it"), _LOOK)
+    commands = (watch(state, "follow it"), STATUS)
     if meaning.error == REPLACED:
         standing = "Nothing is rolled back: that deployment goes on, and the votes follow its tasks"
         text = _cause(replace(meaning, advice=""), standing)
@@ -153,7 +151,7 @@ def rolled_back(
     replaced = meaning.error == REPLACED
     if another:
         end = _followed(another) if replaced else f"It was rolled back. {_followed(another)}"
-    commands = (watch(state, _STORY), _READY)
+    commands = (watch(state, _STORY), VERIFY)
     return _outcome(
         service, "replaced" if replaced else "rolled back", state, meaning, end, commands
     )
@@ -171,7 +169,7 @@ def failed(service: str, state: Mapping[str, Any], standing: str, touched: bool)
     advice = _TOO_LATE if late else _advice(failure.error)
     meaning = RolloutAssessment(RolloutDecision.FAILED, failure.error, happened, advice)
     stop = Command(command(state, "stop"), "stop its deployment if it still runs")
-    commands = (_LOOK, stop, _PATH) if touched else (watch(state, _STORY), _READY)
+    commands = (STATUS, stop, PLAN) if touched else (watch(state, _STORY), VERIFY)
     standing += "" if touched else _made_room(state)
     return _outcome(service, "failed", state, meaning, standing, commands)
 
@@ -245,6 +243,10 @@ def _outcome(
     commands: Iterable[Command],
 ) -> Outcome:
     cause = _cause(meaning, standing)
+    if meaning.error:
+        name = str(table(state, "execution").get("name"))
+        first = after_failure(meaning.error, name, tasks_stopped=bool(failures(state)))
+        commands = dict.fromkeys((first, *commands))
     notice = compose(service, ended, state, cause, commands, meaning.error)
     return Outcome(
         error=meaning.error,

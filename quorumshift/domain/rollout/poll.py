@@ -227,7 +227,9 @@ def _ending(seen: RolloutObservation) -> RolloutAssessment:
         RolloutDecision.FAILED,
         "RolloutFailed",
         f"{where}: {said}" if where else said,
-        "Read that message. If it is not about the image, deploy again.",
+        "A hook left no reason. Read the log of its function in CloudWatch Logs."
+        if seen.rollout.ended_by is EndedBy.CHECK
+        else "Read that message. If it is not about the image, deploy again.",
     )
 
 

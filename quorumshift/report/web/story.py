@@ -13,7 +13,6 @@ from quorumshift.domain.messages.execution import Execution
 from quorumshift.domain.messages.findings import failures, short
 from quorumshift.report.chronicle import (
     facts,
-    next_command,
     record,
     titled,
     word,
@@ -79,7 +78,7 @@ class Story(Chronicle):
                 {"task": short(one["task"]), "reason": one["reason"]}
                 for one in failures(self.document)
             ],
-            "next": next_command(found, self.document).partition("  ")[0],
+            "next": found["next"],
             "frames": frames[self._frames :],
             "news": list(map(_shown, worth_a_line(news[self._told_news :]))),
         }

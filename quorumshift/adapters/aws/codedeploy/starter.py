@@ -108,7 +108,8 @@ class CodeDeployStarter:
             return StartedDeployment(mine, adopted=True)
         raise Transient(
             f"CodeDeploy says that a deployment of {self._name} is running, but lists none "
-            f"({message(error)}); try again"
+            f"({message(error)}). If that lasts, the account may have reached its quota of "
+            "deployments: see Service Quotas"
         ) from error
 
     def _refuse_other(self, execution: str, named: Sequence[dict[str, Any]] = ()) -> str | None:

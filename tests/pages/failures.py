@@ -1,0 +1,287 @@
+"""Deployments that fail, each in another way, with the real state machines and functions.
+
+``make golden`` writes what they say into docs/when-it-fails.md.
+"""
+
+from __future__ import annotations
+
+import functools
+import io
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
+from unittest import mock
+
+from botocore.exceptions import ClientError
+
+from quorumshift.domain.description.checks import OwnCheck
+from quorumshift.domain.errors import ChangeRefused
+from quorumshift.domain.messages.execution import Execution, Place
+from quorumshift.report.chronicle import record
+from tests.crash.faults import read
+from tests.crash.world import World
+from tests.pages.blocks import ROOT
+from tests.tasks.aws import DEFINITION
+
+PAGE = ROOT / "docs" / "when-it-fails.md"
+MARK = "<!-- The rest is written by make golden, from tests/pages/failures.py. -->\n"
+NOTHING, UNDONE, LOOK = "Nothing was touched", "Its tasks hold all votes", "by hand"
+Prepare = Callable[[World], object]
+
+
+@dataclass(frozen=True)
+class Failure:
+    """What people must read, and what causes it.
+
+    ``name``: of the error.
+    ``seen``: a part of the evidence.
+    ``done``: a part of how things stand.
+    ``faults``: of the crash matrix (``tests/crash/faults.py``).
+    ``prepare``: what else is wrong with the world.
+    ``engine``: who deploys.
+    """
+
+    name: str
+    seen: str
+    done: str
+    faults: str = ""
+    prepare: Prepare = lambda _: None
+    engine: str = "codedeploy"
+
+
+def asked(**request: Any) -> Prepare:
+    return lambda world: world.request.update(request)
+
+
+def described(**settings: Any) -> Prepare:
+    return lambda world: setattr(world, "settings", replace(world.settings, **settings))
+
+
+def answers(call: str, answer: Callable[..., Any]) -> Prepare:
+    api, operation = call.split(":")
+    return lambda world: world.aws.operations.setdefault(api, {}).update({operation: answer})
+
+
+def refuses(call: str, code: str, message: str) -> Prepare:
+    operation = call.partition(":")[2].title().replace("_", "")
+
+    def refuse(**_: Any) -> None:
+        raise ClientError({"Error": {"Code": code, "Message": message}}, operation)
+
+    return answers(call, refuse)
+
+
+def both(*parts: Prepare) -> Prepare:
+    return lambda world: [part(world) for part in parts]
+
+
+def raft_refuses(step: str, why: str) -> Prepare:
+    return lambda world: setattr(world.raft, step, mock.Mock(side_effect=ChangeRefused(why)))
+
+
+def green_exits(world: World) -> None:
+    world.service.boot = lambda address: [  # ty: ignore[invalid-assignment] # instead of a node
+        world.service.end(task, "Essential container in task exited")
+        for task in world.service.tasks
+        if task.address == address
+    ]
+
+
+def the_build_fails(world: World) -> None:
+    builds = world.aws.source.builds.values()
+    world.hub.after(60, lambda: [setattr(one, "status", "FAILED") for one in builds])
+
+
+def a_person_deploys(at: float) -> Prepare:
+    def deploy(world: World) -> None:
+        if update := world.aws.operations["ecs"].get("update_service"):
+            update(
+                taskDefinition=f"{DEFINITION}11",
+                deploymentConfiguration={"lifecycleHooks": [], "alarms": {"enable": True}},
+            )
+        else:
+            world.engine.create("by hand", f"{DEFINITION}11", ignores_alarms=False)
+
+    return lambda world: world.hub.after(at, lambda: deploy(world))
+
+
+_CREATE = "codedeploy:create_deployment"
+_SMOKE = described(checks=(OwnCheck("smoke", function="orders-smoke"),))
+_NO = b'{"ok": false, "reason": "3 of 40 payments failed"}'
+FAILURES = {
+    "a key of the request is misspelt": Failure(
+        "InvalidRequest", "imag", NOTHING, "", asked(imag="v2")
+    ),
+    "the image is not there": Failure(
+        "InvalidRequest",
+        "v9",
+        NOTHING,
+        "",
+        both(asked(image="v9"), refuses("ecr:describe_images", "ImageNotFoundException", "none")),
+    ),
+    "the revision is not there": Failure(
+        "InvalidRequest", "sample:99", NOTHING, "", asked(taskDefinition="sample:99")
+    ),
+    "a freeze": Failure(
+        "DeploymentsFrozen", "until", NOTHING, "", described(freezes="Fri 00:00 - Mon 06:00")
+    ),
+    "another deployment is under way": Failure(
+        "DeploymentActive", "d-000000001", NOTHING, "", a_person_deploys(0)
+    ),
+    "the build fails": Failure(
+        "BuildFailed", "sample-build:0", NOTHING, "build@0", the_build_fails
+    ),
+    "the service is gone": Failure(
+        "MissingResource",
+        "sample-cluster",
+        NOTHING,
+        "",
+        answers("ecs:describe_services", lambda **_: {"services": []}),
+    ),
+    "access is denied": Failure(
+        "ClientError",
+        "ListTasks",
+        NOTHING,
+        "",
+        refuses("ecs:list_tasks", "AccessDeniedException", "not authorized"),
+    ),
+    "a token has expired": Failure(
+        "ClientError",
+        "token is expired",
+        NOTHING,
+        "",
+        refuses("ecs:list_tasks", "ExpiredTokenException", "the token is expired"),
+    ),
+    "AWS throttles": Failure(
+        "Transient",
+        "Rate exceeded",
+        NOTHING,
+        "",
+        refuses("ecs:list_tasks", "ThrottlingException", "Rate exceeded"),
+    ),
+    "CodeDeploy's role is missing": Failure(
+        "DeploymentRefused",
+        "cannot be assumed",
+        NOTHING,
+        "",
+        refuses(_CREATE, "InvalidRoleException", "the role cannot be assumed"),
+    ),
+    "the account has too many deployments": Failure(
+        "Transient",
+        "quota",
+        NOTHING,
+        "",
+        refuses(_CREATE, "DeploymentLimitExceededException", "too many in this account"),
+    ),
+    "no connection to ECS": Failure("Transient", "ecs.example", NOTHING, "outage:ecs@0.5+3600"),
+    "Lambda is down": Failure(
+        "Lambda.ServiceException", "out of order", NOTHING, "outage:lambda@0.5+30"
+    ),
+    "a voter is lost before the start": Failure("ClusterUnsafe", "10.0.0.1", NOTHING, "task@0.5"),
+    "etcd has no space": Failure("ClusterUnsafe", "NOSPACE", NOTHING, "nospace@0+600"),
+    "no node can be reached": Failure(
+        "ClusterUnsettled", "member list", NOTHING, "outage:raft@0.5+240"
+    ),
+    "an alarm": Failure("AlarmRang", "sample-5xx", UNDONE, "alarm@20+300"),
+    "green's tasks exit": Failure(
+        "TasksDoNotStart", "Essential container", UNDONE, "", green_exits
+    ),
+    "a voter is lost after the start": Failure("CheckFailed", "10.0.0.1", UNDONE, "task@4.5"),
+    "Raft admits nobody": Failure(
+        "CheckFailed", "too many learners", UNDONE, "", raft_refuses("admit", "too many learners")
+    ),
+    "Raft promotes nobody": Failure(
+        "CheckFailed",
+        "not in sync",
+        UNDONE,
+        "",
+        raft_refuses("promote", "not in sync with the leader"),
+    ),
+    "ECS is down for hours": Failure(
+        "CheckNotMade", "ecs.example", UNDONE, "outage:ecs@16.5+10800"
+    ),
+    "the alarms may not be read": Failure(
+        "ClientError",
+        "DescribeAlarms",
+        UNDONE,
+        "",
+        refuses("cloudwatch:describe_alarms", "AccessDenied", "not authorized"),
+    ),
+    "the nodes fall silent": Failure(
+        "ClusterInDanger", "member list", UNDONE, "outage:raft@48.5+240"
+    ),
+    "a hook may not answer": Failure(
+        "RolloutFailed",
+        "log of its function",
+        UNDONE,
+        "",
+        refuses(
+            "codedeploy:put_lifecycle_event_hook_execution_status",
+            "AccessDeniedException",
+            "not authorized",
+        ),
+    ),
+    "your own check says no": Failure(
+        "OwnCheckFailed",
+        "3 of 40 payments",
+        UNDONE,
+        "",
+        both(_SMOKE, answers("lambda:invoke", lambda **_: {"Payload": io.BytesIO(_NO)})),
+    ),
+    "nobody approves": Failure("NotApproved", "nobody approved", UNDONE, "", asked(approval=True)),
+    "it takes too long": Failure(
+        "DeadlinePassed",
+        "20 minutes",
+        UNDONE,
+        "",
+        both(asked(approval=True), described(deadline_minutes=20)),
+    ),
+    "a person stops it": Failure("StoppedByRequest", "AllowTraffic", UNDONE, "stop:deployment@66"),
+    "a newer deployment replaces it": Failure(
+        "StoppedForAnother", "execution replace", "It was rolled back", "replace@60"
+    ),
+    "somebody deploys past quorumshift": Failure(
+        "ReplacedByAnother", "took the place", "belong to it now", "", a_person_deploys(20), "ecs"
+    ),
+    "a person changes the listener": Failure(
+        "TrafficAstray", "no target group", LOOK, "misled@100+600"
+    ),
+    "the votes cannot go back": Failure(
+        "RollbackFailed", "d-000000001", LOOK, "stop:deployment@70 outage:raft@70+20000"
+    ),
+}
+
+
+@functools.cache
+def after(what: str) -> World:
+    """The world when everything has ended."""
+    failure = FAILURES[what]
+    world = World(read(failure.faults), engine=failure.engine)
+    failure.prepare(world)
+    world.run()
+    return world
+
+
+def told(what: str) -> tuple[Execution, Place]:
+    """What Step Functions knows of it in the end."""
+    one = after(what).first
+    end = one.ended
+    assert end is not None
+    execution = Execution(
+        one.arn, one.name, one.status, one.started, one.stopped, {}, end.error, end.cause
+    )
+    return execution, Place(one.state, dict(end.state))
+
+
+def table() -> str:
+    """In Markdown."""
+    rows = ["| what went wrong | name | what you read | next |", "| --- | --- | --- | --- |"]
+    for what in FAILURES:
+        found = record(*told(what), 0)
+        rows.append(f"| {what} | `{found['error']}` | {found['cause']} | `{found['next']}` |")
+    return "\n".join(rows) + "\n"
+
+
+if __name__ == "__main__":
+    by_hand = PAGE.read_text(encoding="utf-8").partition(MARK)[0]
+    PAGE.write_text(f"{by_hand}{MARK}\n{table()}", encoding="utf-8")
