@@ -47,7 +47,6 @@ _ELSEWHERE = {
     "abort": "stop",
     "apply": "deploy",
     "cancel": "stop",
-    "continue": "approve",
     "diff": "plan",
     "logs": "report",
     "promote": "approve",
@@ -96,6 +95,8 @@ def parser(only: str | None = None) -> argparse.ArgumentParser:
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code."""
     given = sys.argv[1:] if arguments is None else list(arguments)
+    if given[:1] == ["continue"]:  # AWS's word for it, with both engines
+        given[0] = "approve"
     verb = given[0] if given else ""
     if verb == "--version":
         from importlib.metadata import version  # reading it takes time

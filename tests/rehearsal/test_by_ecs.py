@@ -8,8 +8,10 @@ from pathlib import Path
 import pytest
 
 from quorumshift_rehearsal.used_actions import FILE
+from tests.browser import CHROMIUM
 from tests.infra.permissions.test_grants import Names, functions
 from tests.infra.template import Template, merged
+from tests.rehearsal.on_the_page import a_person_approves_and_then_stops
 from tests.rehearsal.test_every_verb import (
     a_deployment_that_is_rejected,
     a_node_is_replaced,
@@ -26,7 +28,8 @@ NAMES = Names("sample")
 def test_a_service_that_ecs_deploys_is_used_like_any_other(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with kept(tmp_path, monkeypatch, capsys, "--engine", "ecs") as stage:
+    web = ["--web"] if CHROMIUM else []
+    with kept(tmp_path, monkeypatch, capsys, "--engine", "ecs", *web) as stage:
         ended_as_documented(None, stage.result)
         assert [check["name"] for check in stage.result["hooks"]][-1] == "AfterAllowTraffic"
         while_nothing_runs(stage, tmp_path)
@@ -34,6 +37,8 @@ def test_a_service_that_ecs_deploys_is_used_like_any_other(
         a_node_is_replaced(stage, monkeypatch)
         a_rollback_that_is_stopped(stage, monkeypatch)
         a_deployment_that_is_rejected(stage, monkeypatch)
+        if web:
+            a_person_approves_and_then_stops(stage.described, tmp_path / "deploying")
         used = json.loads((Path(stage.result["logs"]) / FILE).read_text(encoding="utf-8"))
     assert ungranted(used) == {}
 

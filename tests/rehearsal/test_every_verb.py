@@ -35,8 +35,11 @@ from quorumshift.cli.action.aws_cli import History
 from quorumshift.cli.main import main, parser
 from quorumshift.cli.service import Service
 from quorumshift.cli.web_view import WebView
+from quorumshift.domain.handover.calls import NEW_IMAGE
 from quorumshift_rehearsal.samples import ETCD, ROOT
+from quorumshift_rehearsal.used_actions import FILE
 from tests.pages.blocks import blocks, commands
+from tests.rehearsal.on_the_page import a_rehearsal_is_watched
 from tests.rehearsal.quick import quick
 from tests.rehearsal.test_account_probes import Hurried
 from tests.rehearsal.test_rehearsal import ended_as_documented, nothing_is_left_in
@@ -52,8 +55,7 @@ WITHOUT_A_SERVICE = {"synth", "package", "raft", "schema", "complete"}
 """They ask nothing of AWS: tests/wheels, tests/report/test_documents.py, and in tests/cli
 test_raft_check.py and test_complete.py."""
 
-CHANGES = ("admit", "promote", "remove")
-"""Of the members. How many locks and moves of leadership there are depends on who leads."""
+READS = re.compile(r":(Get|List|Describe|BatchGet)")
 
 ENDS_AS_THE_PAGES_SAY = {
     "approve": 4,
@@ -138,6 +140,8 @@ def kept(
         subprocess.Popen(command, stdout=out, stderr=err, cwd=ROOT) as process,
     ):
         try:
+            if "--web" in options:
+                a_rehearsal_is_watched(told)
             until(lambda: "  logs: " in told.read_text() or process.poll() is not None, UP_SECONDS)
             variables = dict(re.findall(r"(AWS_\w+)=(\S+)", told.read_text()))
             assert "AWS_ENDPOINT_URL" in variables, told.read_text()[-4000:]
@@ -240,11 +244,27 @@ def while_nothing_runs(stage: Stage, folder: Path) -> None:
     assert page.startswith("No deployment is under way, so this plan assumes 3 new tasks.")
     plan = stage.json(0, "plan", "--goal", "green")
     assert plan["plan"]["decision"] == "step"
+    plan_foretells_what_was_called(stage, plan)
     answer = folder / "answer.json"
     told = stage.client("lambda").invoke(FunctionName="sample-observe", Payload=b"{}")
     answer.write_bytes(told["Payload"].read())
     again = stage.json(0, "plan", "--observation", str(answer))
     assert again["plan"] == plan["plan"]
+
+
+def plan_foretells_what_was_called(stage: Stage, plan: dict[str, Any]) -> None:
+    """The next deployment is like the rehearsed one: a new image, and nothing scales."""
+    used = json.loads((Path(stage.result["logs"]) / FILE).read_text(encoding="utf-8"))
+    frames = story_in(Path(stage.result["report"]))["frames"]
+    done = [frame["steps"] for frame in frames if "steps" in frame][-1]
+    did = Counter(step["step"].split()[0] for step in done)
+    called = {action for actions in used.values() for action in actions if not READS.search(action)}
+    called |= {f"raft:{kind}" for kind in did.keys() - {"lock", "release"}}
+    listed = (one["calls"] for one in plan["changes"] if one["onlyIf"] in ("", NEW_IMAGE))
+    # On a busy machine an election may make green lead, and then nobody has to.
+    assert {call for calls in listed for call in calls} == called | {"raft:transfer"}
+    foretold = Counter(row["step"]["kind"] for row in plan["plan"]["path"][1:])
+    assert all(did[kind] == foretold[kind] for kind in ("admit", "promote", "remove"))
 
 
 def users_that_are_led_to_nobody(stage: Stage) -> None:
@@ -302,10 +322,6 @@ def a_report(stage: Stage, name: str) -> None:
     rehearsed = story_in(Path(stage.result["report"]))
     assert rehearsed.pop("load")
     assert whole == rehearsed
-    done = [frame["steps"] for frame in whole["frames"] if "steps" in frame][-1]
-    did = Counter(step["step"].split()[0] for step in done)
-    foretold = Counter(row["step"]["kind"] for row in stage.json(0, "plan")["plan"]["path"][1:])
-    assert [did[change] for change in CHANGES] == [foretold[change] for change in CHANGES]
     told = stage.json(0, "report", "--file", str(file), "--share")
     assert told == {"file": str(file), "execution": name, "ending": "deployed"}
     everything = json.dumps(story_in(file))
@@ -449,7 +465,7 @@ def a_rollback_that_is_stopped(stage: Stage, monkeypatch: pytest.MonkeyPatch) ->
     assert "Install: reached. Follow the rest with: quorumshift watch release-42" in said
     assert page.startswith("Under way\n")
     a_person_says(stage, "approve", "approved by ada: as green as it gets")
-    page, _ = stage.run(0, "approve")
+    page, _ = stage.run(0, "continue")
     assert "was approved by ada: as green as it gets; users get the new version next" in page
     assert "was approved by ada: as green as it gets" in pressed(stage, "approve")
     found = until(lambda: traffic_shifts(stage), 60)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from quorumshift_rehearsal.samples import ETCD
+from tests.pages.blocks import blocks
 from tests.rehearsal.quick import quick
 from tests.rehearsal.test_rehearsal import rehearse
 
@@ -56,3 +57,15 @@ def test_a_bad_version_is_caught_when_a_tenth_of_the_users_has_it(tmp_path: Path
     assert hooks["AllowTraffic"]["reason"].startswith(why)
     assert (result["versionServed"], result["requests"]["failed"]) == ("1", 0)
     assert result["quorum"]["lostSeconds"] == 0
+
+
+def test_its_metrics_give_it_away_too(tmp_path: Path) -> None:
+    """With the check on the page, and what the load balancer measures."""
+    described = quick(ETCD, tmp_path)
+    (block,) = (one for one in blocks() if one.heading == "Green against blue")
+    described.write_text(described.read_text(encoding="utf-8") + block.text, encoding="utf-8")
+    given = ("--config", str(described), "--engine", "ecs", "--strategy", "canary:10%/120m")
+    code, result = rehearse("--fault", "slow-green", "--rate", "50", *given)
+    why = 'your check "response time" said no with 10 % of the traffic on green: not true for 2 min'
+    assert result["cause"].startswith(why), result
+    assert (code, result["versionServed"], result["requests"]["failed"]) == (3, "1", 0)

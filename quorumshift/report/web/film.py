@@ -14,6 +14,7 @@ from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import ClusterObservation, Node, Standing
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.reading import lag_of
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover.locks import is_locked
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
@@ -58,7 +59,7 @@ class Film:
     ``traffic``: ``{"blue", "green"}`` in percent.
     ``stages``: the deployment's stages, ``{"name", "status"}``.
     ``alarms``: the names of those in ALARM state.
-    ``nodes``: each node with its name, colour, zone, standing and lock.
+    ``nodes``: each node with its name, colour, zone, standing, lock, and lag in log entries.
     ``cluster``: ``{"leader", "term", "voters", "healthy", "quorum", "tolerance"}``.
     ``steps``: of the handover, all of them: ``{"step", "why", "tolerance", "noReturn"}``.
     ``votes``: how far it is: ``{"goal", "done", "crossed", "refused"}``; ``done`` counts steps.
@@ -208,7 +209,8 @@ class Film:
 def _node(
     node: Node, name: str, seen: ClusterObservation, leader: str, healthy: set[str]
 ) -> dict[str, Any]:
-    votes = node.standing is Standing.VOTER
+    votes, leading = node.standing is Standing.VOTER, seen.node(leader)
+    follows = node.report and node.standing is not Standing.OUTSIDE
     return {
         "name": name,
         "address": node.address,
@@ -217,6 +219,7 @@ def _node(
         "standing": node.standing.value,
         "leads": node.address == leader,
         "healthy": node.address in healthy if votes else node.ready,
+        "lag": lag_of(node, leading) if follows and leading and leading.report else None,
         "locked": is_locked(node, seen.at),
         "ended": node.task is None and not node.ready,
     }

@@ -86,6 +86,7 @@ def test_a_moment_of_a_deployment(page: Page, opened: Open) -> None:
     assert text(page, "quorum").startswith(
         "3 voters, 3 healthy; 2 must agree, so 1 may fail; b1 leads"
     )
+    assert "lag 0" in text(page, "nodes")
     page.get_by_label("Moment").press("End")
     assert text(page, "says") == "Deployed: task definition current"
     assert text(page, "cause").startswith("</script><script>alert(1)</script>")

@@ -152,6 +152,7 @@ function tile(node) {
     node.address === node.name ? null : make("span", {}, node.address), // a shared report has names alone
     node.zone ? make("span", {}, node.zone) : null,
     state ? make("span", { className: "state" }, state) : null,
+    node.lag == null ? null : make("span", { title: "Log entries behind the leader" }, `lag ${node.lag.toLocaleString("en")}`),
   );
 }
 

@@ -1,0 +1,68 @@
+"""The live page in a real Chromium, served by the command while real processes are deployed."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from awsstage.testing.service import until
+from tests.browser import chromium
+from tests.report.web.test_in_a_browser import WRITE_DOWN, shows, text
+
+if TYPE_CHECKING:
+    from playwright.sync_api import Page, Route
+
+
+@contextlib.contextmanager
+def opened(told: Path) -> Iterator[Page]:
+    """The page whose address a command writes into ``told``. Its first connection is lost."""
+    with chromium() as browser:
+        page = browser.new_page()
+        page.set_default_timeout(0)
+        held: list[Route] = []
+        page.route("**/events*", lambda route: held.append(route), times=1)
+        page.goto(until(lambda: re.search(r"page.*(http://\S+)\n", told.read_text()), 300)[1])
+        page.evaluate(WRITE_DOWN)
+        until(lambda: page.title() and held)[0].abort()  # Playwright only works when it is called
+        yield page
+        lost, back, *_ = page.evaluate("told")
+        assert "The page shows what was known before" in lost
+        assert back == ""
+
+
+def a_rehearsal_is_watched(told: Path) -> None:
+    with opened(told) as page:
+        shows(page, "says", "Deployed: sample")
+        assert "✔ promote g3" in text(page, "path")
+        assert " 0 failed" in text(page, "requests")
+        assert "ValidateRequest" in (page.locator("#log").text_content() or "")
+
+
+def a_person_approves_and_then_stops(described: Path, told: Path) -> None:
+    command = [sys.executable, "-m", "quorumshift.cli.main", "deploy", "--config", str(described)]
+    command += ["--yes", "--web", "--approval", "--deployment-config", "canary:10%/120m"]
+    with told.open("w") as file, subprocess.Popen(command, stdout=file, stderr=file) as process:
+        try:
+            with opened(told) as page:
+                shows(page, "checks", "a person must approve it")
+                press(page, "Approve")
+                shows(page, "says", "Users move to green")
+                press(page, "Stop")
+                shows(page, "says", "Rolled back: sample")
+                assert "stopped the rollout" in text(page, "cause")
+                assert "approved by" in text(page, "checks")
+            assert process.wait() == 3
+        finally:
+            process.kill()
+
+
+def press(page: Page, button: str) -> None:
+    """And answer its question with yes."""
+    page.locator("#actions").get_by_role("button", name=button).click()
+    page.keyboard.press("Tab")
+    page.keyboard.press("Enter")
