@@ -99,7 +99,7 @@ class _Recorder:
     def __init__(self, coverage: Any) -> None:
         self.coverage = coverage
         self.seconds: dict[str, float] = {}
-        self.failed = False
+        self.failed: set[str] = set()
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_protocol(self, item: pytest.Item) -> Iterator[None]:
@@ -113,7 +113,7 @@ class _Recorder:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         if report.failed:
-            self.failed = True
+            self.failed.add(report.nodeid.split("::")[0])
             print(report.nodeid, report.longreprtext, flush=True)
 
 
@@ -128,7 +128,7 @@ def _run(files: list[Path], kept: dict[Path, Path]) -> int:
     recorder = _Recorder(coverage)
     code = pytest.main([*arguments(files), "-o", "addopts="], plugins=[recorder])
     coverage.stop()
-    if code != 0 or recorder.failed:
+    if code not in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED):
         return 1
     data = coverage.get_data()
     told: dict[str, Any] = {
@@ -145,11 +145,11 @@ def _run(files: list[Path], kept: dict[Path, Path]) -> int:
         for line, tests in data.contexts_by_lineno(measured).items():
             for test in filter(None, tests):
                 told[test.split("::")[0]]["lines"][path][line].append(test)
-    for file in files:
-        of_file = told[str(file.relative_to(ROOT))]
+    for name in told.keys() - recorder.failed:  # what passed need not be measured again
+        file, of_file = ROOT / name, told[name]
         of_file["ran"] = {path: _digest([ROOT / path]) for path in of_file["lines"]}
         kept[file].write_text(json.dumps(of_file))
-    return 0
+    return int(code)
 
 
 def _shared() -> list[Path]:
