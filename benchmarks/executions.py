@@ -14,7 +14,7 @@ from quorumshift.domain.cluster.observation import Colour
 from quorumshift.states import ACT
 
 LONGEST_SECONDS = 180.0
-_RAFT_STEPS = ("admit", "promote", "transfer", "remove", "replaceAll")
+_RAFT_STEPS = ("admit", "promote", "transfer", "remove")
 
 
 @dataclass(frozen=True, slots=True)

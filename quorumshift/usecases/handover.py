@@ -174,10 +174,8 @@ class Handover:
             self._raft.promote(step.raft_id, via)
         elif step.kind is StepKind.TRANSFER:
             self._raft.transfer(step.raft_id, via)
-        elif step.kind is StepKind.REMOVE:
-            self._raft.remove(step.raft_id, via)
         else:
-            raise ChangeRefused(f"the Raft adapter cannot do {step.kind}")
+            self._raft.remove(step.raft_id, via)
 
 
 def _via(seen: ClusterObservation, asked_before: int) -> list[str]:

@@ -179,7 +179,6 @@ def dialects() -> st.SearchStrategy[Dialect]:
         learners_at_a_time=st.integers(0, 3),
         leadership_transfer=st.sampled_from([True, True, False]),
         removal=st.sampled_from([True, True, False]),
-        joint_consensus=st.booleans(),
         membership_list=st.sampled_from([True, True, True, False]),
         joins_need_every_voter=st.booleans(),
     )

@@ -76,8 +76,6 @@ class Dialect:
     """Whether leadership can be moved to a chosen voter."""
     removal: bool
     """Whether a member can be removed."""
-    joint_consensus: bool = False
-    """Whether all voters can be replaced in one change (dissertation, section 4.3)."""
     membership_list: bool = True
     """Whether the cluster tells its members."""
     joins_need_every_voter: bool = False

@@ -182,10 +182,8 @@ def is_done(step: Step, seen: ClusterObservation, policy: Policy) -> bool | None
         return node is None or standing is Standing.VOTER
     if step.kind is StepKind.REMOVE:
         return node is None or standing is Standing.OUTSIDE or node.raft_id != step.raft_id
-    if step.kind is StepKind.TRANSFER:
-        leader = read(seen, policy).leader
-        return None if leader is None else leader.address == step.address
-    return {voter.raft_id for voter in seen.voters} == set(step.voters)
+    leader = read(seen, policy).leader
+    return None if leader is None else leader.address == step.address
 
 
 def _are_locked(tasks: tuple[str, ...], seen: ClusterObservation, policy: Policy) -> bool:

@@ -92,13 +92,11 @@ class _PathWriter:
             self.voters.discard(node.address)
             why = f"{self._why_remove(node)} {self._arithmetic()}"
             self._step(StepKind.REMOVE, node.address, why)
-        elif operation.move is Move.TRANSFER:
+        else:
             capable = self.leader in self.situation.fully_capable
             why = "is leaving" if capable else "can only admit and promote members"
             self.leader = self._next_leader(operation.group)
             self._step(StepKind.TRANSFER, self.leader, f"The present leader {why}.")
-        else:
-            self._replace()
 
     def _admit(self, first: str) -> None:
         """Admit ``first`` if it is no member yet, then others while the Raft takes learners: they
@@ -114,20 +112,6 @@ class _PathWriter:
                 self.learners.add(address)
                 self._step(StepKind.ADMIT, address, "It will vote, and must learn the log first.")
                 slots -= 1
-
-    def _replace(self) -> None:
-        """Through joint consensus the goal votes at once, and with it the leader as long as it
-        leads."""
-        wanted = self.situation.wanted | {self.leader}
-        self._admit(min(wanted))
-        self.voters = set(wanted)
-        self.learners -= wanted
-        node = self.situation.nodes[self.leader]
-        voters = tuple(self.situation.nodes[at].raft_id or at for at in sorted(wanted))
-        text = "All voters change at once, through joint consensus."
-        self._add(
-            Step(StepKind.REPLACE_ALL, self.leader, node.raft_id, node.task, text, (), voters)
-        )
 
     def _pick(self, group: int, *, voting: bool, locked: bool) -> Node:
         """A node of the group with this standing. Members come first, then those that are ready,
@@ -227,5 +211,5 @@ _WHY_RELEASE = {
     LockCover.EITHER: "A quorum is left without it, whichever colour's unlocked tasks end.",
     LockCover.NONE: "Another vote needs the lock, or this one no longer does.",
 }
-_CHANGES = (StepKind.PROMOTE, StepKind.REMOVE, StepKind.TRANSFER, StepKind.REPLACE_ALL)
+_CHANGES = (StepKind.PROMOTE, StepKind.REMOVE, StepKind.TRANSFER)
 """Steps after which others vote or lead."""

@@ -316,14 +316,9 @@ def _what_to_wait_for(situation: Situation, here: PathRow, step: Step) -> str:
         return ""
     if is_forward(situation) and awaits_tasks(situation.observation, situation.goal):
         return missing_tasks_text(situation)
-    if step.kind is StepKind.REPLACE_ALL:
-        candidates = [at for at in here.learners if at in situation.goal.voters]
-    else:
-        candidates = [step.address] if step.kind in (StepKind.PROMOTE, StepKind.TRANSFER) else []
-    unfit = [
-        f"{at} {why}." for at in candidates if (why := situation.why_unfit(situation.nodes[at]))
-    ]
-    return " ".join(unfit)
+    if step.kind in (StepKind.PROMOTE, StepKind.TRANSFER) and (why := situation.why_unfit(node)):
+        return f"{step.address} {why}."
+    return ""
 
 
 def _only_cleans_up(here: PathRow, step: Step, node: Node) -> bool:

@@ -118,7 +118,6 @@ class Situation:
             ),
             transfer=self.dialect.leadership_transfer,
             removal=self.dialect.removal,
-            joint=self.dialect.joint_consensus,
             strict=self.dialect.joins_need_every_voter and not self.assume_admission,
             cover=cover,
             here=tuple(counts.voters for counts in self.start()) if refused else (),

@@ -18,7 +18,7 @@ class StepKind(StrEnum):
 
     ``ADMIT``: adds a learner. ``PROMOTE``: makes a learner a voter. ``TRANSFER``: moves leadership
     to a voter. ``REMOVE``: takes a member out of the cluster. ``LOCK``, ``RELEASE``: of ECS task
-    protection. ``REPLACE_ALL``: changes all voters at once, through joint consensus.
+    protection.
     """
 
     ADMIT = "admit"
@@ -27,7 +27,6 @@ class StepKind(StrEnum):
     REMOVE = "remove"
     LOCK = "lock"
     RELEASE = "release"
-    REPLACE_ALL = "replaceAll"
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,8 +45,6 @@ class Step:
     """Why it is done, as a sentence."""
     tasks: tuple[str, ...] = ()
     """The ARNs of all tasks that a lock or a release concerns."""
-    voters: tuple[str, ...] = ()
-    """The Raft ids of all voters after a ``REPLACE_ALL``."""
 
 
 RefusedSteps = frozenset[tuple[StepKind, str]]

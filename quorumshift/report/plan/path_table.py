@@ -44,8 +44,6 @@ def step_text(step: Step | None, nodes: Nodes) -> str:
         return "now"
     if step.kind in (StepKind.LOCK, StepKind.RELEASE):
         return f"{step.kind} {nodes.group([nodes.address(task) for task in step.tasks], {})}"
-    if step.kind is StepKind.REPLACE_ALL:
-        return "replace all"
     return f"{step.kind} {nodes[step.address]}"
 
 

@@ -41,7 +41,6 @@ PROBLEM = Problem(
     leftover=0,
     transfer=True,
     removal=True,
-    joint=False,
     strict=False,
     cover=LockCover.QUORUM,
 )

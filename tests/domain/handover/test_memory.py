@@ -26,8 +26,8 @@ WELL = fleet(3, 1)
 UNKNOWN = replace(WELL, membership=Membership.UNKNOWN)
 
 
-def step(kind: StepKind, address: str, *tasks: str, voters: tuple[str, ...] = ()) -> Step:
-    return Step(kind, address, f"id-{address}", f"task/{address}", "so", tasks, voters)
+def step(kind: StepKind, address: str, *tasks: str) -> Step:
+    return Step(kind, address, f"id-{address}", f"task/{address}", "so", tasks)
 
 
 def at(seen: ClusterObservation, seconds: float) -> ClusterObservation:
@@ -77,13 +77,6 @@ def test_a_step_is_done_when_a_look_shows_it(
 def test_another_member_at_the_address_is_not_the_removed_one() -> None:
     other = replace(step(StepKind.REMOVE, "b2"), raft_id="id-of-before")
     assert is_done(other, fleet(3, 1), POLICY) is True
-
-
-def test_replace_all_is_done_when_exactly_these_vote() -> None:
-    """In joint consensus ``voters`` are Raft ids."""
-    wanted = step(StepKind.REPLACE_ALL, "b1", voters=("id-b1", "id-b2", "id-b3"))
-    assert is_done(wanted, WELL, POLICY) is True
-    assert is_done(replace(wanted, voters=("id-b1", "id-b2")), WELL, POLICY) is False
 
 
 def test_a_release_is_done_when_its_tasks_have_no_lock_of_ours() -> None:

@@ -18,7 +18,7 @@ from quorumshift.domain.cluster.observation import (
     NodeCapabilities,
     Standing,
 )
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.reading import read
 from quorumshift.domain.handover.path import find_path
 from quorumshift.domain.handover.planner import goal_for, plan
@@ -69,13 +69,6 @@ def test_each_path_passes_one_mixed_configuration() -> None:
         mixed = {(row.blue, row.green) for row in path if row.mixed}
         assert len(mixed) == 1, f"{size}: {route(path)}"
         assert sum(row.point_of_no_return for row in path) == 1
-
-
-def test_joint_consensus_changes_all_at_once_if_the_locks_allow_it() -> None:
-    dialect = Dialect("openraft", 5, leadership_transfer=True, removal=True, joint_consensus=True)
-    observation = fleet(3, 5, desired=5)
-    path = plan(observation, goal_for(observation, Colour.GREEN), dialect, Policy()).path
-    assert route(path) == "3/0 1/5 1/5G 0/5G"
 
 
 def test_one_task_cannot_be_locked_at_all() -> None:

@@ -129,7 +129,7 @@ def check_path(found: Plan, policy: Policy, desired: int) -> None:
         assert len(after.locked) <= max(desired, len(before.locked))
         changed = set(before.voters) ^ set(after.voters)
         assert after.step is not None
-        assert len(changed) <= 1 or after.step.kind is StepKind.REPLACE_ALL
+        assert len(changed) <= 1
         if changed and found.cover is LockCover.QUORUM:
             check_locks(before, after, desired)
 

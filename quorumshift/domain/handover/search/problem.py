@@ -72,8 +72,6 @@ class Problem:
     """Whether leadership can be moved."""
     removal: bool
     """Whether members can be removed."""
-    joint: bool
-    """Whether all voters can be replaced at once."""
     strict: bool
     """Whether the Raft admits nobody while a voter is unhealthy."""
     cover: LockCover
@@ -94,7 +92,6 @@ class Move(StrEnum):
     PROMOTE = "promote"
     TRANSFER = "transfer"
     REMOVE = "remove"
-    REPLACE = "replace"
 
 
 class Operation(NamedTuple):

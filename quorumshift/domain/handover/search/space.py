@@ -27,7 +27,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.handover.search.layout import COUNTER, TOTAL, Layout
 from quorumshift.domain.handover.search.problem import (
     AFTER_TRANSFER,
@@ -139,9 +138,6 @@ class Space(Layout):
         for operation, after, extra in self._change_edges(state, weakest):
             if self.uncovered(after) > uncovered:
                 continue
-            joint = operation.move is Move.REPLACE and self.problem.cover is not LockCover.NONE
-            if joint and missing < self._joint_missing(operation.group, state):
-                continue
             yield operation, after, price + extra
 
     def _lock_edges(self, state: int, uncovered: int, price: int) -> Iterator[Edge]:
@@ -196,10 +192,8 @@ class Space(Layout):
                     yield Operation(move, at, locked=True), after - locked_node_votes, price
                 if locked < voters:
                     yield Operation(move, at), after, price
-            elif move is Move.TRANSFER:
-                yield Operation(move, at), after, price
             else:
-                yield Operation(move, at), self._relock(after), price
+                yield Operation(move, at), after, price
 
     def _known_edges(self, plain: int, weakest: int) -> list[PlainEdge]:
         key = (plain, weakest)
@@ -239,8 +233,6 @@ class Space(Layout):
                 entry = self._enter(voters - one, votes, weakest)
                 if entry is not None:
                     yield Move.REMOVE, at, plain - one, price + entry
-        if self.problem.joint and not (here_and_now and StepKind.REPLACE_ALL in leader.refused):
-            yield from self._replace_edge(plain, votes, weakest, price)
 
     def _may_promote(self, group: NodeGroup, leader: NodeGroup, votes: Votes) -> bool:
         return group.healthy and (group.learner or self._may_admit(leader, votes))
@@ -279,58 +271,6 @@ class Space(Layout):
         level = min(votes.tolerance - weakest, LEVELS - 1)
         return AT_TOLERANCE[level] + (MIXED if votes.mixed else 0)
 
-    # Joint consensus (dissertation, section 4.3)
-
-    def _replace_edge(
-        self, plain: int, votes: Votes, weakest: int, price: int
-    ) -> Iterator[PlainEdge]:
-        """All voters change to the goal at once. A leader that should leave is removed later.
-
-        During the change a majority of the old and of the new voters must agree, so the loss of
-        either colour would stop the cluster.
-        """
-        leading = self.leader(plain)
-        closed = self.problem.strict and votes.healthy < votes.total
-        if closed or not self.groups[leading].fully_capable:
-            return
-        wanted = self.goal_voters
-        if not self.groups[leading].goal:
-            wanted += 1 << self.voters_at[leading]
-        before = plain & self.voters_mask
-        changed = joining = 0
-        for group, at in zip(self.groups, self.voters_at, strict=True):
-            gain = (wanted >> at & COUNTER) - (before >> at & COUNTER)
-            if gain > 0 and not group.healthy:
-                return
-            changed += abs(gain)
-            joining += max(0, gain)
-        entry = self._enter(wanted, votes, weakest)
-        if entry is not None and changed > 1 and joining <= self.problem.learners:
-            mixed = 0 if self.votes(wanted).mixed else MIXED
-            yield Move.REPLACE, leading, plain - before + wanted, price + entry + mixed
-
-    def _joint_missing(self, leading: int, state: int) -> int:
-        """How many locks the new voters are short of a quorum while both configurations count."""
-        total = locked = 0
-        for at, group in enumerate(self.groups):
-            if group.goal or at == leading:
-                total += group.size
-                if group.healthy:
-                    locked += state >> self.locked_at[at] & COUNTER
-                    locked += state >> self.others_at[at] & COUNTER
-        return max(0, quorum(total) - locked)
-
-    def _relock(self, state: int) -> int:
-        """The state with its locks counted anew after a replacement. The same nodes are locked, but
-        others of them vote."""
-        for at in range(len(self.groups)):
-            voters = state >> self.voters_at[at] & COUNTER
-            locked = state >> self.locked_at[at] & COUNTER
-            others = state >> self.others_at[at] & COUNTER
-            gain = min(voters, locked + others) - locked
-            state += gain * (self.lock_voter[at] - self.lock_other[at])
-        return state
-
     # The least that a path from here can cost
 
     def remaining(self, state: int, weakest: int) -> int | None:
@@ -342,8 +282,6 @@ class Space(Layout):
         steps = state >> self.astray_at & TOTAL
         steps += max(0, self.goal_locks - (state >> self.held_at & TOTAL))
         repair = max(0, self.missing(state) - self.goal_unlockable)
-        if self.problem.joint:
-            repair = min(repair, 1)  # one replacement may make up for several missing locks
         return plain + steps * OPERATION + repair * UNLOCKED_QUORUM
 
     def _best_plain(self, plain: int, weakest: int) -> int | None:
