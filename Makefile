@@ -7,7 +7,7 @@ RUN := .venv/bin
 # rehearsal or a test compiles its libraries anew, which takes most of the machine.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: rehearse test check unit soak mutants golden libraries dist proto synth package bench clean
+.PHONY: rehearse test check unit soak etcds mutants golden libraries dist proto synth package bench clean
 
 rehearse:
 	@scripts/setup.sh rehearsal infra
@@ -40,6 +40,11 @@ soak:
 	@scripts/setup.sh rehearsal infra workflows dev
 	$(RUN)/python -m tests.crash $(ARGS)
 
+# The tests of etcd's adapter against the servers of these Debian releases (docs/etcd.md).
+etcds:
+	@scripts/setup.sh rehearsal infra workflows dev
+	scripts/etcds.sh $(or $(ARGS),trixie sid)
+
 # After a change of workflows/: renders the golden files that the infrastructure deploys.
 # After a change of a message: writes the failures in docs/when-it-fails.md.
 golden:
@@ -58,11 +63,13 @@ dist:
 	@scripts/setup.sh dev
 	$(RUN)/uv build --quiet --wheel --all-packages --out-dir dist
 
-# After a change of game_relay.proto.
+# After a change of a .proto file.
 proto: RELAY := quorumshift/adapters/raft/snaketron
+proto: ETCD := quorumshift/adapters/raft/etcd
 proto:
 	@scripts/setup.sh dev
 	$(RUN)/python -m grpc_tools.protoc -I $(RELAY) --python_out=$(RELAY) --pyi_out=$(RELAY) game_relay.proto
+	$(RUN)/python -m grpc_tools.protoc -I $(ETCD) --python_out=$(ETCD) --pyi_out=$(ETCD) wire.proto
 
 synth:
 	@scripts/setup.sh infra

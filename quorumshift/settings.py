@@ -88,6 +88,8 @@ class Settings:
     """Where the nodes talk to each other."""
     recovery_port: int = _described("raft.recovery_port", 0)
     """Where a task can be asked to start its member again alone; 0: nowhere."""
+    raft_grpc: bool = _described("raft.grpc", default=False)
+    """Whether etcd is asked over gRPC."""
     raft_tls: str = _described("raft.tls", TLS_OFF)
     """How to connect to etcd."""
     raft_tls_name: str = _described("raft.tls_name", "")

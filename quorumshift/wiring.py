@@ -439,7 +439,8 @@ class Wiring:
         from quorumshift.adapters.raft.etcd.snapshot import EtcdSnapshots
         from quorumshift.usecases.snapshots import Snapshots
 
-        source = EtcdSnapshots(EtcdClient(self.settings.raft_port, self.access))
+        settings = self.settings
+        source = EtcdSnapshots(EtcdClient(settings.raft_port, self.access, grpc=settings.raft_grpc))
         return Snapshots(self.observer, source, self._saved, self.policy)
 
     @property

@@ -35,7 +35,8 @@ class CannotBuild(Exception):
 
 def needs_libraries(configuration: Configuration) -> bool:
     """Whether the functions of the service need libraries that are not in Lambda's runtime."""
-    return configuration.raft.dialect == "snaketron" or configuration.discovery.kind == "postgres"
+    raft = configuration.raft
+    return raft.grpc or raft.dialect == "snaketron" or configuration.discovery.kind == "postgres"
 
 
 def build(root: Path, target: Path, architecture: str = "arm64") -> Path:

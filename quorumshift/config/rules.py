@@ -193,6 +193,8 @@ def _check_access(configuration: Configuration, origin: Origin) -> None:
     if raft.dialect != "etcd" and raft.snapshot_days:
         why = "it saves the data of etcd"
         origin.refuse("raft.snapshot_days", f'needs raft.dialect = "etcd": {why}')
+    if raft.grpc and raft.dialect != "etcd":
+        origin.refuse("raft.grpc", 'needs raft.dialect = "etcd": the others have no choice')
     if raft.dialect == "snaketron":
         for name, given in (("tls", raft.tls != TLS_OFF), ("secret", raft.secret)):
             if given:

@@ -17,7 +17,7 @@ def _etcd(settings: Settings, _registry: NodeRegistry | None, access: Access | N
     from quorumshift.adapters.raft.etcd.client import EtcdClient
     from quorumshift.adapters.raft.etcd.control import EtcdRaft
 
-    client = EtcdClient(settings.raft_port, access)
+    client = EtcdClient(settings.raft_port, access, grpc=settings.raft_grpc)
     return EtcdRaft(client, peer_port=settings.raft_peer_port)
 
 

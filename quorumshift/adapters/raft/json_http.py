@@ -21,10 +21,10 @@ from quorumshift.adapters.deadline import Deadline, DeadlineReader
 from quorumshift.adapters.raft.calls import LONGEST_TEXT, NoReply, NotSent
 from quorumshift.adapters.raft.security import NONE, Security
 
-_MOST_BYTES = 1 << 20
+MOST_BYTES = 1 << 20
 """More than any message to us needs: a member takes about 150 bytes, a piece of a snapshot 44
 kB."""
-_CONNECTS_SECONDS = 5.0
+CONNECTS_SECONDS = 5.0
 _STRANGER = "does something else listen there?"
 _UNUSABLE = (OSError, http.client.HTTPException, ValueError, RecursionError)
 """What is raised for an answer that is not JSON, or not complete."""
@@ -32,6 +32,9 @@ _UNUSABLE = (OSError, http.client.HTTPException, ValueError, RecursionError)
 
 class TooSlow(NoReply):
     """The answer had begun, and did not end in time."""
+
+    def __init__(self, seconds: float) -> None:
+        super().__init__(f"the answer was not complete after {seconds:.0f} s")
 
 
 class Closed(NoReply):
@@ -89,15 +92,14 @@ def post(
     :class:`~quorumshift.adapters.raft.calls.NoReply`, with a reason for people.
     """
     deadline = Deadline(seconds)
-    connects = Deadline(min(seconds, _CONNECTS_SECONDS)) if isinstance(body, Upload) else deadline
-    connection = _connected(address, port, connects, security)
+    connects = Deadline(min(seconds, CONNECTS_SECONDS)) if isinstance(body, Upload) else deadline
+    connection = connected(address, port, connects, security)
     with contextlib.closing(connection):
         try:
             response = _asked(connection, method, path, body, deadline, security.token)
             return _read(response, strict=strict)
         except _UNUSABLE as error:
-            kind = Closed if isinstance(error, ConnectionError) else NoReply
-            raise kind(f"no usable answer on port {port} ({_reason(error)})") from None
+            raise no_reply(port, error) from None
 
 
 def stream(
@@ -109,21 +111,27 @@ def stream(
     complete: the caller must know its end.
     """
     deadline = Deadline(seconds)
-    connects = Deadline(min(seconds, _CONNECTS_SECONDS))
-    connection = _connected(address, port, connects, security)
+    connects = Deadline(min(seconds, CONNECTS_SECONDS))
+    connection = connected(address, port, connects, security)
     with contextlib.closing(connection):
         try:
             asked = _asked(connection, "POST", path, {}, deadline, security.token)
             with contextlib.closing(asked) as response:
-                while line := response.readline(_MOST_BYTES):
+                while line := response.readline(MOST_BYTES):
                     message = json.loads(line)
                     if "result" not in message:
                         raise ValueError(str(message.get("error") or message)[:LONGEST_TEXT])
                     yield message["result"]
         except TimeoutError:
-            raise TooSlow(f"the answer was not complete after {seconds:.0f} s") from None
+            raise TooSlow(seconds) from None
         except _UNUSABLE as error:
-            raise NoReply(f"no usable answer on port {port} ({_reason(error)})") from None
+            raise no_reply(port, error) from None
+
+
+def no_reply(port: int, error: Exception) -> NoReply:
+    """What to raise if this went wrong after the connection was made."""
+    kind = Closed if isinstance(error, ConnectionError) else NoReply
+    return kind(f"no usable answer on port {port} ({_reason(error)})")
 
 
 def speaks_tls(address: str, port: int, seconds: float) -> bool:
@@ -143,9 +151,13 @@ def speaks_tls(address: str, port: int, seconds: float) -> bool:
         return False
 
 
-def _connected(
+def connected(
     address: str, port: int, deadline: Deadline, security: Security
 ) -> http.client.HTTPConnection:
+    """A connection on which nothing was sent yet. Raises ``NotSent``."""
+    token = security.token
+    if not (token.isascii() and token.isprintable()):  # a library's own error would quote it
+        raise NotSent("the token has characters that no header may have, such as a line break")
     try:
         connection = http.client.HTTPConnection(address, port, timeout=deadline.left())
         connection.connect()
@@ -172,8 +184,6 @@ def _asked(
     token: str,
 ) -> http.client.HTTPResponse:
     """The response, whose body is still to be read."""
-    if not (token.isascii() and token.isprintable()):  # http.client's own error would quote it
-        raise NotSent("the token has characters that no header may have, such as a line break")
     connection.sock.settimeout(deadline.left())
     headers = {"Authorization": token} if token else {}
     if isinstance(body, Upload):
@@ -205,16 +215,16 @@ def _in_time(
 
 def _read(response: http.client.HTTPResponse, *, strict: bool) -> JsonResponse:
     with contextlib.closing(response):
-        text = response.read(_MOST_BYTES)
+        text = response.read(MOST_BYTES)
     try:
         parsed = json.loads(text)
     except ValueError:
         parsed = None
     if isinstance(parsed, dict):
         return JsonResponse(response.status, parsed)
-    if strict:
-        raise ValueError(f"HTTP {response.status}, and no JSON object: {_STRANGER}")
     said = text[:LONGEST_TEXT].decode(errors="replace").strip()
+    if strict:
+        raise ValueError(f"HTTP {response.status}, and no JSON object: {_STRANGER} {said[:60]!r}")
     return JsonResponse(response.status, {"error": said} if said else {})
 
 

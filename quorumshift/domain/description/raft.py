@@ -32,6 +32,8 @@ class Raft:
     """Where the nodes talk to each other."""
     recovery_port: int = key(0, least=0, most=65535)
     """Where a task can be asked to start its member again alone (docs/recovery.md); 0: nowhere."""
+    grpc: bool = key(False)
+    """Whether etcd is asked over gRPC, and not through its JSON gateway."""
     tls: str = key(TLS_OFF, **one_of(TLS))
     """How the functions connect to etcd."""
     tls_name: str = key("", pattern=r"|[A-Za-z0-9*.-]{1,253}", says="a host name, or empty")

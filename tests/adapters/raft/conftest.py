@@ -61,6 +61,13 @@ def secured_etcd(
 
 
 @pytest.fixture
+def grpc_etcd(etcd: EtcdBench) -> EtcdBench:
+    """The same, and the adapter speaks gRPC."""
+    etcd.speak_grpc()
+    return etcd
+
+
+@pytest.fixture
 def snaketron() -> Iterator[RelayBench]:
     """Three gRPC servers before a cluster in memory that has a leader."""
     with contextlib.closing(RelayBench()) as bench:
@@ -92,7 +99,15 @@ def ready(bench: HttpBench) -> Iterator[HttpBench]:
 
 
 @pytest.fixture(
-    params=["memory", "etcd", "secured_etcd", "snaketron", "http_nodes", "confirming_http_nodes"]
+    params=[
+        "memory",
+        "etcd",
+        "secured_etcd",
+        "grpc_etcd",
+        "snaketron",
+        "http_nodes",
+        "confirming_http_nodes",
+    ]
 )
 def bench(request: pytest.FixtureRequest) -> RaftBench:
     """A fresh cluster of three voters: in memory, in memory behind real gRPC and HTTP, and real

@@ -1,8 +1,8 @@
 """Asks the etcds of one service, with TLS and a user where they want that.
 
 With authentication on, etcd refuses a request without a user, or with an old token, before it does
-anything. Then we sign in, and send the request again. Signing in needs a quorum, and reading a
-status does not, so nobody signs in before etcd asks for it.
+anything. Then we sign in, and send the request again. Signing in needs a quorum, so
+nobody signs in before etcd asks for it.
 
 From 3.5.28 on even a status needs a user. A learner signs nobody in, and knows only tokens that
 were given out after it was admitted: they reach it through the log, and are in no snapshot. So we
@@ -22,14 +22,14 @@ from quorumshift.adapters.raft.json_http import JsonResponse
 from quorumshift.adapters.raft.security import Access, Security
 
 _NO_USER = "user name is empty"
-_DENIED = "permission denied"
-"""Said to nobody in particular, too: if etcd wants certificates, a request without a token belongs
-to the user that the certificate of etcd's own gateway names, who is usually none."""
+_DENIED = ("permission denied", "user name not found")
+"""Said before we have signed in, too, if etcd wants certificates: it then looks for a user with a
+certificate's name. The second is what 3.5.30 answers to a status."""
 _OLD_TOKEN = "invalid auth token"
 _NO_USERS = "authentication is not enabled"
 """Somebody has switched it off. Then a token is refused, and everybody may do everything."""
 _LEARNER = "not supported for learner"
-_REFUSALS = (_NO_USER, _DENIED, _OLD_TOKEN, "authentication failed")
+_REFUSALS = (_NO_USER, *_DENIED, _OLD_TOKEN, "authentication failed")
 _SIGN_IN, _RANGE = "/v3/auth/authenticate", "/v3/kv/range"
 _ANY_KEY = {"key": "AA==", "limit": "1", "serializable": True, "count_only": True}
 _SIGNS_IN_SECONDS = 3.0
@@ -38,9 +38,14 @@ _SIGNS_IN_SECONDS = 3.0
 
 class EtcdClient:
     """``port``: where the members are asked, the same on every node. ``access``: how they let us
-    in; ``None``: they let everybody in, over plain HTTP."""
+    in; ``None``: they let everybody in, without TLS. ``grpc``: not through the JSON gateway."""
 
-    def __init__(self, port: int, access: Access | None = None) -> None:
+    def __init__(self, port: int, access: Access | None = None, *, grpc: bool = False) -> None:
+        self._wire: Any = json_http
+        if grpc:  # only then do the functions have its libraries
+            from quorumshift.adapters.raft.etcd import grpc as wire
+
+            self._wire = wire
         self.port = port
         self._access = access or Access()
         self.speaks_tls = self._access.speaks_tls
@@ -64,7 +69,7 @@ class EtcdClient:
         sign in first, it takes a few seconds more."""
         self.refresh()
         used = self._access.security
-        said = json_http.post(address, self.port, path, body, seconds, used)
+        said = self._wire.post(address, self.port, path, body, seconds, used)
         if said.ok or not self.has_user or not _wants_user(said.message, used.token):
             if said.ok and used.token and not said.body.get("isLearner"):
                 self._doors[address] = None
@@ -74,12 +79,12 @@ class EtcdClient:
             refusal = self._sign_in_elsewhere(used, refusal)
         if refusal:
             return refusal
-        return json_http.post(address, self.port, path, body, seconds, self._access.security)
+        return self._wire.post(address, self.port, path, body, seconds, self._access.security)
 
     def stream(self, address: str, path: str, seconds: float) -> Iterator[Mapping[str, Any]]:
         """See :func:`~quorumshift.adapters.raft.json_http.stream`."""
         self.refusal(address, _SIGNS_IN_SECONDS)  # signs in if etcd wants that
-        yield from json_http.stream(address, self.port, path, seconds, self._access.security)
+        yield from self._wire.stream(address, self.port, path, seconds, self._access.security)
 
     def refusal(self, address: str, seconds: float) -> str:
         """What the node says against our user; empty: nothing. It is asked for a key from its own
@@ -99,9 +104,11 @@ class EtcdClient:
             known = self._access.known
             user = {"name": known.username, "password": known.password}
             try:
-                said = json_http.post(address, self.port, _SIGN_IN, user, _SIGNS_IN_SECONDS, plain)
+                said = self._wire.post(address, self.port, _SIGN_IN, user, _SIGNS_IN_SECONDS, plain)
             except NoReply as error:
-                raise NotSent(f"nobody could sign in ({error})") from None
+                raise NotSent(
+                    f"it runs, but did not sign us in, which needs a quorum: {error}"
+                ) from None
             if not said.ok and _NO_USERS not in said.message:
                 return said
             self._access.security = replace(plain, token=str(said.body.get("token") or ""))
@@ -127,5 +134,10 @@ def refuses_us(said: str) -> bool:
     return any(text in said for text in _REFUSALS)
 
 
+def lacks_token(said: str) -> bool:
+    """Whether a learner may have said this because no voter has given us a token that it knows."""
+    return _LEARNER in said or _OLD_TOKEN in said
+
+
 def _wants_user(said: str, token: str) -> bool:
-    return _NO_USER in said or _OLD_TOKEN in said or (_DENIED in said and not token)
+    return any(text in said for text in (_NO_USER, _OLD_TOKEN, *(() if token else _DENIED)))

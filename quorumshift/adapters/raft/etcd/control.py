@@ -1,4 +1,4 @@
-"""etcd 3.5 and later, asked and changed through its JSON gateway.
+"""etcd 3.5 and later, asked and changed through its JSON gateway or over gRPC.
 
 How its server changes members (``server/etcdserver/server.go``, and seen on 3.5.1):
 

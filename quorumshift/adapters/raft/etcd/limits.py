@@ -8,6 +8,13 @@ from collections.abc import Iterator, Sequence
 from quorumshift.adapters.raft.etcd.view import OLDEST, EtcdStatus
 from quorumshift.adapters.raft.statuses import NoStatus, tls_troubles
 
+_NEED_GRPC = {
+    "404 page not found": "The nodes have no JSON gateway.",
+    "CommonName of client": "With authentication on, etcd's JSON gateway refuses every client "
+    "whose certificate has a common name.",
+}
+"""What etcd answers, in plain text → what that means."""
+
 
 def unworkable(
     statuses: Sequence[EtcdStatus], silent: Sequence[NoStatus], *, confirmed: bool, has_user: bool
@@ -31,6 +38,9 @@ def unworkable(
         )
     if not statuses:
         found += tls_troubles(silent)
+        for sign, why in _NEED_GRPC.items():
+            if any(sign in one.why for one in silent):
+                found.append(f"{why} Set raft.grpc = true, and deploy the stacks again.")
     return tuple(found)
 
 

@@ -7,7 +7,7 @@ How etcd's server behaves, and what this adapter makes of it:
 - A learner answers its status, its own member list and serializable reads, and refuses the rest.
 - ``linearizable`` in a request for the member list is new in 3.5. Older versions answer from
   memory, which confirms nothing, so this adapter cannot work with such a cluster.
-- With authentication on, everybody may read the member list, and before 3.5.28 the status. Every
+- With authentication on, before 3.5.28 everybody may read the member list and the status. Every
   change needs a user. So does a serializable read of one key, which costs no quorum and changes
   nothing; that is how we test.
 - A listener that only speaks TLS closes the connection without an answer.
@@ -21,7 +21,7 @@ from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import replace
 
 from quorumshift.adapters.raft.calls import NoReply, NotSent
-from quorumshift.adapters.raft.etcd.client import EtcdClient, refuses_us
+from quorumshift.adapters.raft.etcd.client import EtcdClient, lacks_token, refuses_us
 from quorumshift.adapters.raft.etcd.limits import unworkable
 from quorumshift.adapters.raft.etcd.view import (
     EtcdStatus,
@@ -64,6 +64,7 @@ class EtcdNodes:
             return view
         with ThreadPoolExecutor(max_workers=len(asked)) as pool:
             answers = list(pool.map(self.ask, asked))
+            answers = list(pool.map(self._ask_again, asked, answers))
         statuses = [answer for answer in answers if isinstance(answer, EtcdStatus)]
         silent = [answer for answer in answers if isinstance(answer, NoStatus)]
         apart = founders(statuses)
@@ -83,6 +84,11 @@ class EtcdNodes:
             )
         members, doubts = with_addresses(confirmed, statuses)
         return RaftView(members, Membership.CONFIRMED, reports(statuses), doubts, limits, apart)
+
+    def _ask_again(self, address: str, said: EtcdStatus | NoStatus) -> EtcdStatus | NoStatus:
+        """A learner may have been asked before any voter had signed us in."""
+        early = isinstance(said, NoStatus) and lacks_token(said.why)
+        return self.ask(address) if early else said
 
     def ask(self, address: str) -> EtcdStatus | NoStatus:
         """What the node says of itself, or why it counts as silent."""

@@ -21,11 +21,14 @@ from quorumshift.adapters.raft.calls import NoReply, NotSent
 from quorumshift.adapters.raft.etcd.client import EtcdClient
 from quorumshift.adapters.raft.etcd.control import EtcdRaft
 from quorumshift.adapters.raft.security import Access, NodeCredentials
+from quorumshift_rehearsal.service.etcd import BINARY
 from tests.adapters.raft.bench import leader, until
-from tests.adapters.raft.etcd.strangers import listening, losing_replies
+from tests.adapters.raft.etcd.strangers import listening, losing_grpc_replies, losing_replies
 
 CLIENT, PEER = 2379, 2380
 ROOT = Path(__file__).parents[4]
+ETCD = os.environ.get("QUORUMSHIFT_TEST_ETCD") or str(BINARY)
+"""The server that is tested; ``make etcds`` names others."""
 ROOT_USER = {"username": "root", "password": "not-a-secret"}
 """The tests' own."""
 
@@ -43,7 +46,7 @@ class Authority:
         """For an etcd that speaks TLS alone, and wants certificates of everybody."""
         pair = self._directory / f"{address}.pem"
         # Its peers see it at 127.0.0.1, from where every connection on loopback comes.
-        issued = self._ca.issue_cert(address, "127.0.0.1")
+        issued = self._ca.issue_cert(address, "127.0.0.1", common_name="etcd")
         issued.private_key_and_cert_chain_pem.write_to_path(str(pair))
         files = {"cert-file": pair, "key-file": pair, "trusted-ca-file": self.file}
         return {
@@ -54,9 +57,9 @@ class Authority:
             "bcrypt-cost": "4",
         }
 
-    def credentials(self, **others: str) -> NodeCredentials:
+    def credentials(self, common_name: str | None = None, **others: str) -> NodeCredentials:
         """Of a client."""
-        issued = self._ca.issue_cert("client.example")
+        issued = self._ca.issue_cert("client.example", common_name=common_name)
         (chain,) = issued.cert_chain_pems
         return NodeCredentials(
             ca=self.file.read_text(),
@@ -91,6 +94,7 @@ class EtcdBench:
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
         self._exits = contextlib.ExitStack()
         self._aliases = 0
+        self._grpc = False
         self._has_users = False
         self.authority = Authority(directory) if secured else None
         self._scheme = "https" if secured else "http"
@@ -102,6 +106,11 @@ class EtcdBench:
         self.voters = tuple(self._block.task(number) for number in range(size))
         for address in self.voters:
             self.start(address, self.voters, "new")
+
+    def speak_grpc(self) -> None:
+        """Have the adapter do so from now on, without TLS."""
+        self._grpc = True
+        self.control = EtcdRaft(EtcdClient(CLIENT, grpc=True))
 
     def wait_ready(self) -> None:
         """Wait until all voters agree on a leader."""
@@ -145,6 +154,7 @@ class EtcdBench:
         }
         self._processes[address] = self._spawner.python(
             "tests.adapters.raft.etcd.process",
+            ETCD,
             *(f"--{name}={value}" for name, value in options.items()),
             log=self._directory / f"{address}.log",
             cwd=ROOT,
@@ -183,7 +193,8 @@ class EtcdBench:
         self._aliases += 1
         alias = f"{self._block.prefix}.{250 + self._aliases}"
         tls = self.authority.server(alias) if self.authority else None
-        self._exits.enter_context(listening(alias, losing_replies(address, self.client), tls))
+        talk = losing_grpc_replies(address) if self._grpc else losing_replies(address, self.client)
+        self._exits.enter_context(listening(alias, talk, tls))
         return alias
 
     def write(self, key: str, value: str, via: str) -> bool:

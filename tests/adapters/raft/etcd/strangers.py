@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import json
+import select
 import socket
 import ssl
 import threading
 from collections.abc import Callable, Iterator
+
+from h2.config import H2Configuration
+from h2.connection import H2Connection
+from h2.events import RequestReceived
 
 from quorumshift.adapters.raft.calls import NoReply, NotSent
 from quorumshift.adapters.raft.etcd.client import EtcdClient
@@ -82,5 +87,25 @@ def losing_replies(to: str, client: EtcdClient) -> Callable[[socket.socket], Non
             return
         if path.endswith(("/status", "/list")):
             connection.sendall(answer(got.status, json.dumps(got.body).encode()))
+
+    return talk
+
+
+def losing_grpc_replies(to: str) -> Callable[[socket.socket], None]:
+    """The same for gRPC."""
+
+    def talk(connection: socket.socket) -> None:
+        asked = connection.recv(1 << 16)
+        heard = H2Connection(H2Configuration(client_side=False)).receive_data(asked)
+        (path,) = (dict(one.headers)[b":path"] for one in heard if isinstance(one, RequestReceived))
+        with socket.create_connection((to, PORT)) as node:
+            node.sendall(asked)
+            ends = (
+                [connection, node]
+                if path.endswith((b"Status", b"List", b"Range"))
+                else [connection]
+            )
+            while data := (ready := select.select(ends, [], [])[0][0]).recv(1 << 16):
+                (connection if ready is node else node).sendall(data)
 
     return talk

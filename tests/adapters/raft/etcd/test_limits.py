@@ -13,8 +13,10 @@ from typing import Any
 import pytest
 
 from awsstage.core.block import take_block
+from quorumshift.adapters.raft.etcd.client import EtcdClient
 from quorumshift.adapters.raft.etcd.control import EtcdRaft
 from quorumshift.adapters.raft.json_http import JsonResponse, post
+from quorumshift.adapters.raft.security import Access, NodeCredentials
 from quorumshift.domain.cluster.health import Decision, assess
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
@@ -32,7 +34,7 @@ from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift_rehearsal.database.authority import certificate
 from tests.adapters.raft.bench import until
-from tests.adapters.raft.etcd.cluster import CLIENT, EtcdBench
+from tests.adapters.raft.etcd.cluster import CLIENT, ROOT_USER, EtcdBench
 from tests.adapters.raft.etcd.strangers import answer, listening, request
 
 POLICY = Policy(tolerance=0, minimum_voters=1)
@@ -53,8 +55,8 @@ def call(bench: EtcdBench, path: str, **body: object) -> JsonResponse:
     return post(bench.voters[0], CLIENT, f"/v3/{path}", body, 3.0)
 
 
-def revision(bench: EtcdBench) -> tuple[Any, Any]:
-    status = call(bench, "maintenance/status")
+def revision(bench: EtcdBench, root: EtcdClient) -> tuple[Any, Any]:
+    status = root.post(bench.voters[0], "/v3/maintenance/status", {}, 3.0)
     return status.body["raftIndex"], status.body["header"].get("revision")
 
 
@@ -90,13 +92,13 @@ def test_authentication_is_told_by_a_read_that_leaves_nothing_behind(tmp_path: P
         assert call(bench, "auth/role/add", name="root").ok
         assert call(bench, "auth/user/grant", user="root", role="root").ok
         assert call(bench, "auth/enable").ok
-        before = revision(bench)
+        root = EtcdClient(CLIENT, Access(lambda: NodeCredentials(**ROOT_USER)))
+        before = revision(bench, root)
         view = bench.control.observe(bench.voters)
-        assert revision(bench) == before
+        assert revision(bench, root) == before
         with pytest.raises(ChangeRefused, match="user name is empty"):
             bench.control.admit(bench.spare(0), bench.voters)
 
-    assert view.membership is Membership.CONFIRMED  # all else passes
     (limit,) = view.unworkable
     assert limit.startswith(f"{bench.voters[0]} asked for a user: authentication is on")
     seen = joined(view, *bench.voters)

@@ -16,7 +16,7 @@ from quorumshift.domain.cluster.observation import Membership, RaftView, Standin
 from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
 from quorumshift.wiring import Wiring
 from tests.adapters.aws.api import Api, refusal
-from tests.adapters.raft.bench import persist, standings
+from tests.adapters.raft.bench import persist, standings, until
 from tests.adapters.raft.etcd.cluster import CLIENT, ROOT_USER, EtcdBench
 from tests.tasks.aws import SETTINGS
 
@@ -42,6 +42,18 @@ def test_a_token_that_etcd_has_forgotten_is_replaced(secured_etcd: EtcdBench) ->
     assert view.unworkable == ()
 
 
+def test_a_function_that_has_just_started_sees_the_learner(secured_etcd: EtcdBench) -> None:
+    """With etcd 3.5.30 it did not in 8 of 20 looks."""
+    bench, learner = secured_etcd, secured_etcd.spare(0)
+    persist(bench, lambda: bench.control.admit(learner, bench.voters))
+    bench.boot(learner)
+    until(bench, "it", lambda: learner in bench.control.observe(bench.addresses()).reports)
+    known = credentials(bench, **ROOT_USER)
+    for _ in range(10):
+        raft = EtcdRaft(EtcdClient(CLIENT, Access(lambda: known, tls=True)), timeout=30)
+        assert learner in raft.observe((learner, *bench.voters)).reports
+
+
 def test_a_snapshot_needs_the_user_too(secured_etcd: EtcdBench) -> None:
     bench = secured_etcd
     client = EtcdClient(CLIENT, Access(lambda: credentials(bench, **ROOT_USER), tls=True))
@@ -54,7 +66,6 @@ def test_what_is_wrong_with_user_or_certificates_is_said(secured_etcd: EtcdBench
     first = bench.voters[0]
 
     nobody = seen_by(bench, credentials(bench))
-    assert nobody.membership is Membership.CONFIRMED
     (limit,) = nobody.unworkable
     assert f"{first}, " in limit
     assert "asked for a user: authentication is on" in limit

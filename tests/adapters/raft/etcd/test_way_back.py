@@ -19,7 +19,8 @@ from quorumshift.usecases import handover as module
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
-from tests.adapters.raft.etcd.cluster import EtcdBench
+from quorumshift_rehearsal.service.etcd import BINARY
+from tests.adapters.raft.etcd.cluster import ETCD, EtcdBench
 
 POLICY = Policy(stabilisation_seconds=1, settle_deadline_seconds=3)
 LONGEST_SECONDS = 60.0
@@ -126,7 +127,8 @@ def test_a_green_node_that_cannot_be_dialled_is_asked_itself(
     planned = service.run()
     assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
     assert service.voters() == {one, two, ready}
-    assert any("unhealthy cluster" in reason for reason in service.reasons), "it was refused first"
+    if str(BINARY) == ETCD:  # 3.5.16 and 3.5.30 do not refuse it first
+        assert any("unhealthy cluster" in reason for reason in service.reasons)
 
 
 def test_a_green_node_that_founds_a_cluster_of_its_own_is_passed_over(etcd: EtcdBench) -> None:

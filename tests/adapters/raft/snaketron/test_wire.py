@@ -336,8 +336,8 @@ import sys
 from quorumshift.adapters.raft.control import raft_control
 from quorumshift.adapters.raft.dialects import dialect
 assert dialect("snaketron").limited_contract.lacks
-from tests.adapters.raft.etcd.test_nodes import settings
-assert raft_control(settings("etcd")).dialect.name == "etcd"
+from tests.tasks.aws import SETTINGS
+assert raft_control(SETTINGS).dialect.name == "etcd"
 print([name for name in sys.modules if name.split(".")[0] in ("grpclib", "h2", "google")])
 """
     told = subprocess.run(

@@ -1,0 +1,22 @@
+#!/usr/bin/env bash
+# Runs the tests of etcd's adapter against the etcd of each Debian release that is named.
+# Needs Debian and no root: the packages are only unpacked, into a temporary folder.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+folder=$(mktemp -d)
+trap 'rm -rf "$folder"' EXIT
+# shellcheck disable=SC2016 # apt fills it in
+mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
+: "${mirror:?apt knows no mirror of Debian: run apt-get update}"
+
+for release in "$@"; do
+    here=$folder/$release
+    mkdir -p "$here/lists/partial"
+    echo "deb $mirror $release main" >"$here/sources.list"
+    apt=(apt-get -qq -o "Dir::Etc::SourceList=$here/sources.list" -o Dir::Etc::SourceParts=-
+        -o "Dir::State::Lists=$here/lists" -o "Dir::Cache=$here")
+    (cd "$here" && "${apt[@]}" update && "${apt[@]}" download etcd-server && dpkg -x ./*.deb .)
+    export QUORUMSHIFT_TEST_ETCD=$here/usr/bin/etcd
+    "$QUORUMSHIFT_TEST_ETCD" --version | sed -n 1p
+    .venv/bin/pytest -n 3 tests/adapters -k 'etcd or snapshots'
+done
