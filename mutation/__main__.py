@@ -11,6 +11,7 @@ import json
 import os
 import sys
 from collections import defaultdict
+from pathlib import Path
 
 from mutation import run, traces
 from mutation.places import CACHE, MUTATED
@@ -30,7 +31,7 @@ def main() -> int:
     if not files:
         sys.exit(f"No module is called so: {' '.join(options.only)}")
     run.prepare()
-    choice = run.Choice(traces.measure())
+    choice = run.Choice(traces.measure([file.resolve() for file in options.tests]))
     before: dict[str, list[str]] = json.loads(LAST.read_text()) if LAST.exists() else {}
 
     def wanted(mutant: Mutant) -> bool:
@@ -66,6 +67,9 @@ def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m mutation")
     parser.add_argument(
         "--only", nargs="+", default=[], metavar="PATH", help="modules or folders (default all)"
+    )
+    parser.add_argument(
+        "--tests", nargs="+", type=Path, default=[], metavar="FILE", help="only these test files"
     )
     parser.add_argument("--again", action="store_true", help="only what survived the last time")
     parser.add_argument("--jobs", type=int, default=1, help="processes at a time (default 1)")

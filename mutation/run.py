@@ -28,10 +28,11 @@ from mutation.live import (
 )
 from mutation.places import PRODUCT, ROOT, TESTS
 from mutation.sites import Mutant, mutants
-from mutation.traces import LOG, Traces, arguments, test_files
+from mutation.traces import LOG, Traces, arguments
 
 BUDGET = 6.0
-"""Seconds of processor time, while traced, that the tests of one mutant take."""
+"""Seconds of processor time, while traced, that one mutant gets of the tests of its own module,
+and as many of all others."""
 
 IMPORTS = 3
 """Test files that are imported anew for a mutant that acts at import."""
@@ -103,17 +104,17 @@ class Choice:
             key=lambda test: (_distance(test, mutant.path), self.traces.seconds[test], test),
         )
         chosen: list[str] = []
-        spent = 0.0
+        spent = {True: 0.0, False: 0.0}
         files: set[str] = set()
         for test in ordered:
             file = test.split("::")[0]
             if mutant.at_import and len(files) == IMPORTS and file not in files:
                 continue
-            files.add(file)
-            spent += self.traces.seconds[test]
-            if chosen and spent > BUDGET:
-                break
-            chosen.append(test)
+            own = _distance(test, mutant.path) == 0
+            spent[own] += self.traces.seconds[test]
+            if not chosen or spent[own] <= BUDGET:
+                files.add(file)
+                chosen.append(test)
         return chosen
 
     def _users(self, names: tuple[str, ...]) -> set[str]:
@@ -214,7 +215,9 @@ def _in_one_session(modules: list[Module], choice: Choice, jobs: int, tell: Tell
         code = 1
         try:
             session = _Session(modules, choice, jobs, writes)
-            code = int(pytest.main([*arguments(test_files()), "-o", "addopts="], plugins=[session]))
+            code = int(
+                pytest.main([*arguments(choice.traces.files), "-o", "addopts="], plugins=[session])
+            )
         finally:
             sys.stdout.flush()
             os._exit(code)

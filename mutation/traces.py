@@ -30,16 +30,22 @@ class Traces:
     seconds: dict[str, float]
     lines: dict[str, dict[int, list[str]]]
 
+    @property
+    def files(self) -> list[Path]:
+        """Of the tests."""
+        return sorted({ROOT / test.split("::")[0] for test in self.seconds})
+
     def of(self, path: str, first: int, last: int) -> set[str]:
         by_line = self.lines.get(path, {})
         return {test for line in range(first, last + 1) for test in by_line.get(line, ())}
 
 
-def measure() -> Traces:
-    """Runs the test files that are not known yet. Raises :class:`SystemExit` when a test fails."""
+def measure(only: list[Path]) -> Traces:
+    """Runs the test files that are not known yet: these, or all. Raises :class:`SystemExit` when a
+    test fails."""
     KEPT.mkdir(parents=True, exist_ok=True)
     shared = _digest(_shared())
-    kept = {file: KEPT / f"{_digest([file], shared)}.json" for file in test_files()}
+    kept = {file: KEPT / f"{_digest([file], shared)}.json" for file in only or test_files()}
     missing = [file for file, place in kept.items() if not _holds(place)]
     if missing:
         print(f"measuring what {len(missing)} test files run", flush=True)
@@ -54,7 +60,7 @@ def measure() -> Traces:
                 os._exit(code)
         if os.waitpid(child, 0)[1] != 0:
             raise SystemExit(f"The tests fail without any change, see {LOG}. Mend them first.")
-    for old in set(KEPT.iterdir()) - set(kept.values()):
+    for old in () if only else set(KEPT.iterdir()) - set(kept.values()):
         old.unlink()
     seconds: dict[str, float] = {}
     lines: dict[str, dict[int, list[str]]] = defaultdict(lambda: defaultdict(list))
