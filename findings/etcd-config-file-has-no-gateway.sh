@@ -2,7 +2,7 @@
 # etcd 3.4.23 (Debian 12's etcd-server).
 # The JSON gateway is on by default, but only as the default of a flag. With the same settings in a
 # --config-file it is off, and every path under /v3 is unknown, while /health answers as before.
-# Seen: POST /v3/maintenance/status gives 200 with flags, and 404 with the file. 3.5.16 gives 200 for both.
+# Seen: POST /v3/maintenance/status gives 200 with flags, and 404 with the file. 3.5.1 and 3.5.16 give 200 for both.
 set -euo pipefail
 folder=$(mktemp -d); trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$folder"' EXIT
 cd "$folder"

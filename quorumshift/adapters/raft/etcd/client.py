@@ -86,13 +86,13 @@ class EtcdClient:
         self.refusal(address, _SIGNS_IN_SECONDS)  # signs in if etcd wants that
         yield from self._wire.stream(address, self.port, path, seconds, self._access.security)
 
-    def refusal(self, address: str, seconds: float) -> str:
-        """What the node says against our user; empty: nothing. It is asked for a key from its own
-        memory, which costs no quorum and changes nothing."""
+    def refusal(self, address: str, seconds: float) -> str | None:
+        """What the node says against our user; empty: nothing; ``None``: it did not answer. It is
+        asked for a key from its own memory, which costs no quorum and changes nothing."""
         try:
             said = self.post(address, _RANGE, _ANY_KEY, seconds)
         except (NotSent, NoReply):
-            return ""
+            return None
         return said.message if refuses_us(said.message) else ""
 
     def _sign_in(self, address: str, used: Security) -> JsonResponse | None:

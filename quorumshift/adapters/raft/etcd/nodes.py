@@ -166,7 +166,7 @@ def _without_strange(
     after it has got a snapshot, until it is started again (etcd-io/etcd issue 13134)."""
     voters = [one for one in statuses if not one.report.learns]
     refuse = [one for one in voters if one.refusal]
-    if len(refuse) == len(voters):
+    if not any(one.refusal == "" for one in voters):
         return list(statuses), []
     why = "refuses our user, and others accept it: start its etcd again"
     strange = [NoStatus(f"{one.address} {why} ({one.refusal!r})") for one in refuse]

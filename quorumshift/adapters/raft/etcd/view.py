@@ -33,11 +33,12 @@ class EtcdStatus(NodeStatus):
     """What one etcd said of itself.
 
     ``version``: of etcd.
-    ``refusal``: what it says against our user, or because we have none; empty: nothing.
+    ``refusal``: what it says against our user, or because we have none; empty: nothing; ``None``:
+    it did not say.
     """
 
     version: str = ""
-    refusal: str = ""
+    refusal: str | None = ""
 
     @property
     def confirms(self) -> bool:
@@ -53,7 +54,7 @@ def read_status(
     status: Mapping[str, Any],
     members: tuple[RaftMember, ...] | None,
     *,
-    refusal: str = "",
+    refusal: str | None = "",
 ) -> EtcdStatus:
     """Read a status. Its ``raftIndex`` is the last index that the node knows to be committed, not
     the end of its log; its ``raftTerm`` is the term of the last entry that it has applied."""

@@ -50,7 +50,7 @@ def test_a_certificate_that_names_the_user(secured_etcd: EtcdBench) -> None:
     *lost, left = bench.voters
     for address in lost:
         bench.crash(address)
-    view = EtcdRaft(over_grpc(known)).observe(bench.voters)
+    view = EtcdRaft(over_grpc(known), 3).observe(bench.voters)
     assert (view.membership, list(view.reports)) == (Membership.LOCAL, [left])
 
 
@@ -64,7 +64,7 @@ def test_a_password_and_a_snapshot_larger_than_the_window(secured_etcd: EtcdBenc
         ({"password": "other"}, "authentication failed"),
         ({"ca": ""}, "not trusted"),
     ):
-        (limit,) = EtcdRaft(over_grpc(replace(known, **wrong))).observe(bench.voters).unworkable
+        (limit,) = EtcdRaft(over_grpc(replace(known, **wrong)), 30).observe(bench.voters).unworkable
         assert said in limit
 
 

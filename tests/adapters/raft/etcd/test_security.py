@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
 from quorumshift.adapters.aws.client import Client
+from quorumshift.adapters.raft import json_http
+from quorumshift.adapters.raft.calls import NoReply
 from quorumshift.adapters.raft.etcd.client import EtcdClient
 from quorumshift.adapters.raft.etcd.control import EtcdRaft
 from quorumshift.adapters.raft.etcd.snapshot import EtcdSnapshots
@@ -28,7 +31,7 @@ def credentials(bench: EtcdBench, **others: str) -> NodeCredentials:
 
 def seen_by(bench: EtcdBench, known: NodeCredentials, name: str = "") -> RaftView:
     client = EtcdClient(CLIENT, Access(lambda: known, tls=True, name=name))
-    return EtcdRaft(client).observe(bench.voters)
+    return EtcdRaft(client, timeout=30).observe(bench.voters)
 
 
 def test_a_token_that_etcd_has_forgotten_is_replaced(secured_etcd: EtcdBench) -> None:
@@ -85,6 +88,22 @@ def test_what_is_wrong_with_user_or_certificates_is_said(secured_etcd: EtcdBench
     (limit,) = seen_by(bench, known, name="etcd.example").unworkable
     assert "etcd.example" in limit
     assert "raft.tls_name" in limit
+
+
+def test_a_node_that_does_not_say_whether_it_takes_our_user_does_not_take_it(
+    secured_etcd: EtcdBench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A wrong password was blamed on the two others: people were told to start them again."""
+    bench, post = secured_etcd, json_http.post
+
+    def slow(address: str, port: int, path: str, *rest: Any) -> Any:
+        if (address, path) == (bench.voters[0], "/v3/kv/range"):
+            raise NoReply("timed out")
+        return post(address, port, path, *rest)
+
+    monkeypatch.setattr(json_http, "post", slow)
+    (limit,) = seen_by(bench, credentials(bench, username="root", password="other")).unworkable
+    assert "Correct username and password" in limit
 
 
 def test_a_plain_etcd_is_said_not_to_speak_tls(etcd: EtcdBench) -> None:

@@ -19,8 +19,8 @@ from quorumshift.usecases import handover as module
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
-from quorumshift_rehearsal.service.etcd import BINARY
-from tests.adapters.raft.etcd.cluster import ETCD, EtcdBench
+from tests.adapters.raft.bench import until
+from tests.adapters.raft.etcd.cluster import EtcdBench
 
 POLICY = Policy(stabilisation_seconds=1, settle_deadline_seconds=3)
 LONGEST_SECONDS = 60.0
@@ -123,12 +123,14 @@ def test_a_green_node_that_cannot_be_dialled_is_asked_itself(
     ready = etcd.spare(0)
     service = Service(etcd, (one, two, ready), (deaf,))
     etcd.crash(deaf)
+    until(etcd, "another leader", lambda: etcd.write("key", "value", one))
     etcd.start(deaf, etcd.voters, "existing", deaf=True)
+    # Else it is removed as a silent voter, and nobody refuses anything.
+    until(etcd, "its answer", lambda: deaf in etcd.control.observe(etcd.voters).reports)
     planned = service.run()
     assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
     assert service.voters() == {one, two, ready}
-    if str(BINARY) == ETCD:  # 3.5.16 and 3.5.30 do not refuse it first
-        assert any("unhealthy cluster" in reason for reason in service.reasons)
+    assert any("unhealthy cluster" in reason for reason in service.reasons), "it was refused first"
 
 
 def test_a_green_node_that_founds_a_cluster_of_its_own_is_passed_over(etcd: EtcdBench) -> None:

@@ -304,19 +304,20 @@ def test_an_old_caller_of_another_grpc_understands_a_new_node(
     assert [request.node_id for _, request in script.asked] == ["17", "17"]
 
 
-def test_the_generated_module_is_what_make_proto_writes(tmp_path: Path) -> None:
-    shutil.copy(RELAY / "game_relay.proto", tmp_path)
-    told = subprocess.run(
-        ["make", "-n", "-s", "proto", f"RELAY={tmp_path}"],
-        cwd=ROOT,
-        capture_output=True,
-        text=True,
-        check=True,
-    )
-    command = shlex.split(told.stdout.splitlines()[-1])
+@pytest.mark.parametrize(
+    ("variable", "proto"),
+    [("RELAY", RELAY / "game_relay.proto"), ("ETCD", RELAY.parent / "etcd" / "wire.proto")],
+)
+def test_the_generated_module_is_what_make_proto_writes(
+    variable: str, proto: Path, tmp_path: Path
+) -> None:
+    shutil.copy(proto, tmp_path)
+    asked = ["make", "-n", "-s", "proto", f"{variable}={tmp_path}"]
+    told = subprocess.check_output(asked, cwd=ROOT, text=True)
+    (command,) = (shlex.split(line) for line in told.splitlines() if line.endswith(proto.name))
     subprocess.run([sys.executable, *command[1:]], cwd=ROOT, check=True)
-    for name in ("game_relay_pb2.py", "game_relay_pb2.pyi"):
-        assert (tmp_path / name).read_text() == (RELAY / name).read_text(), "run make proto"
+    for name in (f"{proto.stem}_pb2.py", f"{proto.stem}_pb2.pyi"):
+        assert (tmp_path / name).read_text() == proto.with_name(name).read_text(), "run make proto"
 
 
 def test_the_dialect_is_chosen_by_name_and_gets_its_port_and_its_table(world: World) -> None:
