@@ -26,6 +26,8 @@ MOST_BYTES = 1 << 20
 kB."""
 CONNECTS_SECONDS = 5.0
 _STRANGER = "does something else listen there?"
+NO_PAGE, COMMON_NAME = "404 page not found", "CommonName of client"
+"""What etcd says in plain text. No other text is quoted: a stranger may repeat our token."""
 _UNUSABLE = (OSError, http.client.HTTPException, ValueError, RecursionError)
 """What is raised for an answer that is not JSON, or not complete."""
 
@@ -224,7 +226,8 @@ def _read(response: http.client.HTTPResponse, *, strict: bool) -> JsonResponse:
         return JsonResponse(response.status, parsed)
     said = text[:LONGEST_TEXT].decode(errors="replace").strip()
     if strict:
-        raise ValueError(f"HTTP {response.status}, and no JSON object: {_STRANGER} {said[:60]!r}")
+        known = next((one for one in (NO_PAGE, COMMON_NAME) if said.startswith(one)), _STRANGER)
+        raise ValueError(f"HTTP {response.status}, and no JSON object: {known}")
     return JsonResponse(response.status, {"error": said} if said else {})
 
 

@@ -93,7 +93,7 @@ class EtcdClient:
             said = self.post(address, _RANGE, _ANY_KEY, seconds)
         except (NotSent, NoReply):
             return None
-        return said.message if refuses_us(said.message) else ""
+        return said.message if refuses_us(said.message) else "" if said.ok else None
 
     def _sign_in(self, address: str, used: Security) -> JsonResponse | None:
         """Get a new token, unless somebody has got one since ``used``. Returns etcd's refusal."""

@@ -6,11 +6,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from quorumshift.adapters.raft.etcd.view import OLDEST, EtcdStatus
+from quorumshift.adapters.raft.json_http import COMMON_NAME, NO_PAGE
 from quorumshift.adapters.raft.statuses import NoStatus, tls_troubles
 
 _NEED_GRPC = {
-    "404 page not found": "The nodes have no JSON gateway.",
-    "CommonName of client": "With authentication on, etcd's JSON gateway refuses every client "
+    NO_PAGE: "The nodes have no JSON gateway.",
+    COMMON_NAME: "With authentication on, etcd's JSON gateway refuses every client "
     "whose certificate has a common name.",
 }
 """What etcd answers, in plain text → what that means."""
