@@ -3,9 +3,11 @@ look."""
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.handover.execution_input import HandoverInput
+from quorumshift.domain.rollout.answers import UNSENT
 from quorumshift.usecases.checks.questions import Question, log
 from quorumshift.usecases.votes_first import RETURNED
 from tasks.wiring import evidence, hook_answers, patience, wiring
@@ -20,10 +22,13 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     asked, handover = HandoverInput.read(event), wiring().handover
     last = handover.last_look(asked.deployment)
-    if last.found.passed:
+    found, question = last.found, Question(asked.deployment, asked.hook)
+    if found.passed and asked.hook == RETURNED:  # ECS hears it when this execution has ended
+        unsent = replace(found, evidence={**found.evidence, UNSENT: True})
+        log(question, unsent, evidence, patience(None))
+        found = handover.refreshed(last, asked.deployment).found
+    elif found.passed:
         if asked.hook:
             hook_answers().answer(asked.deployment, asked.hook, True)
-        log(Question(asked.deployment, asked.hook), last.found, evidence, patience(None))
-        if asked.hook == RETURNED:  # ECS hears the yes only when this execution has ended
-            last = handover.refreshed(last, asked.deployment)
-    return {"answered": last.found.passed, "reason": last.found.reason}
+        log(question, found, evidence, patience(None))
+    return {"answered": found.passed, "reason": found.reason}

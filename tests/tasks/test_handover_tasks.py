@@ -13,6 +13,7 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.rollout.rollout import WAS_STOPPED, Progress
 from quorumshift.usecases.votes_first import RETURNED
 from tasks import act, answer_succeeded, conclude, observe, plan
+from tasks.wiring import evidence
 from tests.adapters.aws.api import refusal
 from tests.tasks.aws import MemoryAws
 from tests.usecases.service import DEPLOYMENT
@@ -99,6 +100,13 @@ def test_after_a_slow_call_it_looks_again(
 
     aws.apis[api].answers[call] = slow
     assert answer_succeeded.handler(state, None)["answered"] is not stopped
+
+
+def test_a_yes_that_ecs_never_heard_does_not_hide_the_no(aws: MemoryAws) -> None:
+    state = run(aws, {**ASKED, "lifecycleEventHookExecutionId": RETURNED})
+    answer_succeeded.handler(state, None)
+    conclude.handler({**state, "failure": {"Error": "Died", "Cause": "so"}}, None)
+    assert [one.passed for one in evidence().read(DEPLOYMENT)] == [False]
 
 
 def test_yes_is_not_said_while_blue_is_needed(aws: MemoryAws) -> None:

@@ -13,6 +13,8 @@ from quorumshift.domain.rollout.rollout import HookResult
 
 _PERCENT = "greenPercent"
 """The key of the evidence that says at which step of the traffic an answer was given."""
+UNSENT = "unsent"
+"""The key of the evidence of a yes that ECS only hears if the handover then ends well."""
 
 
 def at_step(green: float) -> dict[str, Any]:
@@ -29,11 +31,12 @@ def given_at(answer: HookResult, green: float) -> bool:
 def answers_that_count(answers: Iterable[HookResult]) -> tuple[HookResult, ...]:
     """One answer for each hook. ``answers``: all, oldest first.
 
-    It is the first one, or the one of the latest step; but a no stays.
+    It is the first one, or the one of the latest step; but a no stays, and replaces an unsent yes.
     """
     found: dict[str, HookResult] = {}
     for answer in answers:
         known = found.get(answer.name)
-        if known is None or (known.passed and _PERCENT in answer.evidence):
+        withdrawn = known is not None and UNSENT in known.evidence and answer.refused
+        if known is None or withdrawn or (known.passed and _PERCENT in answer.evidence):
             found[answer.name] = answer
     return tuple(found.values())
