@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.data import to_json
+from quorumshift.domain.description.checks import analysis_minutes
 from quorumshift.domain.errors import DeploymentsFrozen
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.request import (
@@ -35,7 +36,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         engine=settings.engine,
         minutes=settings.deadline_minutes
         - settings.termination_wait_minutes
-        - settings.bake_minutes,
+        - settings.bake_minutes
+        - analysis_minutes(settings.checks),
     )
     frozen = why_frozen(settings.freezes, settings.freeze_time_zone, w.clock.now())
     if request.override_freeze or request.goes_back:

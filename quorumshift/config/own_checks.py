@@ -54,10 +54,14 @@ def _check_metrics(check: OwnCheck, where: str, origin: Origin) -> None:
     used = {name.partition(".")[2] for name in names}
     for name in sorted(used - check.metrics.keys()):
         origin.refuse(f"{where}.holds", f'uses {name}; add metrics.{name} = "…"')
+    namespaces = set()
     for name, text in check.metrics.items():
         if name not in used:
             origin.refuse(f"{where}.metrics.{name}", "is not used in holds")
         try:
-            parse_metric(text)
+            namespaces.add(parse_metric(text).namespace)
         except ValueError as error:
             origin.refuse(f"{where}.metrics.{name}", f"cannot be read: {error}")
+    if "FILL" in check.holds and len(namespaces) > 1:
+        why = "the others may come later, and would be filled in meanwhile"
+        origin.refuse(f"{where}.holds", f"may use FILL only with metrics of one namespace: {why}")

@@ -11,6 +11,7 @@ from quorumshift.config.listeners import check_listeners
 from quorumshift.config.own_checks import check_own_checks
 from quorumshift.config.schema import Origin
 from quorumshift.config.variables import check_secret, check_variables
+from quorumshift.domain.description.checks import analysis_minutes
 from quorumshift.domain.description.choices import CODEDEPLOY, ECS, TLS_OFF, VERIFY_FULL
 from quorumshift.domain.description.configuration import Configuration
 from quorumshift.domain.description.cron import check_cron
@@ -273,12 +274,14 @@ def _check_times(configuration: Configuration, origin: Origin) -> None:
     deployment = configuration.deployment
     wait, deadline = deployment.minutes_after_traffic, deployment.deadline_minutes
     moves = minutes_in_all(deployment.config)
-    if moves + wait >= deadline:
+    compares = analysis_minutes(configuration.checks)
+    if (needed := moves + compares + wait) >= deadline:
         origin.refuse(
             "deployment.deadline_minutes",
-            f"must be more than {moves + wait}, not {deadline}: deployment.config takes {moves} "
+            f"must be more than {needed}, not {deadline}: deployment.config takes {moves} "
             f"minutes until green has all users, and then the old tasks stay for {wait} "
-            "(termination_wait_minutes and bake_minutes)",
+            "(termination_wait_minutes and bake_minutes)"
+            + (f"; the checks of metrics may take {compares} more" if compares else ""),
         )
 
 

@@ -268,6 +268,16 @@ def test_a_mistake_is_named_with_its_line(
         (CHECK + 'function = "f"\n', 3, ["checks[1] must have one of path, function and holds"]),
         ('[[checks]]\nname = "a"\nfunction = "f"\nstatus = 204\n', 6, ["status needs path"]),
         ('[raft]\ndialect = "http"\ngrpc = true\n', 5, ['raft.grpc needs raft.dialect = "etcd"']),
+        (
+            COMPARED.replace("1", "FILL(green.u, 0)") + 'metrics = {t = "A B Sum", u = "C D Sum"}',
+            5,
+            ["may use FILL only with metrics of one namespace"],
+        ),
+        (
+            "[deployment]\ndeadline_minutes = 20\n" + COMPARED + 'metrics.t = "A B Sum"',
+            4,
+            ["more than 24, not 20", "metrics"],
+        ),
         (COMPARED, 5, ["checks[1].holds uses t; add metrics.t"]),
         (COMPARED.replace("< 1", "<"), 5, ["checks[1].holds cannot be read: "]),
         (COMPARED + 'metrics.t = "A B Mean"', 6, ["metrics.t cannot be read: Mean is no"]),

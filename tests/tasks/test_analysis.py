@@ -13,6 +13,7 @@ import pytest
 from quorumshift.domain.description.checks import OwnCheck
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.messages.findings import findings
+from quorumshift.domain.rollout.checks.analysis import Analysis, Comparison, Share, judge
 from quorumshift.domain.rollout.rollout import RolloutStage, StageStatus
 from tasks.hooks import after_allow_traffic
 from tests.adapters.aws.api import refusal
@@ -38,7 +39,7 @@ class Canary:
         self.aws, self.state = aws, started()
         self.state["timing"]["pollSeconds"] = 60
         self.data: dict[str, dict[float, float]] = {"blue": {}, "green": {}, "12": {}}
-        self.status = "Complete"
+        self.status, self.paid = "Complete", 7
         aws.apis["cloudwatch"].answers["get_metric_data"] = self._answer
         aws.service.rollout = replace(aws.service.rollout, stages=())
         self.run(3, 0, green=99)  # test requests
@@ -54,7 +55,7 @@ class Canary:
                 self.data["blue"][clock.now()] = blue
             if green is not None:
                 self.data["green"][clock.now()] = green
-            self.data["12"][clock.now()] = 7
+            self.data["12"][clock.now()] = self.paid
             clock.sleep(60)
         return ""
 
@@ -105,7 +106,7 @@ def ecs_asks() -> None:
 def test_the_votes_wait_for_a_yes_with_all_users_on_green(
     canary: Canary, asks: Callable[[], None]
 ) -> None:
-    assert canary.run(30, 10) == canary.run(4, 100) == ""
+    assert canary.run(30, 10) == canary.run(5, 100) == ""
     asks()
     assert (canary.said(), canary.aws.executions) == ([(10, True)], {})
     (waits,) = (one.text for one in findings(canary.state) if one.kind == "metrics")
@@ -162,6 +163,31 @@ def test_no_data_is_a_no_after_ten_minutes(canary: Canary, why: str) -> None:
     cause = canary.run(1, 10)
     assert "no yes within 10 min, which counts as no: " in cause
     assert why in cause
+
+
+def test_bad_minutes_count_although_they_come_late(canary: Canary) -> None:
+    canary.run(12, 10)
+    canary.data["green"] |= dict.fromkeys(list(canary.data["green"])[4:6], 9)
+    assert "green.t = 9" in canary.run(1, 10)
+
+
+def test_two_checks_need_not_be_good_in_the_same_minutes(canary: Canary) -> None:
+    for minute in range(10):
+        canary.paid = 0 if minute % 4 == 2 else 7
+        assert canary.run(1, 100, green=1 if minute % 4 else 9) == ""
+    assert canary.said() == [(100, True)]
+
+
+def test_the_last_hook_waits_no_longer_for_the_good_minutes_before(canary: Canary) -> None:
+    assert canary.run(8, 10) == canary.run(10, 100, green=None) == ""
+    assert "no yes within 10 min" in canary.run(1, 100)
+
+
+@pytest.mark.parametrize(("value", "ok"), [(50, None), (10, None), (51, False)])
+def test_between_two_looks_a_minute_may_belong_to_either_step(value: int, ok: bool | None) -> None:
+    seen = Analysis(0, (Share(10, at=60, until=60, waited=0), Share(50, 360, 360, 300)))
+    series = {"green.n": dict.fromkeys((120.0, 180.0, 240.0), value)}
+    assert judge(Comparison("n", "green.n <= percent", 2), series, seen, 300)[0].ok is ok
 
 
 def test_an_old_yes_does_not_last(canary: Canary) -> None:

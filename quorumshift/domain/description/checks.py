@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from quorumshift.domain.description.keys import OPTIONAL_PATH, key
+from quorumshift.domain.rollout.checks import LATE_MINUTES
 
 _FUNCTION = r"[A-Za-z0-9_-]{1,64}(:[A-Za-z0-9_-]{1,128})?"
 
@@ -38,6 +39,11 @@ class OwnCheck:
     """A name in ``holds`` → the metric of CloudWatch."""
     minutes: int = key(2, least=1, most=5)
     """So many good minutes in a row are a yes, and so many bad ones a no."""
+
+
+def analysis_minutes(checks: tuple[OwnCheck, ...]) -> int:
+    """How long the votes may wait for the metrics, once green has all users."""
+    return max((check.minutes + LATE_MINUTES for check in checks if check.holds), default=0)
 
 
 def function_name(function: str) -> str:

@@ -50,7 +50,7 @@ class Analysing:
             return seen
         if has_passed(seen.checks):  # the votes may be moving
             return replace(seen, analysis=None)
-        analysis = moved(seen.analysis or Analysis(seen.at), seen.rollout, seen.at)
+        analysis = moved(seen.analysis or Analysis(seen.at), seen.rollout, seen.at, seen.waited)
         if analysis.shares and not analysis.is_over:
             analysis = self._judged(analysis, seen)
         if analysis.found is None or analysis.found in seen.checks:

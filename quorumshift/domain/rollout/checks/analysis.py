@@ -12,16 +12,13 @@ from dataclasses import dataclass, field, replace
 
 from quorumshift.domain.rollout.answers import given_at
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
+from quorumshift.domain.rollout.checks import LATE_MINUTES
 from quorumshift.domain.rollout.checks.metrics import PERCENT, Condition, Values, is_green
 from quorumshift.domain.rollout.checks.own_checks import Answer, green_percent
 from quorumshift.domain.rollout.rollout import HookResult, Rollout, StageStatus
 
 METRICS = "Metrics"
 """The name of what the analysis found, among the answers of the hooks."""
-LATE_MINUTES = 8
-"""How much longer than its ``minutes`` a check may go without a yes: two minutes are not whole, and
-a load balancer's metrics come about three minutes late. The last hook waits meanwhile, and the
-handover needs forty minutes of its hour."""
 BASELINE_SECONDS = 900
 """How far blue's last minute alone is looked for."""
 _ALL = 100.0
@@ -45,10 +42,17 @@ class Comparison:
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """Green was first seen with ``percent`` of the users at ``at``, in epoch seconds."""
+    """One step of the traffic.
 
-    at: float
+    ``percent``: of the users, on green.
+    ``at``, ``until``: when that was first and last seen, in epoch seconds.
+    ``waited``: what the state machine had waited at first, in seconds.
+    """
+
     percent: float
+    at: float
+    until: float
+    waited: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,13 +106,15 @@ def has_passed(checks: Iterable[HookResult]) -> bool:
     return any(one.name == METRICS and one.passed and given_at(one, _ALL) for one in checks)
 
 
-def moved(analysis: Analysis, rollout: Rollout, at: float) -> Analysis:
-    """The analysis after a look at the traffic at ``at``."""
-    shifted = rollout.stage(HANDOVER_STAGE) is not StageStatus.PENDING  # also if no weight is told
-    percent = _ALL if shifted else green_percent(rollout)
-    if percent > max((share.percent for share in analysis.shares), default=0):
-        return replace(analysis, shares=(*analysis.shares, Share(at, percent)))
-    return analysis if analysis.shares else replace(analysis, alone=at)
+def moved(analysis: Analysis, rollout: Rollout, at: float, waited: int) -> Analysis:
+    """The analysis after a look at the traffic. ``at``, ``waited``: see :class:`Share`."""
+    shifted = rollout.stage(HANDOVER_STAGE) is StageStatus.RUNNING  # also if no weight is told
+    percent, shares = _ALL if shifted else green_percent(rollout), analysis.shares
+    if percent > max((share.percent for share in shares), default=0):
+        return replace(analysis, shares=(*shares, Share(percent, at, at, waited)))
+    if shares:
+        return replace(analysis, shares=(*shares[:-1], replace(shares[-1], until=at)))
+    return replace(analysis, alone=at)
 
 
 def judge(
@@ -119,23 +125,25 @@ def judge(
     Green must have users. ``waited``: by the state machine, in seconds. ``unread``: why CloudWatch
     told nothing.
     """
-    condition = Condition(check.holds)
-    last = _minutes(condition, series, analysis)[-check.minutes :]
+    condition, step = Condition(check.holds), analysis.shares[-1]
+    minutes = _minutes(condition, series, analysis)
     good = analysis.good.get(check.name, LastGood(0, waited))
-    seen = f"{check.holds}, with {_told(last[-1])}" if last else ""
-    if [one.good for one in last] == [False] * check.minutes:
-        return Answer(False, f"not true for {check.minutes} min: {seen}"), good
-    holds = [one.good for one in last] == [True] * check.minutes
-    if holds and last[-1].at > good.minute:
-        good = LastGood(last[-1].at, waited)
+    yes = None
+    for end in range(check.minutes, len(minutes) + 1):
+        row = minutes[end - check.minutes : end]
+        if not any(one.good for one in row):
+            return Answer(False, f"not true for {check.minutes} min: {_told(check, row[-1])}"), good
+        if all(one.good for one in row):
+            good = LastGood(row[-1].at, waited) if row[-1].at > good.minute else good
+            yes = row[-1] if row[0].at >= step.at else None
     silent = [name for name in condition.names if not series.get(name)]
     missing = f"no data for {', '.join(silent)}" if silent else "no whole minute has all values"
-    why = unread or (f"last seen: {seen}" if last else missing)
-    if waited - good.waited >= (most := check.minutes + LATE_MINUTES) * 60:
+    why = unread or (f"last seen: {_told(check, minutes[-1])}" if minutes else missing)
+    hook_waits = step.percent == _ALL and yes is None
+    most = check.minutes + LATE_MINUTES
+    if waited - (step.waited if hook_waits else good.waited) >= most * 60:
         return Answer(False, f"no yes within {most} min, which counts as no: {why}"), good
-    if holds and last[-1].at >= analysis.shares[-1].at:
-        return Answer(True, seen), good
-    return Answer(None, why), good
+    return Answer(True, _told(check, yes)) if yes else Answer(None), good
 
 
 def _minutes(condition: Condition, series: Series, analysis: Analysis) -> list[_Minute]:
@@ -148,12 +156,22 @@ def _minutes(condition: Condition, series: Series, analysis: Analysis) -> list[_
     baseline = _row(blue, alone[-1]) if alone else {}
     found = []
     for at in _times(green)[:-1]:
-        percent = max((share.percent for share in analysis.shares if share.at <= at), default=0)
-        beside = baseline if percent == _ALL else _row(blue, at)
-        values = {**_row(green, at), **beside, PERCENT: percent}
-        if percent and (good := condition.holds(values)) is not None:
-            found.append(_Minute(at, values, good))
+        tried = []
+        for percent in _percents(analysis.shares, at):
+            beside = baseline if percent == _ALL else _row(blue, at)
+            values = {**_row(green, at), **beside, PERCENT: percent}
+            if (good := condition.holds(values)) is not None:
+                tried.append(_Minute(at, values, good))
+        if tried:
+            found.append(max(tried, key=lambda one: one.good))
     return found
+
+
+def _percents(shares: tuple[Share, ...], at: float) -> list[float]:
+    """What green may have had at this time: between two looks, either of two steps."""
+    begun = [share for share in shares if share.at <= at]
+    unsure = bool(begun) and at > begun[-1].until
+    return [share.percent for share in (*begun[-1:], *shares[len(begun) :][:unsure])]
 
 
 def _times(series: Series) -> list[float]:
@@ -164,5 +182,6 @@ def _row(series: Series, at: float) -> dict[str, float]:
     return {name: points[at] for name, points in series.items() if at in points}
 
 
-def _told(minute: _Minute) -> str:
-    return ", ".join(f"{name} = {value:.6g}" for name, value in minute.values.items())
+def _told(check: Comparison, minute: _Minute) -> str:
+    values = ", ".join(f"{name} = {value:.6g}" for name, value in minute.values.items())
+    return f"{check.holds}, with {values}"

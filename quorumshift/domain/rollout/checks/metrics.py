@@ -90,6 +90,11 @@ class Condition:
         self.names = sorted({ast.unparse(one) for one in nodes if isinstance(one, ast.Attribute)})
         if not isinstance(self._tree, ast.Compare) or not any(map(is_green, self.names)):
             raise ValueError('compare a metric of green: "green.time <= 1.5 * blue.time"')
+        for colour in sorted({name.split(".")[0] for name in self.names} - _needed(self._tree)):
+            raise ValueError(
+                f"use a metric of {colour} outside FILL too, such as its requests: without one, "
+                "nobody can tell a minute without errors from a minute without data"
+            )
 
     def holds(self, values: Values) -> bool | None:
         """``None``: a value is missing, or it divides by zero."""
@@ -100,6 +105,16 @@ class Condition:
 def is_green(name: str) -> bool:
     """Whether one of ``Condition.names`` is a metric of green."""
     return name.startswith("green.")
+
+
+def _needed(node: ast.AST) -> set[str]:
+    """The colours that have a metric outside ``FILL``."""
+    match node:
+        case ast.Attribute(value=ast.Name(id=colour)):
+            return {colour}
+        case ast.Call(func=ast.Name(id="FILL")):
+            return set()
+    return {colour for part in ast.iter_child_nodes(node) for colour in _needed(part)}
 
 
 def _value(node: ast.expr, values: Values) -> float | None:
