@@ -55,7 +55,7 @@ class Service:
     """How long a new task may fail its health check."""
     environment: Mapping[str, str] = key({}, names=VARIABLE)
     """Variables that are not secret."""
-    secrets: Mapping[str, str] = key({}, names=VARIABLE, pattern=NAME["pattern"])
+    secrets: Mapping[str, str] = key({}, names=VARIABLE, **NAME)
     """Variable → name of a secret that is generated as ``<service>/<name>``."""
     capacity_providers: Mapping[str, int] = key(
         {"FARGATE": 1}, names="FARGATE|FARGATE_SPOT", least=0, most=1000
