@@ -161,8 +161,10 @@ def to_do(seen: RunningService) -> tuple[str, ...]:
 
 def short_name(service: str) -> str:
     """A name for ``service.name``: up to 25 small letters, digits and hyphens."""
-    name = re.sub(r"[^a-z0-9-]+", "-", service.lower()).strip("-")[:_LONGEST_NAME].strip("-")
-    return name if name[:1].isalpha() and len(name) > 1 else f"s-{name}".rstrip("-")
+    name = re.sub(r"[^a-z0-9-]+", "-", service.lower()).strip("-") or "service"
+    if not name[0].isalpha() or len(name) == 1:
+        name = f"s-{name}"
+    return name[:_LONGEST_NAME].rstrip("-")
 
 
 def _open_points(seen: RunningService) -> Iterator[str]:

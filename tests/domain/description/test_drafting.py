@@ -140,6 +140,11 @@ def test_what_was_not_seen_is_said_and_not_guessed() -> None:
         ("a" * 40, "a" * 25),
         ("7up", "s-7up"),
         ("x", "s-x"),
+        ("x1", "x1"),
+        ("_orders_", "orders"),
+        ("a" * 24 + "-b", "a" * 24),
+        ("7" * 25, "s-" + "7" * 23),
+        ("注文", "service"),
     ],
 )
 def test_the_root_of_all_names_has_the_letters_that_names_may_have(service: str, name: str) -> None:
