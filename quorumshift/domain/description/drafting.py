@@ -17,6 +17,7 @@ from quorumshift.domain.rollout.appspec import SPOT
 
 CODE_DEPLOY = "CODE_DEPLOY"
 _LONGEST_NAME = 25
+_SECRETS_MANAGER = ":secretsmanager:"
 COUNTS = (3, 5, 7, 9)
 """How many tasks a Raft service may have. An even number survives no more failures."""
 
@@ -190,6 +191,12 @@ def _open_points(seen: RunningService) -> Iterator[str]:
     for name, value in (container.environment if container else {}).items():
         if looks_secret(name, value):
             yield f"{name}: looks like a secret in a plain variable, so it was not copied"
+    for name, given in _secrets_to_copy(seen).items():
+        if _SECRETS_MANAGER not in given:
+            yield (
+                f"{name}: comes from Parameter Store, so it was not copied; put it into Secrets "
+                "Manager, and name it in [adopt.secrets]"
+            )
     if len(seen.security_groups) > 1:
         yield "adopt.tasks_security_group: the tasks have several; this is the first one"
 
@@ -262,11 +269,13 @@ def _adopt(seen: RunningService) -> Iterator[str]:
             yield _key("execution_role", seen.execution_role)
 
 
+def _secrets_to_copy(seen: RunningService) -> Mapping[str, str]:
+    return {} if seen.container is None or seen.is_ours_to_deploy else seen.container.secrets
+
+
 def _secrets(seen: RunningService) -> Iterator[str]:
-    if seen.container is None or seen.is_ours_to_deploy:
-        return
-    for name, given in seen.container.secrets.items():
-        if ":secretsmanager:" in given:
+    for name, given in _secrets_to_copy(seen).items():
+        if _SECRETS_MANAGER in given:
             arn, part = _split_secret(given)
             yield _key(name, f"{arn}#{part}" if part else arn)
 

@@ -149,3 +149,11 @@ def test_what_was_not_seen_is_said_and_not_guessed() -> None:
 )
 def test_the_root_of_all_names_has_the_letters_that_names_may_have(service: str, name: str) -> None:
     assert short_name(service) == name
+
+
+def test_a_secret_that_cannot_be_copied_is_left_to_do() -> None:
+    assert (
+        "KEY: comes from Parameter Store, so it was not copied; put it into Secrets Manager, and "
+        "name it in [adopt.secrets]"
+    ) in (left := to_do(replace(RUNS, controller="ECS")))
+    assert not any("TOKEN" in each for each in left)
