@@ -36,5 +36,5 @@ TESTS = _Tests(
         "tests/report/web/test_in_a_browser.py",  # more memory than a mutant may have
     ),
     # They look at every module, at what it makes while it is imported.
-    of_all=("tests/domain/test_conventions.py",),
+    of_all=("tests/domain/test_conventions.py", "tests/config/test_documentation.py"),
 )

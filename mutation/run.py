@@ -34,7 +34,7 @@ BUDGET = 6.0
 """Seconds of processor time, while traced, that one mutant gets of the tests of its own module,
 and as many of all others."""
 
-IMPORTS = 3
+IMPORTS = 4
 """Test files that are imported anew for a mutant that acts at import."""
 
 KILLED, SURVIVED, BROKEN = 0, 1, 3

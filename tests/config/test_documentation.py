@@ -1,4 +1,4 @@
-"""Every key and its default stand in the documentation."""
+"""Every key, its default and what it may be stand in the documentation."""
 
 from __future__ import annotations
 
@@ -6,42 +6,180 @@ import dataclasses
 import re
 import tomllib
 import typing
+from collections.abc import Iterator
 from typing import Any
 
-from quorumshift.config import Configuration
-from quorumshift.config.schema import sections
+from quorumshift.config import Configuration, Service
+from quorumshift.config.schema import Origin, read_tables, sections
+from quorumshift.domain.description.keys import KeyRule
 from tests.config.files import ROOT
 
 
-def test_every_key_and_its_default_stand_in_the_documentation() -> None:
-    assert documented() == schema()
-
-
-def documented() -> dict[str, Any]:
-    """``table.key`` → default, from the tables of docs/configuration.md."""
-    found: dict[str, Any] = {}
+def rows() -> Iterator[tuple[str, str | None, str]]:
+    """``table.key``, its default and what is allowed, from the tables of docs/configuration.md."""
     table = ""
     for line in (ROOT / "docs" / "configuration.md").read_text(encoding="utf-8").splitlines():
         if header := re.fullmatch(r"## `\[+(\w+)\]+`", line):
             table = header[1]
-        elif row := re.match(r"\| `(\w+)` \| (?:`(.*?)`|\(required\)) \|", line):
-            default = tomllib.loads(f"it = {row[2]}")["it"] if row[2] else "required"
-            found[f"{table}.{row[1]}"] = default
-    return found
+        elif row := re.match(r"\| `(\w+)` \| (?:`(.*?)`|\(required\)) \| (.*?) \|", line):
+            yield f"{table}.{row[1]}", row[2], row[3]
 
 
-def schema() -> dict[str, Any]:
-    """The same, from the dataclasses."""
-    found: dict[str, Any] = {}
-    for table, (_, described) in sections(Configuration).items():
-        kind = next(iter(typing.get_args(described)), described)  # there may be several of it
-        for field in dataclasses.fields(kind):
-            default: Any = field.default
-            if isinstance(default, tuple):
-                default = list(default)
-            if field.default_factory is not dataclasses.MISSING:
-                default = dict(field.default_factory())
-            elif default is dataclasses.MISSING:
-                default = "required"
-            found[f"{table}.{field.name}"] = default
-    return found
+DEFAULTS = {key: tomllib.loads(f"it = {it}")["it"] if it else "required" for key, it, _ in rows()}
+ALLOWED = {key: allowed for key, _, allowed in rows()}
+FIELDS = {
+    f"{table}.{field.name}": field
+    for table, (_, kind) in sections(Configuration).items()
+    for field in dataclasses.fields(next(iter(typing.get_args(kind)), kind))  # it may be a tuple
+}
+RULES: dict[str, KeyRule] = {key: field.metadata["rule"] for key, field in FIELDS.items()}
+
+
+def default_of(field: dataclasses.Field[Any]) -> Any:
+    if field.default_factory is not dataclasses.MISSING:
+        return dict(field.default_factory())
+    if field.default is dataclasses.MISSING:
+        return "required"
+    return list(field.default) if isinstance(field.default, tuple) else field.default
+
+
+def test_every_key_and_its_default_stand_in_the_documentation() -> None:
+    assert {key: default_of(field) for key, field in FIELDS.items()} == DEFAULTS
+
+
+def test_a_program_gets_the_same_defaults_as_a_file() -> None:
+    read = read_tables(Configuration, {"service": {"name": "orders"}}, Origin("", "", frozenset()))
+    assert read == Configuration(Service("orders"))
+
+
+OTHER_RANGES = {
+    # The page says these in other words.
+    "service.cpu": (256, 16 * 1024),
+    "service.memory": (512, 120 * 1024),
+    "raft.minimum_voters": (1, 9),
+    "load_balancer.test_listener_port": (1, 65535),
+    "checks.status": (0, 599),
+    "alarms.period_seconds": (60, 3600),
+    # Wider than on the page, so that a later rule can say why a small number is refused.
+    "service.desired_count": (1, 9),
+    "raft.lock_minutes": (1, 2880),
+}
+
+
+def test_every_number_has_the_documented_limits() -> None:
+    documented = {
+        key: (float(found[1]), float(found[2]))
+        for key, allowed in ALLOWED.items()
+        if not isinstance(DEFAULTS[key], str)
+        and (found := re.search(r"([\d.]+) to (\d+)", allowed.replace(",", "")))
+    }
+    limits = {
+        key: (rule.least, rule.most)
+        for key, rule in RULES.items()
+        if rule.most or type(DEFAULTS[key]) in (int, float)
+    }
+    assert limits == documented | OTHER_RANGES
+
+
+CHOICES = {
+    key: re.findall(r"[\w-]+", found[1])
+    for key, allowed in ALLOWED.items()
+    if isinstance(DEFAULTS[key], str)
+    and (found := re.fullmatch(r'((?:`"?[\w-]+"?`(?:, )?)+)(;.*)?', allowed))
+}
+
+
+def test_a_choice_is_among_the_documented_words() -> None:
+    assert {key: (RULES[key].pattern or "").split("|") for key in CHOICES} == CHOICES
+
+
+def arn(service: str, resource: str, region: str = "eu-west-1") -> str:
+    return f"arn:aws:{service}:{region}:123456789012:{resource}"
+
+
+ID = "50dc6c495c0c9188"
+BALANCER = arn("elasticloadbalancing", f"loadbalancer/app/orders/{ID}")
+LISTENER = arn("elasticloadbalancing", f"listener/app/orders/{ID}/{ID}")
+GROUP = arn("elasticloadbalancing", f"targetgroup/blue/{ID}")
+SECRET = arn("secretsmanager", "secret:orders/db-a1b2c3")
+CERTIFICATE = arn("acm", "certificate/12345678-1234-1234-1234-123456789012")
+FUNCTION = arn("lambda", "function:smoke:live")
+
+EXAMPLES = {
+    r"service\.(name|container|secrets)": (["a1", "a" * 25], ["a", "7up", "a" * 26]),
+    r".*path": (["/", "/health?serializable=true"], ["health", "/a b"]),
+    r"service\.image_tag": (["1.2-rc_3"], ["app:1"]),
+    r".*time_zone": (["Europe/Berlin", "Etc/GMT+1"], ["Central Europe"]),
+    r".*secret": (["orders/db", SECRET], [FUNCTION, "db#password"]),
+    r"raft\.tls_name|.*\.host|.*dns_name": (["orders.example.com"], ["https://example.com"]),
+    r"raft\.voters": (["odd", "1", "9"], ["even", "0", "10"]),
+    r"database\.region": (["eu-west-1"], ["a" * 51]),
+    r"database\.environment": (["host", "port", "username", "password", "dbname"], ["user"]),
+    r"adopt\.vpc": ([f"vpc-0{ID}", "vpc-1a2b3c4d"], [f"sg-0{ID}"]),
+    r".*subnets": ([f"subnet-0{ID}"], [f"vpc-0{ID}"]),
+    r".*security_group": ([f"sg-0{ID}"], ["default"]),
+    r".*addresses": (["203.0.113.255"], ["203.0.113.256", "203.0.113.0/24"]),
+    r"adopt\.load_balancer": ([BALANCER], [LISTENER, BALANCER.replace("/app/", "/net/")]),
+    r".*listener": ([LISTENER], [BALANCER]),
+    r".*target_group": ([GROUP], [BALANCER]),
+    r".*role": ([arn("iam", "role/team/orders", "")], [arn("iam", "user/ada", "")]),
+    r"adopt\.secrets": (["db", "db#password", f"{SECRET}#password"], ["db#"]),
+    r"names\.(?!repository).*": (["Shop_Orders-2"], ["shop/orders", "a" * 101]),
+    r"names\.repository": (["shop/orders"], ["Orders", "orders:v1"]),
+    r".*certificate": ([CERTIFICATE], [SECRET]),
+    r"deployment\.config": (["blue-green", "linear:10%/1m"], ["all at once"]),
+    r"deployment\.freeze": (["Fri 16:00 - Mon 06:00"], ["Fri; Mon"]),
+    r"checks\.name": (["response time"], [" cart", "a" * 41]),
+    r"checks\.function": (["smoke", "smoke:live", FUNCTION], [SECRET]),
+    r"checks\.holds": (["green.time < 1.2 * blue.time"], ["a <\nb", "a" * 301]),
+    r"alarms\.own": (["Orders: too slow"], ["", "a" * 256]),
+    r".*email": (["ops@example.com"], ["ops"]),
+    r"images\.allow": (["ghcr.io/owner/name", "localhost:5000/*"], ["nginx", "library/nginx"]),
+    r"build\.repository": (["https://github.com/shop/orders"], ["shop/orders"]),
+    r"build\.(branch|dockerfile)": (["server/v1.2"], ["a; b"]),
+    r"github\.repository": (["shop/orders", "shop@1/orders@2"], ["shop/*"]),
+    r"github\.environment": (["eu: Köln/1"], ["prod*", "prod?", "${a}"]),
+}
+"""Keys → texts that they take, and texts that they refuse."""
+
+
+def test_a_text_is_taken_only_in_the_documented_form() -> None:
+    tried = set(CHOICES)
+    for keys, (good, bad) in EXAMPLES.items():
+        for key in filter(re.compile(keys).fullmatch, RULES):
+            pattern = RULES[key].pattern or ".*"
+            assert [text for text in good + bad if re.fullmatch(pattern, text)] == good, key
+            tried.add(key)
+    assert tried == {key for key, rule in RULES.items() if rule.pattern}
+
+
+def test_a_default_may_be_written_out() -> None:
+    for key, field in FIELDS.items():
+        if isinstance(field.default, str):
+            assert re.fullmatch(RULES[key].pattern or ".*", field.default), key
+
+
+def test_people_are_told_a_form_in_words_and_not_as_a_regular_expression() -> None:
+    assert [key for key, rule in RULES.items() if rule.pattern and not rule.says] == []
+
+
+def test_only_the_voters_are_a_word_or_a_number() -> None:
+    assert [key for key, rule in RULES.items() if rule.numbers] == ["raft.voters"]
+
+
+def test_a_table_takes_only_names_of_its_kind() -> None:
+    providers = ["FARGATE", "FARGATE_SPOT"]
+    variables = [*providers, "time"]
+    taken = {
+        key: [name for name in (*variables, "a-b", "1st") if re.fullmatch(rule.names or ".*", name)]
+        for key, rule in RULES.items()
+        if isinstance(DEFAULTS[key], dict)
+    }
+    assert taken == {
+        "service.environment": variables,
+        "service.secrets": variables,
+        "database.environment": variables,
+        "adopt.secrets": variables,
+        "service.capacity_providers": providers,
+        "checks.metrics": ["time"],
+    }
