@@ -37,6 +37,10 @@ from quorumshift.domain.description.cron import check_cron
         ("0 4 W * ? *", "days of the month"),
         ("0 4 ? * 3#6 *", "1st to the 5th"),
         ("0 4 ? * 3#1,6#3 *", "1st to the 5th"),
+        ("0 4 32W * ? *", "1 to 31 as days of the month"),
+        ("0 4 ? * 8#1 *", "1 to 7 or SUN to SAT"),
+        ("0 4 ? * 8L *", "1 to 7 or SUN to SAT"),
+        ("0 4 1 1/12 ? *", "step by 1 to 11"),
         ("0 4 * * ?", "six fields"),
         ("0 4 * * ? * *", "six fields"),
     ],
@@ -99,7 +103,19 @@ def test_the_embedded_aws_refuses_the_same(fields: tuple[str, ...]) -> None:
 
 @pytest.mark.parametrize(
     "fields",
-    ["0 4 ? * MON-FRI *", "*/5 0-8/2 L * ? *", "0 4 15W 3 ? 2026-2028", "0 4 ? * 6L *"],
+    [
+        "0 4 ? * MON-FRI *",
+        "*/5 0-8/2 L * ? *",
+        "0 4 15W 3 ? 2026-2028",
+        "0 4 ? * 6L *",
+        "0 0 1 1 ? 1970",
+        "59 23 31 12 ? 2199",
+        "0/59 0/1 1W JAN-DEC ? *",
+        "0,*/7 4-4 ? * L *",
+        "0 4 ? * FRIL *",
+        "0 4 ? * SUN,MON,TUE,WED,THU,FRI,SAT *",
+        *(f"0 4 ? * 3#{week} *" for week in range(1, 6)),
+    ],
 )
 def test_what_scheduler_takes_is_taken(fields: str) -> None:
     check_cron(f"cron({fields})")

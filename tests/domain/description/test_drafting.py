@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+import tomllib
+from dataclasses import fields, replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -157,3 +159,73 @@ def test_a_secret_that_cannot_be_copied_is_left_to_do() -> None:
         "name it in [adopt.secrets]"
     ) in (left := to_do(replace(RUNS, controller="ECS")))
     assert not any("TOKEN" in each for each in left)
+
+
+def test_what_was_not_read_is_empty_and_claims_nothing() -> None:
+    assert not RunningService("", "", "").is_ours_to_deploy
+    for seen in (RunningService("", "", ""), RunningContainer("", 0), RunningListener("", 0)):
+        assert [one.name for one in fields(seen) if getattr(seen, one.name)] == []
+
+
+@pytest.mark.parametrize(
+    ("container", "known"),
+    [(None, {}), (RunningContainer("app", 80, "nginx", (80,)), {"container": "app", "port": 80})],
+)
+def test_a_draft_has_no_key_for_what_was_not_read(
+    container: RunningContainer | None, known: dict[str, Any]
+) -> None:
+    seen = RunningService("shop", "orders", "ECS", 3, container=container)
+    assert tomllib.loads(draft_of(seen)) == {
+        "service": {"name": "orders", "desired_count": 3, **known},
+        "adopt": {"cluster": True},
+        "names": {"cluster": "shop"},
+        "raft": {},
+    }
+
+
+SECURED = RunningListener(LISTENER, 443, True, "ours")
+WITH_SECRETS = RunningContainer("app", 8000, secrets={"A": SECRET, "B": f"{SECRET}:b"})
+
+
+@pytest.mark.parametrize(
+    ("changed", "key", "value"),
+    [
+        ({"health_port": 8001}, "service.health_port", 8001),
+        ({"grace_seconds": 90}, "service.health_grace_seconds", 90),
+        ({"cpu": 0}, "service.memory", None),
+        ({"memory": 0}, "service.cpu", None),
+        ({"on_demand_base": 0}, "service.on_demand_base", None),
+        ({"capacity": {"FARGATE": 1}}, "service.on_demand_base", None),
+        ({"task_role": "runs"}, "adopt.task_role", "runs"),
+        ({"container": WITH_SECRETS}, "adopt.secrets", None),
+        (
+            {"container": WITH_SECRETS, "controller": "ECS"},
+            "adopt.secrets",
+            {"A": SECRET, "B": f"{SECRET}#b"},
+        ),
+        ({"production": SECURED}, "load_balancer.certificate", None),
+        ({"production": SECURED, "test": None}, "load_balancer.certificate", "ours"),
+        (
+            {"production": replace(SECURED, certificate=""), "test": None},
+            "load_balancer.certificate",
+            None,
+        ),
+    ],
+)
+def test_a_key_is_written_only_where_it_counts(
+    changed: dict[str, Any], key: str, value: Any
+) -> None:
+    table, name = key.split(".")
+    assert tomllib.loads(draft_of(replace(RUNS, **changed)))[table].get(name) == value
+
+
+def test_providers_are_written_in_the_order_of_their_names() -> None:
+    text = draft_of(replace(RUNS, capacity={"FARGATE_SPOT": 3, "FARGATE": 1}))
+    assert "capacity_providers = { FARGATE = 1, FARGATE_SPOT = 3 }" in text.splitlines()
+
+
+def test_a_second_security_group_is_left_to_do() -> None:
+    assert to_do(replace(RUNS, security_groups=("sg-1", "sg-2"))) == (
+        *to_do(RUNS),
+        "adopt.tasks_security_group: the tasks have several; this is the first one",
+    )

@@ -1,0 +1,95 @@
+"""What follows from the tables of a description."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.config import (
+    Build,
+    Configuration,
+    Database,
+    Deployment,
+    Discovery,
+    Environment,
+    GitHub,
+    OwnCheck,
+    Raft,
+    Service,
+)
+from quorumshift.domain.description.checks import function_name
+from quorumshift.domain.rollout.appspec import Capacity
+
+ORDERS = Configuration(Service("orders"))
+
+
+def test_only_a_service_with_a_repository_has_a_build_project() -> None:
+    built = replace(ORDERS, build=Build("https://github.com/shop/orders"))
+    assert (ORDERS.build_project, built.build_project) == ("", ORDERS.names.project)
+
+
+@pytest.mark.parametrize(
+    ("discovery", "reader", "raft", "secrets"),
+    [
+        ("ecs", "reader", "", ()),
+        ("postgres", "", "", ("owner",)),
+        ("postgres", "reader", "nodes", ("reader", "nodes")),
+    ],
+)
+def test_the_functions_get_no_secret_that_they_can_do_without(
+    discovery: str, reader: str, raft: str, secrets: tuple[str, ...]
+) -> None:
+    database = Database(secret="owner", reader_secret=reader)
+    found = replace(
+        ORDERS, discovery=Discovery(discovery), database=database, raft=Raft(secret=raft)
+    )
+    assert found.secrets_of_functions == secrets
+
+
+def test_one_check_with_a_comparison_is_enough_to_need_metrics() -> None:
+    path, metric = OwnCheck("cart", path="/cart"), OwnCheck("time", holds="green.time < 1")
+    assert not replace(ORDERS, checks=(path,)).compares_metrics
+    assert replace(ORDERS, checks=(path, metric)).compares_metrics
+
+
+@pytest.mark.parametrize("before", ["", "arn:aws:lambda:eu-west-1:123456789012:function:"])
+@pytest.mark.parametrize("alias", ["", ":live"])
+def test_a_function_has_one_name_however_it_is_given(before: str, alias: str) -> None:
+    assert function_name(f"{before}smoke{alias}") == "smoke"
+
+
+def test_several_freezes_are_one_text() -> None:
+    times = ("Fri 16:00 - Mon 06:00", "2026-12-23 - 2027-01-02")
+    assert Deployment(freeze=times).freezes == "Fri 16:00 - Mon 06:00; 2026-12-23 - 2027-01-02"
+
+
+@pytest.mark.parametrize(
+    ("weights", "base", "on_demand"),
+    [
+        ({}, 0, ()),
+        ({}, 3, (Capacity("FARGATE", 0, 3),)),
+        ({"FARGATE": 1}, 3, (Capacity("FARGATE", 1, 3),)),
+    ],
+)
+def test_the_base_runs_on_demand_and_leaves_the_weights_as_they_are(
+    weights: dict[str, int], base: int, on_demand: tuple[Capacity, ...]
+) -> None:
+    service = Service(
+        "orders", capacity_providers={"FARGATE_SPOT": 2, **weights}, on_demand_base=base
+    )
+    assert service.capacity == (*on_demand, Capacity("FARGATE_SPOT", 2, 0))
+
+
+@pytest.mark.parametrize(
+    ("name", "given", "made"), [("prod", 0, 3), ("staging", 0, 1), ("prod", 2, 2)]
+)
+def test_production_has_a_gateway_in_each_zone_unless_told(
+    name: str, given: int, made: int
+) -> None:
+    assert Environment(name, given).gateways(zones=3) == made
+
+
+def test_the_subject_of_a_job_is_written_as_github_writes_it() -> None:
+    subject = GitHub("shop/orders", "eu:west/1").subject
+    assert subject == "repo:shop/orders:environment:eu%3Awest/1"
