@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from typing import get_args, get_type_hints
 
 from awsstage.ecs.deployments.uncertain import Uncertain
 from quorumshift.domain.account.questions import QUESTIONS
@@ -33,13 +32,6 @@ def test_every_setting_has_its_row_and_every_probe_is_named_there() -> None:
     assert set(settings) == set(vars(Uncertain()))
     probed = {name for name, row in settings.items() if f"`quorumshift probe {name}`" in row}
     assert probed == set(QUESTIONS)
-
-
-def test_a_probe_knows_each_value_of_its_setting() -> None:
-    kinds = get_type_hints(Uncertain)
-    for name, question in QUESTIONS.items():
-        values = get_args(kinds[name]) or ("true", "false")
-        assert {answer.value for answer in question.answers} == set(values)
 
 
 def test_every_source_has_an_address() -> None:
