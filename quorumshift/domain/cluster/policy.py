@@ -43,7 +43,7 @@ class Policy:
         if self.voters == "all":
             return None
         if self.voters == "odd":
-            return max(0, desired - 1) | 1 if desired else 0
+            return (desired - 1) | 1 if desired else 0
         return min(int(self.voters), desired)
 
 

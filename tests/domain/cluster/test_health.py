@@ -171,6 +171,37 @@ def test_an_older_observation_can_be_read() -> None:
     assert from_json(ClusterObservation, old) == fleet(3, 0)
 
 
+def test_the_evidence_is_the_same_in_any_order_of_the_nodes() -> None:
+    seen = fleet(5, 2, learners="g1 g2", silent="b4 b5")
+    turned = replace(seen, nodes=seen.nodes[::-1])
+    assert assess(turned, Policy()).evidence == assess(seen, Policy()).evidence
+
+
+def test_there_is_no_lag_if_aws_stops_every_voter() -> None:
+    seen = fleet(3, 0)
+    nodes = tuple(replace(node, stopping=True) for node in seen.nodes)
+    evidence = assess(replace(seen, nodes=nodes), Policy()).evidence
+    assert (evidence.leader, evidence.healthy, evidence.lag) == ("b1", (), None)
+
+
+@pytest.mark.parametrize(
+    ("seen", "minimum", "decision", "says"),
+    [
+        (replace(fleet(2, 0), membership=Membership.LOCAL), 3, Decision.WAIT, "may be old"),
+        (fleet(3, 0, silent="b3", leader=""), 3, Decision.WAIT, "an election is in progress"),
+        (fleet(5, 0, behind="b4 b5"), 3, Decision.WAIT, "2 of 5 voters are not healthy"),
+        (fleet(5, 0, silent="b4 b5"), 3, Decision.ABORT, "Bring them back"),
+        (fleet(3, 0, behind="b3"), 5, Decision.ABORT, "requires at least 5"),
+    ],
+)
+def test_only_what_may_pass_by_itself_is_waited_for(
+    seen: ClusterObservation, minimum: int, decision: Decision, says: str
+) -> None:
+    verdict = assess(seen, Policy(minimum_voters=minimum))
+    assert verdict.decision is decision
+    assert says in verdict.sentence
+
+
 class TestSteady:
     policy = Policy(stabilisation_seconds=10)
 
@@ -186,6 +217,12 @@ class TestSteady:
         verdict = self.look(0)
         assert verdict.decision is Decision.WAIT
         assert "the policy requires at least 10 s" in verdict.sentence
+
+    def test_a_tenth_of_the_time_may_be_missing(self) -> None:
+        assert self.look(9).decision is Decision.PROCEED
+        assert self.look(8.9).sentence == (
+            "The two looks are 8.9 s apart, the policy requires at least 10 s; look again."
+        )
 
     def test_another_leader_is_not(self) -> None:
         verdict = self.look(10, leader="b2")

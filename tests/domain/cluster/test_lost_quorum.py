@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.fingerprint import SAME_PROBLEM_SECONDS, fingerprint
-from quorumshift.domain.cluster.lost_quorum import LostQuorum, find_lost_quorum
+from quorumshift.domain.cluster.lost_quorum import LostQuorum, find_lost_quorum, log_end
 from quorumshift.domain.cluster.observation import ClusterObservation, Membership, Node
 from tests.domain.strategies import fleet
 
@@ -88,7 +88,13 @@ def test_only_voters_with_a_task_may_come_back(silent: str, gone: str, may: bool
 def test_a_task_that_was_told_to_stop_may_still_answer() -> None:
     seen = without_quorum(3, gone="b2 b3")
     nodes = tuple(replace(node, stopping=node.address == "b2") for node in seen.nodes)
-    assert addresses(lost(replace(seen, nodes=nodes)).silent) == "b2"
+    found = lost(replace(seen, nodes=nodes))
+    assert (addresses(found.silent), addresses(found.gone)) == ("b2", "b3")
+
+
+def test_the_end_of_a_log_is_known_only_of_a_node_that_answers() -> None:
+    nodes = without_quorum(2, silent="b2").nodes
+    assert [log_end(node) for node in nodes] == ["term 7, index 1,000", "?"]
 
 
 # The same loss has the same name

@@ -5,16 +5,20 @@ from __future__ import annotations
 import itertools
 from dataclasses import replace
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from quorumshift.domain.cluster.health import Decision, assess
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
+    ClusterObservation,
     Colour,
     Membership,
+    Node,
     RaftMember,
     RaftView,
+    Replacement,
     Report,
     Standing,
     Task,
@@ -43,7 +47,7 @@ class TestCombine:
     def test_a_member_without_a_task_has_no_colour(self) -> None:
         seen = combine(at=1.0, tasks=[], desired=1, view=view(self.member, a=self.report))
         (node,) = seen.nodes
-        assert (node.colour, node.task, node.ready) == (Colour.NONE, None, False)
+        assert node == Node("a", Colour.NONE, Standing.VOTER, raft_id="id-a", report=self.report)
         assert seen.voters == (node,)
 
     def test_a_task_without_a_member_is_outside_and_its_report_does_not_count(self) -> None:
@@ -82,6 +86,22 @@ class TestCombine:
         seen = combine(at=1.0, tasks=[], desired=3, view=view(self.member), unknown=["x"])
         assert (seen.at, seen.desired, seen.unknown) == (1.0, 3, ("x",))
         assert seen.membership is Membership.CONFIRMED
+
+    def test_what_is_wanted_and_what_cannot_work_are_passed_on(self) -> None:
+        told, leaves = replace(view(), unworkable=("x",)), Replacement("1", 3, 0.0)
+        seen = combine(at=1.0, tasks=[], desired=4, view=told, wanted_voters=3, replacement=leaves)
+        assert (seen.unworkable, seen.wanted_voters, seen.replacement) == (("x",), 3, leaves)
+
+    def test_a_node_has_all_that_ecs_told_of_its_task(self) -> None:
+        told = replace(self.blue, foreign_until=4.0, zone="west", spot=True, leaving=True)
+        (node,) = combine(at=1.0, tasks=[told], desired=1, view=view()).nodes
+        assert (node.foreign_until, node.zone, node.spot, node.leaving) == (4.0, "west", True, True)
+
+    def test_a_task_that_stops_is_a_node_as_long_as_it_may_vote(self) -> None:
+        for told, nodes in ((view(self.member, a=self.report), ["a"]), (view(), ["a", "b"])):
+            seen = combine(at=1.0, tasks=[], desired=1, view=told, stopping=["a", "b"])
+            assert [(n.address, n.stopping) for n in seen.nodes] == [(at, True) for at in nodes]
+            assert seen.unknown == ()
 
     def test_nodes_are_found_by_address_and_by_raft_id(self) -> None:
         seen = combine(at=1.0, tasks=[self.blue], desired=1, view=view(self.member))
@@ -165,6 +185,48 @@ class TestContradictions:
         told = view(*MEMBERS, a=says("1"), b=says("2"), c=says("3"))
         (doubt,) = combine(at=1.0, tasks=tasks, desired=3, view=told).unknown
         assert doubt.startswith("The tasks task/c/1 and task/c/2 have the same address, c")
+
+    def test_they_are_told_by_address_in_whatever_order_they_were_seen(self) -> None:
+        def seen(addresses: str) -> object:
+            tasks = [task(at, number) for at in addresses for number in (1, 2)]
+            twins = [voter(f"{at}{number}", at) for at in addresses for number in (1, 2)]
+            told = view(voter("9", "x"), *twins, **dict.fromkeys(addresses, says("9")))
+            return combine(at=1.0, tasks=tasks, desired=3, view=told)
+
+        assert seen("ba") == seen("ab")
+
+    def test_only_green_may_answer_for_another_cluster_without_a_doubt(self) -> None:
+        tasks = [task("a"), replace(task("b"), colour=Colour.GREEN)]
+        told = replace(view(), other_cluster=dict.fromkeys("ab", "founded a cluster"))
+        assert combine(at=1.0, tasks=tasks, desired=1, view=told).unknown == (
+            "a founded a cluster. It is unclear which cluster is the service's.",
+        )
+
+
+class TestMembersOutsideTheService:
+    def seen(self, addresses: str, standing: Standing, room: int | None) -> ClusterObservation:
+        others = [RaftMember(at, at, standing) for at in addresses]
+        told = view(*MEMBERS, *others, **{at: says(at) for at in addresses})
+        return combine(at=1.0, tasks=THREE, desired=3, view=told, learners_in_all=room)
+
+    def test_a_voter_is_a_doubt(self) -> None:
+        (doubt,) = self.seen("x", Standing.VOTER, None).unknown
+        assert doubt.startswith("x votes and answers, but is no task of the service.")
+
+    @pytest.mark.parametrize("room", [None, 9])
+    def test_learners_are_left_alone_while_there_is_room_for_ours(self, room: int | None) -> None:
+        without = self.seen("", Standing.LEARNER, room)
+        seen = self.seen("zyxwvuts", Standing.LEARNER, room)
+        assert seen == replace(without, read_replicas=tuple("stuvwxyz"), unknown=())
+
+    @pytest.mark.parametrize(
+        ("addresses", "who", "them"), [("x", "x learns", "it"), ("xy", "x and y learn", "them")]
+    )
+    def test_learners_in_every_place_are_a_doubt(self, addresses: str, who: str, them: str) -> None:
+        assert self.seen(addresses, Standing.LEARNER, 1).unknown == (
+            f"{who} outside the service, and this Raft takes no more than 1 at a time. So no task "
+            f"can get the vote of a lost one: remove {them} from the Raft configuration.",
+        )
 
 
 ADDRESSES = ["a", "b", "c"]

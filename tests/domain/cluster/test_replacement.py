@@ -25,6 +25,7 @@ from quorumshift.domain.cluster.replacement import (
     progress_of,
     read_record,
     record_text,
+    task_id,
 )
 from tests.domain.strategies import fleet
 
@@ -42,6 +43,10 @@ def test_the_record_survives_in_the_tag() -> None:
 @pytest.mark.parametrize("text", [None, "", "yes", "task: tasks:3 since:1", "task:a tasks:3"])
 def test_a_tag_of_somebody_else_is_no_record(text: str | None) -> None:
     assert read_record(text) is None
+
+
+def test_a_task_has_one_id_and_a_member_without_a_task_has_none() -> None:
+    assert [task_id(arn) for arn in (f"{CLUSTER}/0a", "0a", None)] == ["0a", "0a", ""]
 
 
 def task(name: str, colour: Colour = Colour.BLUE, ready: bool = True) -> Task:
