@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import fields, replace
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecr import EcrImages
+from quorumshift.domain import doctor
 from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.description.adopt import Adopt
 from quorumshift.domain.description.checks import OwnCheck
@@ -38,6 +39,7 @@ from tests.domain.doctor.fit_account import (
     expecting,
     fit,
 )
+from tests.domain.doctor.pages import DENIED, LOOKS, MAPS, changed
 from tests.domain.doctor.spoilt import (
     SPOILT,
     balanced,
@@ -163,7 +165,7 @@ def test_while_a_deployment_moves_votes_and_traffic_what_is_passing_is_no_fault(
     moving = fit(active=Fact("d-1"), targets=Fact((TARGETS[0], starting)), seen=silent)
     assert not of(CheckState.NG, moving)
     just_begun = replace(moving, active=Fact(""), seen=Fact(replace(silent.there, busy="d-1")))
-    assert "raft/every node answers" not in of(CheckState.NG, just_begun)
+    assert "Raft/every node answers" not in of(CheckState.NG, just_begun)
     assert "d-1" in found(moving)["Raft/every node answers"].seen
     assert "Raft/every node answers" in of(CheckState.NG, fit(seen=silent))
 
@@ -218,18 +220,13 @@ def test_who_nobody_knows_is_asked_nothing() -> None:
     assert {one.state for name, one in checks.items() if "/all of it" in name} == {CheckState.SKIP}
 
 
-LOOKS = [one.name for one in fields(Facts) if isinstance(getattr(fit(), one.name), Fact)]
-MAPS = [one.name for one in fields(Facts) if isinstance(getattr(fit(), one.name), dict)]
-DENIED: Fact[Any] = Fact(unknown="not allowed: the permission x:Y is missing")
+def test_the_groups_are_the_same_whether_the_account_is_known_or_not() -> None:
+    unknown, known = ([one.name for one in diagnose(EXPECTED, facts)] for facts in (Facts(), fit()))
+    assert unknown == known
 
 
-def changed(names: set[str], to: Fact[Any]) -> Facts:
-    facts = fit()
-    new: dict[str, Any] = {name: to for name in names if name in LOOKS}
-    new |= {name: dict.fromkeys(getattr(facts, name), to) for name in names if name in MAPS}
-    if "network" in names:
-        new["network"] = replace(NETWORK, subnets=to, groups=to, endpoints=to)
-    return replace(facts, **new)
+def test_the_package_has_all_that_it_offers() -> None:
+    assert set(doctor.__all__) <= set(dir(doctor))
 
 
 some_looks = st.sets(st.sampled_from([*LOOKS, *MAPS, "network"])).map(

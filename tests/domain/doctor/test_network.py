@@ -1,0 +1,62 @@
+"""What the doctor says of VPC, subnets, ways out and security groups."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from quorumshift.domain.doctor import Fact
+from quorumshift.domain.doctor.network import network
+from quorumshift.domain.doctor.network_facts import NetworkFacts, Placement
+from tests.domain.doctor.fit_account import BALANCER, NETWORK, OBSERVE, ZONES, bare
+from tests.domain.doctor.pages import DENIED, Case, case, compare
+from tests.domain.doctor.spoilt import function, guarded, routed, task_set
+
+
+def seen(**changed: Any) -> dict[str, Any]:
+    return {"network": replace(NETWORK, **changed)}
+
+
+def functions_at(placement: Placement | None) -> dict[str, Any]:
+    return function("app-observe", Fact(replace(OBSERVE, placement=placement)))
+
+
+def adopted() -> dict[str, Case]:
+    adopt = {"vpc": "vpc-1", "private_subnets": ZONES}
+    early = replace(bare(), network=NETWORK)
+    vpc_alone = NetworkFacts(vpc=Fact("vpc-1"), subnets=DENIED)
+    return {
+        "adopted, before the stacks": case(replace(early, network=vpc_alone), adopt=adopt),
+        "adopted, half of the stacks": case(
+            replace(early, network=vpc_alone, application=Fact("ECS")), adopt=adopt
+        ),
+        "adopted with a group for tasks": case(
+            early, adopt={**adopt, "tasks_security_group": "sg-task"}
+        ),
+        "adopted with a group for functions": case(
+            early, adopt={**adopt, "functions_security_group": "sg-fn"}
+        ),
+        "another VPC is adopted": case({}, adopt={"vpc": "vpc-2"}),
+        "other outgoing addresses": case({}, adopt={"outgoing_addresses": ("203.0.113.9",)}),
+    }
+
+
+def test_each_side_must_reach_aws_and_the_others() -> None:
+    shut_in = routed(way="")["network"].subnets
+    public = task_set(placement=Placement(ZONES, ("sg-task",), public_ip=True))
+    public |= functions_at(Placement(ZONES, ("sg-fn",), public_ip=True))
+    cases = {
+        "subnets may not be read": case(seen(subnets=DENIED)),
+        "no security groups": case(seen(groups=Fact())),
+        "only the load balancer is known": case({"service": DENIED, "functions": {}}),
+        "functions outside the VPC": case(functions_at(None)),
+        "subnets in another VPC": case(routed(vpc="vpc-2")),
+        "a group in another VPC": case(guarded("sg-fn", vpc="vpc-2")),
+        "a load balancer in another VPC": case({"balancer": Fact(replace(BALANCER, vpc="vpc-2"))}),
+        "public addresses": case(routed(way="igw-1") | public),
+        "endpoints may not be read": case(seen(subnets=shut_in, endpoints=DENIED)),
+        "no endpoints": case(seen(subnets=shut_in, endpoints=Fact())),
+        "a gateway without a known address": case(routed(outside=())),
+        "an internal load balancer": case({"balancer": Fact(replace(BALANCER, scheme="internal"))}),
+    }
+    compare(network, cases | adopted())

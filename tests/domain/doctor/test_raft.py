@@ -1,0 +1,43 @@
+"""What the doctor says of the Raft cluster."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from quorumshift.domain.cluster.look import Look
+from quorumshift.domain.cluster.observation import ClusterObservation, Membership
+from quorumshift.domain.doctor import CheckState, Fact
+from quorumshift.domain.doctor.checks import Checklist
+from quorumshift.domain.doctor.raft import check_nodes, raft
+from tests.domain.cluster_builder import cluster
+from tests.domain.doctor.fit_account import EXPECTED, fit
+from tests.domain.doctor.pages import case, compare
+from tests.domain.doctor.spoilt import function
+
+
+def seen(found: ClusterObservation, busy: str = "") -> dict[str, Any]:
+    return {"seen": Fact(Look(found, stopped=False, busy=busy))}
+
+
+def test_the_cluster_is_judged_as_a_deployment_would_judge_it() -> None:
+    local = replace(cluster(membership=Membership.LOCAL), unknown=("No quorum answers.",))
+    unable = replace(EXPECTED, dialect=replace(EXPECTED.dialect, removal=False))
+    cases = {
+        "Observe is gone": case(function("app-observe", Fact()) | {"seen": Fact()}),
+        "no functions": case({"functions": {}, "seen": Fact()}),
+        "no nodes": case(seen(cluster(blue=()))),
+        "a deployment has just begun": case(seen(cluster(green=["g1"]), busy="d-1")),
+        "a list that is not confirmed": case(seen(local)),
+        "two nodes are silent": case(seen(cluster(down=["b2", "b3"]))),
+        "five nodes, one is silent": case(seen(cluster(blue="abcde", down="e"))),
+        "members cannot be removed": (unable, fit()),
+        "snapshots": case({"snapshots": Fact(True)}, raft={"snapshot_days": 1}),
+    }
+    compare(raft, cases)
+
+
+def test_a_node_may_not_be_silent_without_a_reason() -> None:
+    checks = Checklist("nodes")
+    check_nodes(checks, cluster(down=["b3"]))
+    assert checks.group().state is CheckState.NG
