@@ -16,8 +16,8 @@ LEAST_ZONES = 3
 """With three zones, no zone has a majority of three voters that are spread evenly."""
 ENDPOINTS = frozenset(
     {
-        *("application-autoscaling", "codedeploy", "ecr.api", "ecr.dkr", "ecs"),
-        *("elasticloadbalancing", "logs", "monitoring", "s3", "secretsmanager", "states"),
+        *("application-autoscaling", "codebuild", "codedeploy", "ecr.api", "ecr.dkr", "ecs"),
+        *("elasticloadbalancing", "logs", "monitoring", "s3", "secretsmanager", "sns", "states"),
     }
 )
 """The VPC endpoints that tasks (image, secrets, log) and functions need without a route to the

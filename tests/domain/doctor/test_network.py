@@ -6,8 +6,9 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.doctor import Fact
-from quorumshift.domain.doctor.network import network
+from quorumshift.domain.doctor.network import ENDPOINTS, network
 from quorumshift.domain.doctor.network_facts import NetworkFacts, Placement
+from quorumshift.function_specs import READ_SECRET, SPECS, SPECS_BY_ECS
 from tests.domain.doctor.fit_account import BALANCER, NETWORK, OBSERVE, ZONES, bare
 from tests.domain.doctor.pages import DENIED, Case, case, compare
 from tests.domain.doctor.spoilt import function, guarded, routed, task_set
@@ -60,3 +61,11 @@ def test_each_side_must_reach_aws_and_the_others() -> None:
         "an internal load balancer": case({"balancer": Fact(replace(BALANCER, scheme="internal"))}),
     }
     compare(network, cases | adopted())
+
+
+def test_there_must_be_an_endpoint_for_all_that_is_called_from_inside_the_vpc() -> None:
+    inside = [spec for spec in (*SPECS, *SPECS_BY_ECS) if spec.reaches_nodes]
+    called = {one.partition(":")[0] for spec in inside for one in (*spec.actions, *READ_SECRET)}
+    other_names = {"cloudwatch": "monitoring", "ecr": "ecr.api"}
+    to_pull_images = {"ecr.dkr", "s3"}
+    assert {other_names.get(one, one) for one in called} | to_pull_images == ENDPOINTS
