@@ -10,6 +10,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Membershi
 from quorumshift.domain.doctor import CheckState, Fact
 from quorumshift.domain.doctor.checks import Checklist
 from quorumshift.domain.doctor.raft import check_nodes, raft
+from quorumshift.domain.doctor.stage import Stage
 from tests.domain.cluster_builder import cluster
 from tests.domain.doctor.fit_account import EXPECTED, fit
 from tests.domain.doctor.pages import case, compare
@@ -41,3 +42,10 @@ def test_a_node_may_not_be_silent_without_a_reason() -> None:
     checks = Checklist("nodes")
     check_nodes(checks, cluster(down=["b3"]))
     assert checks.group().state is CheckState.NG
+
+
+def test_locks_that_must_be_renewed_first_do_not_make_a_handover_impossible() -> None:
+    found = cluster()
+    nodes = tuple(replace(one, locked_until=found.at + 60) for one in found.nodes)
+    checks = raft(EXPECTED, fit(**seen(replace(found, nodes=nodes))), Stage("", "")).checks
+    assert [one.seen for one in checks if one.state is not CheckState.OK] == []
