@@ -26,11 +26,13 @@ class Stage:
     deployment: str
 
 
-def stage_of(facts: Facts) -> Stage:
-    """A stack does not exist yet if we looked for its resources and found none."""
+def stage_of(facts: Facts, *, adopted_balancer: bool = False) -> Stage:
+    """A stack does not exist yet if we looked for its resources and found none. An adopted load
+    balancer is not one of them."""
     functions, machines = facts.functions.values(), facts.machines.values()
     deployment = _none((facts.application, facts.group, *functions, *machines))
-    service = deployment and _none((facts.service, facts.balancer))
+    own = (facts.service,) if adopted_balancer else (facts.service, facts.balancer)
+    service = deployment and _none(own)
     return Stage(NOT_YET if service else "", NOT_YET if deployment else "")
 
 

@@ -335,3 +335,10 @@ def test_snapshots_need_a_bucket_that_is_closed(bucket: Fact[bool], state: Check
     wanted = expecting(raft=replace(EXPECTED.raft, snapshot_days=30))
     assert found(fit(snapshots=bucket), wanted)[name].state is state
     assert name not in found(fit(snapshots=bucket))
+
+
+def test_an_adopted_load_balancer_is_no_sign_that_the_stacks_exist() -> None:
+    made = fit()
+    there = replace(bare(), balancer=made.balancer, listeners=made.listeners, network=NETWORK)
+    assert list(of(CheckState.NG, there, expecting(adopt=Adopt(load_balancer="arn:lb")))) == []
+    assert "service/service" in of(CheckState.NG, there)
