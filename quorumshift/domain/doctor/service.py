@@ -63,8 +63,9 @@ def _service(
     )
     later = found.desired_later
     tasks = found.desired if later is None else later
+    voters = expected.raft.policy.wanted_voters(tasks) or tasks
     checks.require(
-        tasks >= 3 and tasks % 2 == 1,
+        tasks >= 3 and (tasks % 2 == 1 or voters % 2 == 1),
         "desired count",
         f"{found.desired} tasks ({expected.service.desired_count} in the configuration)"
         + ("" if later is None else f"; {later} again when a node has been replaced"),

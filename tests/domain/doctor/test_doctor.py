@@ -342,3 +342,14 @@ def test_an_adopted_load_balancer_is_no_sign_that_the_stacks_exist() -> None:
     there = replace(bare(), balancer=made.balancer, listeners=made.listeners, network=NETWORK)
     assert list(of(CheckState.NG, there, expecting(adopt=Adopt(load_balancer="arn:lb")))) == []
     assert "service/service" in of(CheckState.NG, there)
+
+
+@pytest.mark.parametrize(
+    ("voters", "tasks", "state"),
+    [("odd", 4, "ok"), ("3", 6, "ok"), ("5", 4, "ng"), ("odd", 2, "ng"), ("4", 5, "ok")],
+)
+def test_an_even_number_of_tasks_is_no_fault_if_an_odd_number_votes(
+    voters: str, tasks: int, state: str
+) -> None:
+    expected = expecting(raft=replace(EXPECTED.raft, voters=voters))
+    assert found(fit(**service(desired=tasks)), expected)["service/desired count"].state == state
