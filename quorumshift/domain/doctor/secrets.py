@@ -22,7 +22,7 @@ def secrets(expected: Expected, facts: Facts, stage: Stage) -> Group:
                 usable,
                 label,
                 "exists; its value was not read" if usable else "it is scheduled for deletion",
-                f"aws secretsmanager restore-secret --secret-id {label}",
+                f"aws secretsmanager restore-secret --secret-id {name}",
             )
     if not facts.secrets:
         checks.skip("the configuration names none", "secrets")

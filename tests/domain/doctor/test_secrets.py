@@ -10,7 +10,8 @@ from tests.domain.doctor.pages import case, compare
 def test_each_secret_must_exist() -> None:
     arn = "arn:aws:secretsmanager:us-east-1:123456789012:secret:login-AbCdEf"
     compare(
-        secrets, {"none": case({"secrets": {}}), "by its ARN": case({"secrets": {arn: Fact(True)}})}
+        secrets,
+        {"none": case({"secrets": {}}), "by its ARN": case({"secrets": {arn: Fact(False)}})},
     )
 
 
