@@ -12,7 +12,7 @@ def secrets(expected: Expected, facts: Facts, stage: Stage) -> Group:
     """Whether they exist. Their values are never read."""
     checks = Checklist("secrets")
     for name, fact in facts.secrets.items():
-        label = name.rpartition(":secret:")[2] or name
+        label = name.rpartition(":secret:")[2]
         generated = name in expected.generated_secrets
         create = f"aws secretsmanager create-secret --name {label}, or correct its name"
         fix, not_yet = (AGAIN, stage.service) if generated else (create, "")

@@ -161,7 +161,7 @@ def _reads_keys(platform: str) -> bool:
     if platform in ("", "LATEST"):
         return True
     parts = platform.split(".")
-    return all(part.isdigit() for part in parts) and tuple(map(int, parts[:2])) >= _JSON_KEYS
+    return all(part.isdigit() for part in parts) and tuple(map(int, parts)) >= _JSON_KEYS
 
 
 def _definition(checks: Checklist, expected: Expected, facts: Facts) -> None:

@@ -205,7 +205,7 @@ def _healthy(
     ill = [
         f"{address} of {one.name} is {state}"
         for one in groups
-        for address, state in sorted(one.targets.items())
+        for address, state in one.targets.items()
         if state.split(":")[0] not in _NOT_ILL
     ]
     checks.require(
