@@ -1,0 +1,182 @@
+"""What a probe does and concludes, for each course that a deployment may take.
+
+``tests/rehearsal/test_account_probes.py`` asks the embedded AWS instead.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Set
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.account.findings import Evidence, Finding, Seen
+from quorumshift.domain.account.questions import QUESTIONS
+from quorumshift.domain.errors import ObservationFailed
+from quorumshift.ports.sandbox import BACK, HANDOVER
+from quorumshift.usecases.probes.account_probes import AccountProbes
+from tests.domain.cases import TESTDATA
+
+LOOKS = {
+    "starts": Seen("IN_PROGRESS", "SCALE_UP", 1, 1, 0),
+    "held": Seen("IN_PROGRESS", HANDOVER, 1, 1, 100),
+    "bakes": Seen("IN_PROGRESS", "BAKE_TIME", 1, 1, 100),
+    "cleans": Seen("IN_PROGRESS", "CLEAN_UP", 1, 1, 100),
+    "old-gone": Seen("IN_PROGRESS", "", 0, 1, 100),
+    "done": Seen("SUCCESSFUL", "", 0, 1, 100),
+    "old-left": Seen("SUCCESSFUL", "", 1, 1, 100),
+    "turns": Seen("ROLLBACK_REQUESTED", "", 1, 1, 100),
+    "asks": Seen("ROLLBACK_IN_PROGRESS", "", 1, 1, 100),
+    "moved": Seen("ROLLBACK_IN_PROGRESS", "", 1, 1, 0),
+    "new-gone": Seen("ROLLBACK_IN_PROGRESS", "", 1, 0, 0),
+    "back": Seen("ROLLBACK_SUCCESSFUL", "", 1, 0, 0),
+    "failed": Seen("ROLLBACK_FAILED", "BAKE_TIME", 1, 1, 100),
+}
+
+
+class Account:
+    """A sandbox and its clock. ``course``: what one look after the other shows. At a word in
+    capitals it stands still until the probe does that. ``keeps``: the tasks that outlive the start
+    of a second deployment."""
+
+    def __init__(self, course: str, keeps: tuple[str, ...] = ()) -> None:
+        self.course, self.keeps = course.split(), keeps
+        self.seen = LOOKS["starts"]
+        self.time, self.late, self.alarm_seconds = 1000.0, 0.0, 5.0
+        self.measured: dict[bool, float] = {}
+        self.deployments = 0
+        self.log: list[str] = []
+
+    def ask(self, question: str) -> Finding:
+        return AccountProbes(self, self, self.log.append).ask(question)
+
+    def now(self) -> float:
+        return self.time
+
+    def sleep(self, seconds: float) -> None:
+        self.time += seconds + self.late
+
+    def deploy(self, *held: str, bake_minutes: int = 0, alarmed: bool = False) -> str:
+        self.deployments += 1
+        self._do("DEPLOY", *held, f"{bake_minutes=}", f"{alarmed=}")
+        return f"d-{self.deployments}"
+
+    def release(self) -> None:
+        self._do("RELEASE")
+
+    def look(self, deployment: str) -> Seen:
+        assert deployment == f"d-{self.deployments}"
+        if self.course and self.course[0] in LOOKS:
+            self.seen = LOOKS[self.course.pop(0)]
+        return self.seen
+
+    def asked(self, moment: str) -> bool:
+        return moment == (BACK if self.seen.status == "ROLLBACK_IN_PROGRESS" else self.seen.stage)
+
+    def tasks(self) -> Set[str]:
+        return ({"old"}, {"old", "first"}, {"second", *self.keeps})[self.deployments]
+
+    def stop(self, deployment: str) -> bool:
+        return self._do("STOP", deployment)
+
+    def protect(self, *, on: bool) -> None:
+        self._do("PROTECT" if on else "UNPROTECT")
+
+    def measure(self, *, bad: bool) -> bool:
+        if bad not in self.measured:
+            self._do("MEASURE", "bad" if bad else "good")
+        return self.time >= self.measured.setdefault(bad, self.time) + self.alarm_seconds
+
+    def _do(self, what: str, *how: str) -> bool:
+        self.log.append(f"{self.time - 1000:>6.0f} s  {' '.join((what, *how))}")
+        awaited = self.course[:1] == [what]
+        del self.course[: int(awaited)]
+        return awaited
+
+
+COURSES = {
+    "protected": {
+        "starts cleans UNPROTECT old-gone done": "wait",
+        "cleans cleans old-left": "leave",
+        "old-gone UNPROTECT done": "end",
+        "back": "",
+    },
+    "rollback": {
+        "starts held STOP turns asks RELEASE moved back": "ask-move-end",
+        "held STOP moved RELEASE back": "move-ask-end",
+        "held STOP moved moved new-gone RELEASE back": "move-end-ask",
+        "held STOP back": "",
+        "held STOP asks failed": "",
+    },
+    "alarms_wait_for_hooks": {
+        "held MEASURE held asks RELEASE moved back": "false",
+        "held RELEASE bakes turns back": "true",
+        "held RELEASE bakes STOP back": "",
+        "held done": "",
+    },
+    "bakes_for_alarms": {
+        "starts bakes STOP turns back": "true",
+        "bakes bakes cleans done": "false",
+        "cleans cleans done": "false",
+        "back": "",
+        "bakes failed": "",
+    },
+    "survivor": {"held DEPLOY starts held RELEASE cleans done": "serving"},
+    "stops_in_clean_up": {
+        "starts cleans STOP turns back": "true",
+        "cleans UNPROTECT done": "false",
+        "old-left": "",
+    },
+}
+"""Question → course → answer."""
+
+
+@pytest.mark.parametrize("question", QUESTIONS)
+def test_a_probe_answers_by_what_it_sees_and_leaves_the_service_at_rest(question: str) -> None:
+    """``QUORUMSHIFT_REGENERATE=1`` writes again what it does and tells: read the difference."""
+    lines = []
+    for course, answer in COURSES[question].items():
+        account = Account(course, keeps=("first",))
+        found = replace(account.ask(question), evidence=())
+        assert found == Finding(question, answer, QUESTIONS[question].means(answer), ()), course
+        assert account.seen.over, course
+        lines += [f"# {course}", *account.log, ""]
+    path = TESTDATA / "probes" / f"{question}.txt"
+    if os.environ.get("QUORUMSHIFT_REGENERATE"):
+        path.write_text("\n".join(lines))
+    assert lines == path.read_text().split("\n")
+
+
+@pytest.mark.parametrize(
+    ("keeps", "answer"), [(("old",), "completed"), (("old", "first"), ""), ((), "")]
+)
+def test_a_survivor_is_named_only_if_there_is_just_one(keeps: tuple[str, ...], answer: str) -> None:
+    assert Account("held DEPLOY back", keeps).ask("survivor").answer == answer
+
+
+def test_the_evidence_has_each_change_once_to_a_tenth_of_a_second() -> None:
+    account = Account("starts starts done")
+    account.late = 0.06
+    assert account.ask("stops_in_clean_up").evidence == (
+        Evidence(0.0, str(LOOKS["starts"])),
+        Evidence(10.1, str(LOOKS["done"])),
+    )
+
+
+@pytest.mark.parametrize(
+    ("question", "course", "why", "seconds"),
+    [
+        ("rollback", "back", "the deployment ended before the question: ROLLBACK_SUCCESSFUL", 0),
+        ("protected", "starts", "nothing has changed for long: IN_PROGRESS at SCALE_UP", 1205),
+        ("bakes_for_alarms", "done", "the alarm does not follow what is measured", 1205),
+    ],
+)
+def test_a_probe_that_does_not_get_as_far_as_its_question_gives_up(
+    question: str, course: str, why: str, seconds: int
+) -> None:
+    account = Account(course)
+    account.alarm_seconds, began = 3600, account.now()
+    with pytest.raises(ObservationFailed, match=why):
+        account.ask(question)
+    assert account.now() - began == seconds

@@ -1,0 +1,305 @@
+"""What ``raft check`` finds in a cluster in memory that breaks one rule at a time."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from quorumshift.domain.cluster.observation import Membership, RaftView, Standing
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.doctor import Group
+from quorumshift.domain.errors import Transient
+from quorumshift.usecases.probes.raft_check import NOBODY, RaftCheck
+from tests.adapters.raft.memory_cluster import SETTLED, MemoryCluster, MemoryNode
+from tests.adapters.raft.memory_raft import MemoryRaft
+from tests.usecases.service import MemoryClock
+
+POLICY = Policy(settle_deadline_seconds=2)
+NOT_SHOWN = "it was answered as done, and the leader's member list does not show it"
+OF_A_CLUSTER = ("every node answers", "member list", "health", "handover")
+OF_A_SPARE = ("admission", "repetition", "promotion", "removal")
+UNKNOWN = "members that do not exist"
+
+
+class Nodes(MemoryRaft):
+    """A settled cluster and its clock. The nodes a, b, c have the ids 1, 2, 3, and a leads. The
+    spare d starts when it is a member.
+
+    ``distort``: what becomes of each view. ``meanwhile``: what happens in each pause. ``busy``:
+    changes that are answered with not yet. ``calls``: each change, and whom it was asked of.
+    """
+
+    def __init__(self, addresses: str = "abc") -> None:
+        self.cluster = MemoryCluster(addresses)
+        super().__init__(self.cluster)
+        MemoryClock(self.cluster).sleep(SETTLED)
+        self.distort: Callable[[RaftView], RaftView] = lambda view: view
+        self.meanwhile: Callable[[], object] = lambda: None
+        self.busy: set[str] = set()
+        self.silent: dict[str, str] = {}
+        self.calls: list[str] = []
+
+    def check(self, named: str = "abc", **more: Any) -> RaftCheck:
+        return RaftCheck(self, self, POLICY, named, **more)
+
+    def now(self) -> float:
+        return self.cluster.now
+
+    def sleep(self, seconds: float) -> None:
+        if spare := self.cluster.at("d"):
+            spare.up = True
+        MemoryClock(self.cluster).sleep(seconds)
+        self.meanwhile()
+
+    def silence(self, address: str) -> str:
+        return self.silent.get(address, "")
+
+    def observe(self, addresses: Sequence[str]) -> RaftView:
+        return self.distort(super().observe(addresses))
+
+    def _through(self, what: str, via: Sequence[str], change: Callable[[MemoryNode], None]) -> None:
+        self.calls.append(f"{what} via {''.join(via)}")
+        if what in self.busy:
+            raise Transient("busy")
+        super()._through(what, via, change)
+
+    def as_before(self) -> bool:
+        return (self.cluster.leader, self.cluster.config()) == ("1", self.cluster.log[0])
+
+
+def told(group: Group) -> list[str]:
+    return [f"{one.state} {one.name}: {one.seen}" for one in group.checks]
+
+
+def amiss(group: Group) -> list[str]:
+    return [line for line in told(group) if not line.startswith("ok")]
+
+
+def skipped(why: str, *names: str) -> list[str]:
+    return [f"skip {name}: because {why}" for name in names]
+
+
+def reporting(address: str, **changed: Any) -> Callable[[RaftView], RaftView]:
+    return lambda view: replace(
+        view,
+        reports={
+            at: replace(one, **changed) if at == address else one
+            for at, one in view.reports.items()
+        },
+    )
+
+
+def unconfirmed(view: RaftView) -> RaftView:
+    return replace(view, members=(), membership=Membership.UNKNOWN, unknown=("No list.", "Wait."))
+
+
+def test_reading_changes_nothing_and_counts_each_node_once() -> None:
+    nodes = Nodes()
+    assert told(nodes.check("abca").reads()) == [
+        "ok status: all 3 nodes answer as agreed",
+        "ok members: a, b, c",
+        "ok every node answers: all 3 members do",
+        "ok member list: confirmed",
+        "ok health: 3 of 3 voters are healthy under a in term 2: tolerance is 1, the policy "
+        "requires 1.",
+        "ok handover: possible in 14 steps, tolerance never below 1",
+    ]
+    assert nodes.calls == []
+
+
+@pytest.mark.parametrize(
+    ("unworkable", "fix"),
+    [
+        ((), "docs/raft-over-http.yaml has every field"),
+        (("TLS.", "Set raft.tls."), "TLS. Set raft.tls. (Here: write https:// in the URL.)"),
+    ],
+)
+def test_silent_nodes_are_named_with_what_helps(unworkable: tuple[str, ...], fix: str) -> None:
+    nodes = Nodes()
+    nodes.silent = {"a": "a is mute", "c": "c is mute"}
+    nodes.distort = lambda view: replace(view, unworkable=unworkable)
+    found = nodes.check().reads()
+    rest = skipped("a node does not answer as agreed", "members", *OF_A_CLUSTER)
+    assert (told(found), found.checks[0].fix) == (["ng status: a is mute; c is mute", *rest], fix)
+
+
+@pytest.mark.parametrize(
+    ("named", "leader", "seen"),
+    [
+        ("ab", "1", "not named, but members: c"),
+        ("abc", "a", "b names the leader 'a', which is no member's id"),
+    ],
+)
+def test_the_members_must_be_the_nodes_that_were_named(named: str, leader: str, seen: str) -> None:
+    nodes = Nodes()
+    nodes.distort = reporting("b", leader=leader)
+    rest = skipped("the members are not the nodes that were named", *OF_A_CLUSTER)
+    assert amiss(nodes.check(named).reads()) == [f"ng members: {seen}", *rest]
+
+
+def test_without_a_member_list_the_id_of_the_leader_is_not_blamed() -> None:
+    nodes = Nodes()
+    nodes.distort = unconfirmed
+    assert amiss(nodes.check().reads())[0] == "ng member list: unknown. No list. Wait."
+
+
+def test_every_change_is_asked_of_the_leader_first_and_is_undone() -> None:
+    nodes = Nodes()
+    assert told(nodes.check().changes("d")) == [
+        f"ok {UNKNOWN}: their promotion is refused, and their removal is done already",
+        "ok leadership: moved to b and back",
+        "ok admission: d is a learner",
+        "ok repetition: d is a learner",
+        "ok promotion: d is a voter",
+        "ok removal: d is no member any more",
+    ]
+    assert nodes.calls == [
+        *(f"remove {NOBODY} via {one}" for one in "abc"),
+        f"promote {NOBODY} via abc",
+        "move leadership to 2 via abc",
+        "move leadership to 1 via bac",
+        *["admit d via abc"] * 2,
+        *["promote 4 via abc"] * 2,  # at first it has not caught up
+        "remove 4 via abc",
+        f"remove {NOBODY} via abc",
+    ]
+    assert nodes.as_before()
+
+
+def test_the_id_of_nobody_survives_as_a_number_in_json() -> None:
+    assert f"{float(NOBODY):.0f}" == NOBODY
+
+
+def test_a_cluster_that_is_not_well_is_not_changed() -> None:
+    silent, unsure = Nodes(), Nodes()
+    silent.silent, unsure.distort = {"c": "mute"}, unconfirmed
+    why = "the cluster is not well, and may not stand a change"
+    for nodes, named in ((silent, "abc"), (unsure, "abc"), (Nodes(), "ab")):
+        found = told(nodes.check(named).changes("d"))
+        assert (found, nodes.calls) == (skipped(why, UNKNOWN, "leadership", *OF_A_SPARE), [])
+
+
+@pytest.mark.parametrize(
+    ("spare", "why"), [("", "no node outside was named with --spare"), ("c", "c is a member")]
+)
+def test_only_a_node_outside_is_admitted_and_removed(spare: str, why: str) -> None:
+    nodes = Nodes()
+    assert amiss(nodes.check().changes(spare)) == skipped(why, *OF_A_SPARE)
+    assert nodes.as_before()
+
+
+def test_leadership_moves_only_from_a_leader_to_another_voter() -> None:
+    alone, leaderless = Nodes("ab"), Nodes("ab")
+    alone.cluster.commit({"1": Standing.VOTER, "2": Standing.LEARNER})
+    leaderless.distort = reporting("a", leader=None)
+    for nodes in (alone, leaderless):
+        assert told(nodes.check("ab").changes(""))[1].startswith("skip leadership")
+
+
+def test_a_leader_of_an_earlier_term_does_not_count() -> None:
+    nodes = Nodes()
+    nodes.distort = reporting("c", leader="3", term=1)
+    assert amiss(nodes.check("cba").changes("d")) == []
+
+
+@pytest.mark.parametrize(
+    ("how", "change", "name", "seen"),
+    [
+        (
+            "busy",
+            f"remove {NOBODY}",
+            UNKNOWN,
+            "a removal must succeed (204), for there is nothing left to do: busy",
+        ),
+        ("lying", f"promote {NOBODY}", UNKNOWN, "a promotion must be refused (409), and succeeded"),
+        ("busy", f"promote {NOBODY}", UNKNOWN, "a promotion must be refused for good (409): busy"),
+        (
+            "lying",
+            "move leadership to 2",
+            "leadership",
+            f"it did not move to b: {NOT_SHOWN} (for 2 s)",
+        ),
+        ("busy", "move leadership to 1", "leadership", "it did not move to a: busy (for 2 s)"),
+        ("refusing", "promote 4", "promotion", "Cannot promote 4: a answered no"),
+        ("lying", "promote 4", "promotion", NOT_SHOWN),
+        ("lying", "remove 4", "removal", NOT_SHOWN),
+    ],
+)
+def test_a_wrong_answer_to_a_change_is_named(how: str, change: str, name: str, seen: str) -> None:
+    nodes = Nodes()
+    getattr(nodes, how).add(change)
+    spare = "d" if name in OF_A_SPARE else ""
+    found = [line for line in told(nodes.check().changes(spare)) if f" {name}:" in line]
+    assert found == [f"ng {name}: {seen}"]
+
+
+def test_a_change_is_repeated_as_long_as_the_policy_says() -> None:
+    nodes = Nodes()
+    nodes.busy, began = {"move leadership to 2"}, nodes.now()
+    nodes.check().changes("")
+    assert nodes.now() - began == POLICY.settle_deadline_seconds
+
+
+def test_a_removal_that_works_only_the_second_time_has_failed() -> None:
+    nodes = Nodes()
+    nodes.lying = {"remove 4"}
+    nodes.meanwhile = lambda: nodes.lying.difference_update(nodes.asked)
+    assert amiss(nodes.check().changes("d")) == [f"ng removal: {NOT_SHOWN}"]
+
+
+def test_an_admission_that_comes_through_late_is_undone_too() -> None:
+    nodes = Nodes()
+    nodes.lying = {"admit d"}
+    nodes.meanwhile = lambda: MemoryRaft(nodes.cluster).admit("d", "a")
+    rest = skipped("admission failed", "repetition", "promotion")
+    assert amiss(nodes.check().changes("d")) == [f"ng admission: {NOT_SHOWN}", *rest]
+    assert (nodes.asked[-1], nodes.as_before()) == ("remove 4", True)
+
+
+def test_a_list_that_is_not_confirmed_proves_nothing() -> None:
+    nodes = Nodes()
+    nodes.distort = lambda view: unconfirmed(view) if nodes.cluster.at("d") else view
+    assert amiss(nodes.check().changes("d")) == [
+        "ng admission: No list. Wait. (for 2 s)",
+        *skipped("admission failed", "repetition", "promotion"),
+        "ng removal: No list. Wait. (for 2 s)",
+    ]
+    assert nodes.asked[-1] == "admit d"
+
+
+@pytest.mark.parametrize(
+    ("report", "seen"),
+    [
+        (
+            {"raft_id": "x"},
+            "the leader lists it as '4', and the node itself says that it is 'x'; both must be "
+            "the same",
+        ),
+        ({"leader": "2"}, "d follows '2', and the leader is '1'"),
+        ({"last_index": 2, "applied_index": 2}, "d got its vote 251 entries behind the leader"),
+        ({"applied_index": 3}, ""),
+    ],
+)
+def test_a_new_voter_must_know_itself_and_follow_closely(report: dict[str, Any], seen: str) -> None:
+    nodes = Nodes()
+    nodes.distort = lambda view: reporting("d", **report)(reporting("a", last_index=253)(view))
+    assert amiss(nodes.check().changes("d")) == ([f"ng promotion: {seen}"] if seen else [])
+    assert nodes.as_before()
+
+
+def test_a_new_voter_has_time_to_learn_who_leads() -> None:
+    nodes = Nodes()
+    learnt = nodes.now() + 1
+    nodes.distort = lambda view: reporting("d", leader=None)(view) if nodes.now() < learnt else view
+    assert amiss(nodes.check().changes("d")) == []
+
+
+@pytest.mark.parametrize(("why", "seen"), [("", "d does not answer"), ("d is mute", "d is mute")])
+def test_a_new_voter_must_answer(why: str, seen: str) -> None:
+    nodes = Nodes()
+    nodes.silent = {"d": why}
+    nodes.distort = lambda view: replace(view, reports={at: view.reports[at] for at in "abc"})
+    assert amiss(nodes.check().changes("d")) == [f"ng promotion: {seen}"]
