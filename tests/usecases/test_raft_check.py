@@ -303,3 +303,18 @@ def test_a_new_voter_must_answer(why: str, seen: str) -> None:
     nodes.silent = {"d": why}
     nodes.distort = lambda view: replace(view, reports={at: view.reports[at] for at in "abc"})
     assert amiss(nodes.check().changes("d")) == [f"ng promotion: {seen}"]
+
+
+def test_a_spare_that_leads_hands_over_to_a_voter_before_it_is_removed() -> None:
+    nodes = Nodes()
+    nodes.cluster.commit({"3": Standing.LEARNER, "1": Standing.VOTER, "2": Standing.VOTER})
+    nodes.learners = 2
+
+    def elected(view: RaftView) -> RaftView:
+        if nodes.asked[-2:] == ["promote 4"] * 2:
+            nodes.cluster.leader = "4"
+        return replace(view, members=(*view.members[3:], *view.members[:3]))
+
+    nodes.distort = elected
+    assert told(nodes.check().changes("d"))[-1] == "ok removal: d is no member any more"
+    assert nodes.calls[-3:-1] == ["move leadership to 1 via dabc", "remove 4 via abc"]

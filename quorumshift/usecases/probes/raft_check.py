@@ -200,7 +200,8 @@ class RaftCheck:
 
         def remove() -> None:
             view = self._raft.observe([*self._addresses, spare])
-            member, voters = _at(view, spare), [one.raft_id for one in view.members]
+            member = _at(view, spare)
+            voters = [one.raft_id for one in view.members if one.standing is Standing.VOTER]
             if member and _leader(view) == member.raft_id:
                 other = next(one for one in voters if one != member.raft_id)
                 self._raft.transfer(other, [spare, *self._addresses])
