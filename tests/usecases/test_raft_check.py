@@ -318,3 +318,17 @@ def test_a_spare_that_leads_hands_over_to_a_voter_before_it_is_removed() -> None
     nodes.distort = elected
     assert told(nodes.check().changes("d"))[-1] == "ok removal: d is no member any more"
     assert nodes.calls[-3:-1] == ["move leadership to 1 via dabc", "remove 4 via abc"]
+
+
+@pytest.mark.parametrize(
+    ("after", "first"),
+    [
+        (f"promote {NOBODY}", "ng leadership: it did not move to b: it was interrupted"),
+        ("move leadership to 2", "ng admission: it was interrupted"),
+        ("admit d", "ng repetition: it was interrupted"),
+    ],
+)
+def test_after_an_interrupt_it_only_puts_back_what_it_changed(after: str, first: str) -> None:
+    nodes = Nodes()
+    found = nodes.check(stopped=lambda: after in nodes.asked).changes("d")
+    assert (amiss(found)[0], nodes.as_before()) == (first, True)

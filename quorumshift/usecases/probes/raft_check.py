@@ -137,7 +137,7 @@ class RaftCheck:
             def leads(now: RaftView, raft_id: str = whom.raft_id) -> bool:
                 return _leader(now) == raft_id
 
-            if why := self._until(move, leads):
+            if why := self._until(move, leads, always=whom is first):
                 checks.ng(_LEADER, f"it did not move to {whom.address}: {why}", _PAGE)
                 return
         checks.ok(_LEADER, f"moved to {other.address} and back")
