@@ -42,7 +42,7 @@ def traffic(expected: Expected, facts: Facts, stage: Stage) -> Group:
         _CORRECT,
         "" if adopt.blue_target_group else stage.service,
     )
-    _listeners(checks, expected, facts, groups or ())
+    _listeners(checks, expected, facts, groups or (), stage)
     if groups is None:
         checks.skip(because("the target groups are not known"), "health check", "healthy targets")
         return checks.group()
@@ -52,7 +52,7 @@ def traffic(expected: Expected, facts: Facts, stage: Stage) -> Group:
 
 
 def _listeners(
-    checks: Checklist, expected: Expected, facts: Facts, groups: Sequence[TargetGroup]
+    checks: Checklist, expected: Expected, facts: Facts, groups: Sequence[TargetGroup], stage: Stage
 ) -> None:
     if facts.balancer.value is None or facts.listeners.value is None:
         why = facts.listeners.unknown or because("the load balancer is not known")
@@ -64,7 +64,9 @@ def _listeners(
         (_TEST, expected.load_balancer.test_listener_port, expected.adopt.test_listener),
     ):
         found = listener_on(facts.listeners.value, port, arn)
-        if found is None:
+        if found is None and stage.service and not arn:
+            checks.skip(stage.service, name)
+        elif found is None:
             ports = ", ".join(str(one.port) for one in facts.listeners.value)
             others = f"the listeners are on {ports}" if ports else "there are no listeners"
             checks.ng(name, f"none on port {port}; {others}", _CORRECT)

@@ -353,3 +353,11 @@ def test_an_even_number_of_tasks_is_no_fault_if_an_odd_number_votes(
 ) -> None:
     expected = expecting(raft=replace(EXPECTED.raft, voters=voters))
     assert found(fit(**service(desired=tasks)), expected)["service/desired count"].state == state
+
+
+def test_before_the_stacks_only_listeners_that_are_adopted_must_exist() -> None:
+    there = replace(bare(), balancer=fit().balancer, listeners=Fact(()))
+    expected = expecting(adopt=Adopt(load_balancer="arn:lb", production_listener="arn:listener/80"))
+    checks = found(there, expected)
+    assert checks["traffic/production listener"].state is CheckState.NG
+    assert checks["traffic/test listener"].state is CheckState.SKIP
