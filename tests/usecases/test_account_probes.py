@@ -141,7 +141,7 @@ def test_a_probe_answers_by_what_it_sees_and_leaves_the_service_at_rest(question
         found = replace(account.ask(question), evidence=())
         assert found == Finding(question, answer, QUESTIONS[question].means(answer), ()), course
         assert account.seen.over, course
-        lines += [f"# {course}", *account.log, ""]
+        lines += [f"# {course}", *account.log, f"{account.time - 1000:>6.0f} s  END", ""]
     path = TESTDATA / "probes" / f"{question}.txt"
     if os.environ.get("QUORUMSHIFT_REGENERATE"):
         path.write_text("\n".join(lines))

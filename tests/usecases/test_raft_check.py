@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from itertools import count
 from typing import Any
 
 import pytest
@@ -170,7 +171,10 @@ def test_every_change_is_asked_of_the_leader_first_and_is_undone() -> None:
 
 
 def test_the_id_of_nobody_survives_as_a_number_in_json() -> None:
-    assert f"{float(NOBODY):.0f}" == NOBODY
+    nodes = Nodes()
+    nodes.check().changes("")
+    sent = nodes.asked[0].removeprefix("remove ")
+    assert f"{float(sent):.0f}" == sent
 
 
 def test_a_cluster_that_is_not_well_is_not_changed() -> None:
@@ -303,6 +307,22 @@ def test_a_new_voter_must_answer(why: str, seen: str) -> None:
     nodes.silent = {"d": why}
     nodes.distort = lambda view: replace(view, reports={at: view.reports[at] for at in "abc"})
     assert amiss(nodes.check().changes("d")) == [f"ng promotion: {seen}"]
+
+
+@pytest.mark.parametrize(
+    ("looks", "found"), [(1, ["ng promotion: d follows '4', and the leader is '1'"]), (2, [])]
+)
+def test_a_new_voter_must_still_follow_at_the_next_look(looks: int, found: list[str]) -> None:
+    """After so many looks it leaves, and leads a cluster of its own."""
+    nodes, seen = Nodes(), count()
+
+    def left(view: RaftView) -> RaftView:
+        if len(nodes.cluster.voters()) == 3 or next(seen) < looks:
+            return view
+        return reporting("d", leader="4", term=9)(replace(view, members=view.members[:3]))
+
+    nodes.distort = left
+    assert amiss(nodes.check().changes("d")) == found
 
 
 def test_a_spare_that_leads_hands_over_to_a_voter_before_it_is_removed() -> None:

@@ -10,7 +10,6 @@ from quorumshift.domain.doctor.expected import Expected
 from quorumshift.domain.doctor.facts import Facts
 from quorumshift.domain.doctor.stage import AGAIN, Stage
 from quorumshift.domain.handover.forecast import Objective
-from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.prospect import imagine_green
 from quorumshift.domain.handover.steps import PlanDecision
 
@@ -92,9 +91,7 @@ def check_health(
     fix = "do what the sentence says; if an election is running, `quorumshift verify` waits for it"
     checks.require(verdict.decision is Decision.PROCEED, _HEALTH, verdict.sentence, fix)
     imagined, _ = imagine_green(cluster, Colour.GREEN)
-    found = plan(imagined, goal_for(imagined, Colour.GREEN), dialect, policy)
-    if found.decision is PlanDecision.STEP and not found.path:  # locks must be renewed first
-        found = Objective(Colour.GREEN, dialect, policy).plan(imagined)
+    found = Objective(Colour.GREEN, dialect, policy).plan(imagined)
     least = min((row.tolerance for row in found.path), default=None)
     possible = found.decision is not PlanDecision.BLOCKED and len(found.path) > 1
     steps = f"possible in {len(found.path) - 1} steps, tolerance never below {least}"

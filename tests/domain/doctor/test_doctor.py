@@ -225,8 +225,9 @@ def test_the_groups_are_the_same_whether_the_account_is_known_or_not() -> None:
     assert unknown == known
 
 
-def test_the_package_has_all_that_it_offers() -> None:
-    assert set(doctor.__all__) <= set(dir(doctor))
+def test_the_package_offers_all_that_a_diagnosis_needs() -> None:
+    offered = {name: getattr(doctor, name) for name in doctor.__all__}
+    assert isinstance(offered["diagnose"](EXPECTED, offered["Facts"]())[0], offered["Group"])
 
 
 some_looks = st.sets(st.sampled_from([*LOOKS, *MAPS, "network"])).map(
@@ -361,3 +362,5 @@ def test_before_the_stacks_only_listeners_that_are_adopted_must_exist() -> None:
     checks = found(there, expected)
     assert checks["traffic/production listener"].state is CheckState.NG
     assert checks["traffic/test listener"].state is CheckState.SKIP
+    early = replace(there, listeners=fit().listeners)
+    assert found(early, expected)["traffic/test listener"].state is CheckState.OK

@@ -24,7 +24,11 @@ def seen(found: ClusterObservation, busy: str = "") -> dict[str, Any]:
 def test_the_cluster_is_judged_as_a_deployment_would_judge_it() -> None:
     local = replace(cluster(membership=Membership.LOCAL), unknown=("No quorum answers.",))
     unable = replace(EXPECTED, dialect=replace(EXPECTED.dialect, removal=False))
+    late = cluster(green="xyz", voters=["b1", *"xyz"], leader="x")
+    locked = (replace(one, locked_until=1e5) if one.address in "xyz" else one for one in late.nodes)
     cases = {
+        "one step is left": case(seen(replace(late, nodes=tuple(locked)))),
+        "green lacks tasks": case(seen(cluster(green=["g1"]))),
         "Observe is gone": case(function("app-observe", Fact()) | {"seen": Fact()}),
         "no functions": case({"functions": {}, "seen": Fact()}),
         "no nodes": case(seen(cluster(blue=()))),

@@ -36,7 +36,10 @@ def test_the_service_must_be_as_configured_unless_it_is_adopted() -> None:
         "by CodeDeploy, before the second stack": case(half),
         "about to move to ECS": case({}, deployment={**ecs, "moved_from_codedeploy": True}),
         "one task": case(spoilt.service(desired=1)),
-        **{f"platform {one!r}": case(task_set(platform=one)) for one in ("", "LATEST", "1.x")},
+        **{
+            f"platform {one!r}": case(task_set(platform=one))
+            for one in ("", "LATEST", "1.4", "1.x")
+        },
         "bridge mode": case({"definition": Fact(replace(DEFINITION, network_mode="bridge"))}),
         "a longer stop timeout is configured": case({}, service=slow),
         "the same, adopted": case({}, service=slow, adopt={"service": True}),
