@@ -34,7 +34,7 @@ BUDGET = 6.0
 """Seconds of processor time, while traced, that one mutant gets of the tests of its own module,
 and as many of all others."""
 
-IMPORTS = 4
+IMPORTS = len(TESTS.of_all) + 3
 """Test files that are imported anew for a mutant that acts at import."""
 
 KILLED, SURVIVED, BROKEN = 0, 1, 3
@@ -88,6 +88,11 @@ class Choice:
             for file in (ROOT / name).rglob("*.py")
         }
 
+    def timed(self, mutant: Mutant) -> Mutant:
+        """A function that no test runs may run at import, so its mutants are made before that."""
+        ran = self.traces.of(mutant.path, *mutant.lines)
+        return mutant if ran else replace(mutant, at_import=True)
+
     def tests(self, mutant: Mutant) -> list[str]:
         """Those that run the statement, or, if it acts at import, what its module or its names
         are used by; the tests of the module first, then the quick ones, within the budget."""
@@ -105,7 +110,7 @@ class Choice:
         )
         chosen: list[str] = []
         spent = {True: 0.0, False: 0.0}
-        files: set[str] = set()
+        files = set(TESTS.of_all)
         for test in ordered:
             file = test.split("::")[0]
             if mutant.at_import and len(files) == IMPORTS and file not in files:
@@ -141,7 +146,7 @@ def run(
     modules = []
     for path in files:
         tree, found = mutants(path, (ROOT / path).read_text())
-        modules.append(Module(path, tree, [mutant for mutant in found if wanted(mutant)]))
+        modules.append(Module(path, tree, [choice.timed(one) for one in found if wanted(one)]))
     inside = [_only(module, at_import=False) for module in modules]
     _in_one_session([module for module in inside if module.mutants], choice, jobs, tell)
     for module in modules:
