@@ -71,4 +71,6 @@ def _text(value: Any, hidden: bool) -> str | None:
         return None
     if hidden:
         return "…"
+    if isinstance(value, Mapping):  # such as a whole container
+        value = {key: "…" if key in _HIDDEN else item for key, item in value.items()}
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)

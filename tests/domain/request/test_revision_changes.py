@@ -90,3 +90,12 @@ def test_the_traffic_moves_in_steps() -> None:
     )
     assert canary(10, 5) == (TrafficStep(10, 0), TrafficStep(100, 5))
     assert at_once() == (TrafficStep(100, 0),)
+
+
+def test_the_environment_of_a_container_that_comes_or_goes_is_not_shown_either() -> None:
+    two = revision()
+    log = {"name": "log", "image": "log:1", "environment": [{"name": "KEY", "value": "secret"}]}
+    two["containerDefinitions"].append(log)
+    shown = '{"image": "log:1", "environment": "…"}'
+    assert changes(revision(), two) == (Change("log", None, shown),)
+    assert changes(two, revision()) == (Change("log", shown, None),)
