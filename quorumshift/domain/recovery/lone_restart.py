@@ -219,7 +219,7 @@ def _costs(lost: LostQuorum, best: Node, seen: ClusterObservation) -> tuple[str,
     ]
     others = [node for node in lost.answering if node is not best]
     longest = lost.answering[0]
-    if longest is not best:
+    if _length(longest) > _length(best):
         costs.append(
             f"{longest.address} has a longer log, up to {log_end(longest)}, but AWS ends its task."
         )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
@@ -189,3 +190,14 @@ def test_a_task_that_stays_is_the_first_choice() -> None:
     b4, b5 = ALL_LOST.nodes[-2:]
     green = replace(b4, colour=Colour.GREEN)
     assert restore(replace(ALL_LOST, nodes=(green, b5))).address == "b5"
+
+
+def changed(seen: ClusterObservation, address: str, **fields: Any) -> ClusterObservation:
+    nodes = (replace(node, **fields) if node.address == address else node for node in seen.nodes)
+    return replace(seen, nodes=tuple(nodes))
+
+
+def test_a_log_that_is_as_long_is_not_called_longer() -> None:
+    found = plan(changed(without_quorum(5, gone="b2 b3 b4"), "b1", task=None, stopping=True))
+    assert found.address == "b5"
+    assert found.costs[1:] == ("b1 will drop its data, and join again.",)
