@@ -85,6 +85,7 @@ def test_no_line_of_a_log_is_a_command(text: str) -> None:
 
 def test_a_command_gets_its_data_whole() -> None:
     assert job_data("50 %\n::x, y", ":,") == "50 %25%0A%3A%3Ax%2C y"
+    assert job_data("5XX: a, b") == "5XX: a, b"
 
 
 def test_markdown_is_text() -> None:

@@ -76,8 +76,8 @@ def subject_line(text: str) -> str:
         return line
     while _width(line) >= _LONGEST_SUBJECT:
         line = line[:-1]
-    words, space, rest = line.rpartition(" ")
-    return (words if space and len(rest) <= _LONGEST_CUT else line) + "…"
+    words, _, rest = line.rpartition(" ")
+    return (words if len(rest) <= _LONGEST_CUT else line) + "…"
 
 
 def _width(text: str) -> int:

@@ -156,6 +156,7 @@ LINE = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
             "cluster",
             "voters unknown; leader none, term None; 0 of 0 healthy",
         ),
+        (seen(analysis={"waits": "for data"}), "metrics", "analysis", "for data"),
         (seen(unseen="no reply"), "error", "unseen", "AWS could not be asked: no reply"),
         (
             seen(meaning={"error": "AlarmRang", "cause": "it rang", "advice": "Look."}),
@@ -378,3 +379,20 @@ def test_small_readers() -> None:
     assert read.texts({"reasons": "a"}, "reasons") == []
     assert (read.short("arn:x/c/7"), read.short(None), read.short("7")) == ("7", "", "7")
     assert read.build_line({"build": {"status": "failed"}}) == ""
+
+
+@pytest.mark.parametrize("status", ["pending", "running", "done"])
+@pytest.mark.parametrize("needed", [True, False])
+def test_an_approval_is_only_waited_for_in_its_stage(status: str, needed: bool) -> None:
+    stages = [{"name": "AfterAllowTestTraffic", "status": status}]
+    waits = read.waits_for_approval({"needsApproval": needed, "stages": stages})
+    assert waits is (needed and status == "running")
+
+
+def test_making_room_is_told_if_a_deployment_was_in_the_way() -> None:
+    room = {"deployment": "d-0", "reason": "d-0 is rolled back", "stopped": True}
+    assert only({"room": room}) == Finding("deployment", "room", "d-0 is rolled back", room)
+    assert read.stopped_before({"room": room}) == "d-0"
+    for little in ({"deployment": "d-0"}, {"reason": "nothing is under way", "stopped": True}):
+        assert findings({"room": little}) == ()
+        assert read.stopped_before({"room": little}) == ""

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import shlex
+from dataclasses import replace
 
 from quorumshift.cli.main import parser
-from quorumshift.domain.messages.lost_quorum import quorum_lost
+from quorumshift.domain.messages.lost_quorum import quorum_lost, voter_lines
 from tests.domain.cluster.test_lost_quorum import lost, without_quorum
 
 LOGS = {"b1": (7, 1203), "b5": (7, 1204)}
@@ -37,3 +38,21 @@ def test_its_commands_can_be_typed() -> None:
     assert commands
     for command in commands:
         parser().parse_args(shlex.split(command)[1:])
+
+
+def test_it_counts_the_voters_that_answer() -> None:
+    for gone, says in (
+        ("b2 b3 b4 b5", "1 of 5 voters answers"),
+        ("b3 b4 b5", "2 of 5 voters answer"),
+    ):
+        said = quorum_lost("sample", lost(without_quorum(5, gone=gone)))
+        assert f": {says}, and 3 must agree." in said.message
+
+
+def test_a_task_that_was_told_to_stop_still_runs() -> None:
+    found = lost(without_quorum(3, silent="b2 b3"))
+    b2, b3 = (replace(node, ready=False) for node in found.silent)
+    assert list(voter_lines(replace(found, silent=(b2, replace(b3, stopping=True)))))[1:] == [
+        "b2 does not answer, but its task is not ready",
+        "b3 does not answer, but its task runs",
+    ]

@@ -11,7 +11,18 @@ import pytest
 
 from quorumshift.cli.main import parser
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.notice import Notice, resumed, started, subject_line, unreconciled
+from quorumshift.domain.messages.notice import (
+    Command,
+    Notice,
+    approval_wanted,
+    cleaned_up,
+    compose,
+    resumed,
+    started,
+    still_waiting,
+    subject_line,
+    unreconciled,
+)
 from quorumshift.domain.messages.outcome import Outcome, deployed, failed, rolled_back, rolling_back
 from tests.domain.messages.test_outcome import ARN, SAID_NO, observed, state
 
@@ -62,6 +73,7 @@ LONG = "orders: failed (" + "Word" * 30 + ")"
         ("🚢" * 50, "🚢" * 49 + "…"),
         ("five " * 20, ("five " * 20).strip()),
         ("five " * 21, "five " * 18 + "five…"),
+        ("a" * 67 + " " + "b" * 40, "a" * 67 + "…"),
         (LONG, LONG[:98] + "…"),
     ],
 )
@@ -141,3 +153,68 @@ def test_the_message_about_a_resumed_handover_says_how_to_end_it() -> None:
     assert said.subject == "sample: handover resumed"
     assert "arn:d-1-green" in said.message
     assert "stop deployment d-1" in said.message
+
+
+WHOLE = """\
+sample: done
+
+asked for:   image v12
+description: new menu
+asked by:    run 7
+replaces:    d-0, which was stopped to make room
+from:        sample:11
+to:          sample:12
+image:       sample@sha256:1
+traffic:     CodeDeployDefault.ECSAllAtOnce
+build:       https://log
+snapshot:    s3://kept/one.db
+deployment:  d-1
+rollback:    d-2
+execution:   arn:execution
+
+So it went.
+
+Evidence:
+  Raft cluster          yes  Three vote.
+  BeforeInstall         yes  read at the end
+
+Commands:
+  quorumshift status                        look
+"""
+
+
+def test_a_message_has_every_fact_and_the_latest_evidence() -> None:
+    known = state(
+        room={"deployment": "d-0", "stopped": True},
+        build={"log": "https://log"},
+        saved={"location": "s3://kept/one.db"},
+        rollback={"undo": "d-2"},
+        verification={"reasons": ["Three vote.", "A detail."]},
+        observation=observed((SAID_NO,)),
+        outcome={
+            "checks": [{"name": "BeforeInstall", "passed": True, "reason": "read at the end"}]
+        },
+    )
+    said = compose("sample", "done", known, "So it went.", [Command("quorumshift status", "look")])
+    assert said == Notice("sample: done", WHOLE)
+
+
+def test_no_traffic_is_named_before_there_is_a_deployment() -> None:
+    assert "traffic:" not in compose("sample", "failed", state(deployment=None), "", ()).message
+
+
+def test_revisions_that_are_not_known_are_called_old_and_new() -> None:
+    text = started("sample", told(revision=None)).message.split("\n\n")[2]
+    assert text.startswith(
+        "Deployment d-1 has begun: the new revision is to replace the old revision."
+    )
+    assert text.endswith("before the old tasks end, it is rolled back.")
+
+
+def test_a_message_without_an_executions_data_still_names_what_it_is_about() -> None:
+    for said, fact in (
+        (approval_wanted("sample", "d-1", "All is well.", "https://test"), "deployment:  d-1"),
+        (still_waiting("sample", "d-1", "b1 is silent"), "deployment:  d-1"),
+        (cleaned_up("sample", EXECUTION, "blue serves"), f"execution:   {EXECUTION}"),
+    ):
+        assert said.message.split("\n\n")[1] == fact

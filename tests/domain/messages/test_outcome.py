@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -18,7 +19,12 @@ from quorumshift.domain.messages.outcome import (
     rolled_back,
     rolling_back,
 )
-from quorumshift.domain.rollout.poll import RolloutObservation, interpret
+from quorumshift.domain.rollout.poll import (
+    RolloutAssessment,
+    RolloutDecision,
+    RolloutObservation,
+    interpret,
+)
 from quorumshift.domain.rollout.rollout import EndedBy, HookResult, Progress, Rollout
 
 ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/sample:"
@@ -210,3 +216,77 @@ def test_after_a_deployment_that_cannot_be_undone_nobody_is_told_to_go_back() ->
     assert "quorumshift rollback" not in said
     assert "After that it cannot be undone." in started("sample", one_way).message
     assert "quorumshift rollback" in deployed("sample", state()).message
+
+
+def test_no_deployment_can_come_before_its_snapshot_is_saved() -> None:
+    saving = {"failure": {"Error": "Transient"}, "verification": {}, "snapshot": {}}
+    assert not may_still_come(saving)
+    assert may_still_come({**saving, "saved": {}})
+
+
+def test_a_success_says_what_serves_and_where_the_votes_are() -> None:
+    said = deployed("sample", state(outcome={"serving": "sample:12 serves"}))
+    assert said.message.split("\n\n")[2] == "sample:12 serves. The votes are with its tasks."
+
+
+@pytest.mark.parametrize("replaced_by", [None, "d-9"])
+def test_advice_waits_for_the_end_of_the_rollback(replaced_by: str | None) -> None:
+    rollout = Rollout("d-1", Progress.STOPPED, replaced_by=replaced_by)
+    seen = {"observation": to_json(RolloutObservation(1.0, 15, 3600, rollout))}
+    assert "Next:" not in rolling_back("sample", seen, Policy()).message
+    assert "Next:" in rolled_back("sample", seen, (), Policy()).message
+
+
+def test_what_made_a_poll_stop_the_rollout_stays_the_reason() -> None:
+    late = RolloutObservation(1.0, 3600, 3600, Rollout("d-1", Progress.RUNNING))
+    rang = replace(late, meaning=RolloutAssessment(RolloutDecision.DANGER, "AlarmRang"))
+    for seen, error in ((late, "DeadlinePassed"), (rang, "AlarmRang")):
+        assert rolled_back("sample", state(observation=to_json(seen)), (), Policy()).error == error
+
+
+@pytest.mark.parametrize(
+    ("error", "room", "advice"),
+    [
+        ("BuildFailed", "free", "Read that log, fix the build"),
+        ("ClientError", "", "`quorumshift doctor` says"),
+        ("Transient", "", "Deploy again when AWS answers"),
+        ("Lambda.ServiceException", "", "Deploy again when AWS answers"),
+        ("Runtime.ExitError", "", "Read the log of the function"),
+        ("Sandbox.Timedout", "", "Read the log of the function"),
+        ("States.Timeout", "", "Read the log of the function"),
+        ("DeploymentActive", "free", "It began while this execution was waiting"),
+        ("DeploymentActive", "wait", ""),
+    ],
+)
+def test_an_error_without_advice_of_its_own_gets_some(error: str, room: str, advice: str) -> None:
+    known = {"failure": {"Error": error}, "room": {"decision": room}}
+    said = failed("sample", known, "", touched=False).cause.partition("Next: ")[2]
+    assert said.startswith(advice) if advice else not said
+
+
+@pytest.mark.parametrize(
+    ("known", "but"),
+    [
+        ({"room": {}}, ""),
+        (
+            {"room": {"deployment": "d-0", "stopped": True}},
+            "; but deployment d-0 was stopped to make room, and is rolled back",
+        ),
+        ({}, "; but a deployment that was under way may have been stopped to make room"),
+    ],
+)
+def test_who_deployed_nothing_is_told_what_was_stopped_for_it(
+    known: dict[str, Any], but: str
+) -> None:
+    replacing = state(**known)
+    replacing["request"]["whenBusy"] = "replace"
+    for touched, more in ((False, but), (True, "")):
+        cause = failed("sample", replacing, "Blue serves", touched).cause
+        assert cause == f"no reason is known. Blue serves{more}."
+
+
+def test_after_tasks_have_stopped_the_first_command_shows_what_they_wrote() -> None:
+    seen = {**observed(()), "failures": [{"task": "arn:t/7", "reason": "exited"}]}
+    known = state(observation=seen, execution={"id": "arn:one", "name": "one"})
+    said = rolled_back("sample", known, (), Policy())
+    assert "Commands:\n  quorumshift report one " in said.message

@@ -49,11 +49,13 @@ def test_what_is_rolled_back_has_reached_nothing(name: str) -> None:
     assert last == ()
 
 
-def waiting(*checks: HookResult) -> dict[str, Any]:
-    """A deployment in the stage in which a person is asked."""
-    stages = stages_at("POST_TEST_TRAFFIC_SHIFT")
+def waiting(
+    *checks: HookResult, at: str = "POST_TEST_TRAFFIC_SHIFT", decision: str = "wait"
+) -> dict[str, Any]:
+    """A deployment, by default in the stage in which a person is asked."""
+    stages = stages_at(at)
     seen = {"rollout": {"stages": to_json(stages)}, "checks": to_json(checks)}
-    return {"observation": {**seen, "meaning": {"decision": "wait"}}}
+    return {"observation": {**seen, "meaning": {"decision": decision}}}
 
 
 def test_an_approval_is_waited_for_once_green_was_tried() -> None:
@@ -63,3 +65,12 @@ def test_an_approval_is_waited_for_once_green_was_tried() -> None:
     assert not has_reached(waiting(), ASKS)
     assert has_reached(waiting(found), ASKS)
     assert not has_reached(waiting(found, answered(approved=False, who="bob")), ASKS)
+
+
+def test_an_approval_is_not_waited_for_once_the_next_stage_has_begun() -> None:
+    assert has_reached(waiting(at="PRE_PRODUCTION_TRAFFIC_SHIFT"), "approval")
+
+
+def test_what_is_about_to_be_stopped_or_was_stopped_has_reached_nothing() -> None:
+    assert not has_reached(waiting(decision="danger"), "Install")
+    assert not has_reached({**waiting(), "stop": {}}, "Install")

@@ -114,3 +114,7 @@ def test_every_text_stays_within_slacks_limits(text: str, before: str) -> None:
         assert 0 < len(said) <= LONGEST_TEXT
         assert not re.search(r"&(?!amp;|lt;|gt;)", said), "cut within a character"
     assert len(texts(text, "m")[0]) <= LONGEST_TEXT
+
+
+def test_an_empty_message_has_a_title_all_the_same() -> None:
+    assert texts("", " ") == ["*An empty message*"]
