@@ -29,6 +29,7 @@ from quorumshift.domain.recovery.rollback import ATTEMPTS
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
 from quorumshift.domain.rollout.rollout import Progress, Rollout, RolloutStage, StageStatus
 from tests.domain.cluster.test_lost_quorum import without_quorum
+from tests.domain.strategies import LATER, fleet
 
 POLICY = Policy()
 LOCKED = POLICY.lock_minutes * 60
@@ -229,3 +230,28 @@ def test_a_rollout_that_cannot_be_undone_any_more_goes_on_though_nobody_follows_
     assert deeds(seen) == {KeeperAction.HOLD}
     undone = replace(seen, rollout=replace(final, irreversible=False))
     assert deeds(undone) == {KeeperAction.HOLD, KeeperAction.STOP, KeeperAction.HAND_BACK}
+
+
+def test_between_deployments_nothing_is_given_up_while_nobody_knows_who_votes() -> None:
+    unknown = replace(fleet(3, 0, locked="b1"), membership=Membership.LOCAL)
+    ending = replace(unknown, at=LATER - 60)
+    seen = KeeperObservation(ending, STOPPED, followed=False, suspended_for="d-1")
+    assert deeds(seen, ALONE) == {KeeperAction.RENEW}
+
+
+@pytest.mark.parametrize(
+    ("left", "renewed"),
+    [(LOCKED * RENEW_BELOW + 1, False), (LOCKED * RENEW_BELOW, True), (1, True), (0, False)],
+)
+def test_the_lock_that_ends_first_decides_unless_it_has_ended(left: float, renewed: bool) -> None:
+    nodes = (cluster(left=left).nodes[0], *cluster().nodes[1:])
+    assert needs_renewal(replace(cluster(), nodes=nodes), POLICY) is renewed
+
+
+def test_a_rollout_that_has_ended_waits_for_no_answer() -> None:
+    seen = KeeperObservation(cluster(), replace(STOPPED, stages=ASKED), question="hook-1")
+    assert deeds(seen) == set()
+
+
+def test_without_a_rollout_nothing_must_go_on() -> None:
+    assert not KeeperObservation(cluster()).final

@@ -125,7 +125,7 @@ def test_nothing_is_done_with_a_quorum() -> None:
 def test_a_service_that_does_not_offer_it_is_told_what_a_person_can_do() -> None:
     found = plan_recovery(LOST, None)
     assert found.decision is RecoveryDecision.BY_HAND
-    assert "docs/recovery.md" in found.reason
+    assert "docs/recovery.md" in found.reason.split()
     assert found.lost is not None
 
 
@@ -201,3 +201,54 @@ def test_a_log_that_is_as_long_is_not_called_longer() -> None:
     found = plan(changed(without_quorum(5, gone="b2 b3 b4"), "b1", task=None, stopping=True))
     assert found.address == "b5"
     assert found.costs[1:] == ("b1 will drop its data, and join again.",)
+
+
+def test_a_task_that_was_told_to_stop_counts_until_it_has_ended() -> None:
+    assert (
+        plan(changed(LOST, "b6", task=None, stopping=True), b6=True).decision
+        is RecoveryDecision.WAIT
+    )
+    ending = changed(ALL_LOST, "b5", task=None, stopping=True)
+    assert restore(ending, b5=True).decision is RecoveryDecision.BY_HAND
+
+
+def test_a_silent_member_is_not_just_starting() -> None:
+    assert plan(LOST, b6=None).starting
+    member = with_new_tasks(without_quorum(5, silent="b1", gone="b2 b3 b4"), "b6")
+    assert not plan(member, b6=None).starting
+
+
+def test_a_snapshot_goes_to_a_task_that_is_ready() -> None:
+    assert restore(changed(ALL_LOST, "b4", ready=False)).address == "b5"
+
+
+def with_learner(seen: ClusterObservation, follows: str | None) -> ClusterObservation:
+    """Its log is as long as the longest of the voters."""
+    report = Report("id-g1", 7, follows, 1003, 1003)
+    learner = replace(fleet(1, 1, learners="g1").nodes[1], report=report)
+    return replace(seen, nodes=(*seen.nodes, learner))
+
+
+@pytest.mark.parametrize("follows", [None, "id-unlisted"])
+def test_a_learner_without_a_known_leader_only_joins_again(follows: str | None) -> None:
+    found = plan(with_learner(LOST, follows), g1=True)
+    assert found.costs[1:] == ("b1 and g1 will drop their data, and join again.",)
+
+
+def test_a_learner_may_be_part_of_a_cluster_if_it_or_its_running_leader_is_silent() -> None:
+    seen = with_learner(without_quorum(5, gone="b1 b2 b3 b4"), "id-b2")
+    for unclear in (changed(seen, "g1", report=None), changed(seen, "b2", stopping=True)):
+        assert plan(unclear, g1=True, b2=False).decision is RecoveryDecision.WAIT
+
+
+def test_the_reason_says_who_was_seen_and_how_many() -> None:
+    for found, says in (
+        (plan(fleet(3, 0, silent="b3")), "2 of 3 voters answer, and they are a quorum."),
+        (plan(fleet(0, 0)), "Nobody knows who votes. No node answers. If"),
+        (plan(LOST, b6=None), "b6 does not answer, but its task runs."),
+        (plan(LOST, b6=None, b7=None), "b6 and b7 do not answer, but their tasks run."),
+        (restore(b4=None, b5=None), "b4 and b5 do not tell"),
+        (restore(b5=True), "Do not stop it."),
+        (restore(b4=True, b5=True), "Do not stop them."),
+    ):
+        assert says in found.reason

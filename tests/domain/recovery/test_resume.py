@@ -58,3 +58,7 @@ def test_while_the_rollout_is_rolled_back_the_votes_still_have_to_go_home(
 def test_without_a_call_there_is_nothing_to_answer(death: str) -> None:
     found = recovery_of(DEATHS[death], None, LONGEST)
     assert found is (Recovery.RESUME if death == "stopped" else Recovery.NOTHING)
+
+
+def test_a_handover_is_resumed_up_to_its_last_second() -> None:
+    assert recovery_of(replace(STOPPED, age=LONGEST), None, LONGEST) is Recovery.RESUME

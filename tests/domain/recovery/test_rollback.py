@@ -18,6 +18,7 @@ from quorumshift.domain.recovery.rollback import (
     assess_rollback,
     left_behind,
     members_to_remove,
+    names_of_handovers,
 )
 from quorumshift.domain.rollout.rollout import Progress, Rollout
 from tests.domain.cluster_builder import cluster
@@ -66,6 +67,7 @@ ALONE = replace(STOPPED, undone_by=None)
             "failed",
             "3 green tasks still run",
         ),
+        ({"rollout": Rollout("d-1", Progress.RUNNING, unstoppable=True)}, "wait", "blue is ending"),
         ({"hand_back": HandBack(running=True)}, "wait", "handed back"),
         ({"cluster": cluster(membership=Membership.LOCAL)}, "wait", "no quorum confirms"),
         ({"cluster": cluster(membership=Membership.UNKNOWN)}, "wait", "no quorum confirms"),
@@ -142,3 +144,7 @@ def test_votes_or_locks_that_nothing_needs_are_left_behind() -> None:
     assert left_behind(fleet(3, 3, locked="g1"), policy)
     assert not left_behind(fleet(3, 3, locked="b1"), policy)
     assert left_behind(fleet(3, 3, locked="b1"), replace(policy, reconcile=False))
+
+
+def test_each_handover_of_a_deployment_has_a_name_of_its_own() -> None:
+    assert names_of_handovers("d-1") == ["d-1-green", "d-1-blue-1", "d-1-blue-2", "d-1-blue-3"]
