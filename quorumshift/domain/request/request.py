@@ -157,7 +157,7 @@ def parse_image(text: str) -> ImageReference:
     rest, at, digest = text.partition("@")
     if at and not _DIGEST.fullmatch(digest):
         raise _bad("image", text, "write sha256: and 64 hex digits after the @")
-    if not at and _DIGEST.fullmatch(text):
+    if _DIGEST.fullmatch(text):
         return ImageReference("", "", "", text)
     if "/" not in rest and ":" not in rest and not at:
         if not _TAG.fullmatch(rest):
@@ -278,7 +278,7 @@ def _text(value: Mapping[str, Any], key: str, longest: int, where: str = "") -> 
 def _refuse_unknown(value: Mapping[str, Any], allowed: tuple[str, ...], where: str) -> None:
     for key in value:
         if key not in allowed:
-            near = difflib.get_close_matches(key, allowed, n=1, cutoff=0.6)
+            near = difflib.get_close_matches(key, allowed)
             hint = f"did you mean {near[0]}? " if near else ""
             raise InvalidRequest(
                 f"{where}{key[:60]}: unknown key; {hint}allowed: {', '.join(allowed)}"

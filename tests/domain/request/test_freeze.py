@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import zoneinfo
 from datetime import datetime, timedelta
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quorumshift.domain.request.freeze import DAYS, frozen_until, parse_freeze
+from quorumshift.domain.request.freeze import DAYS, frozen_until, parse_freeze, why_frozen
 
 
 def until(now: str, *texts: str) -> str | None:
@@ -76,9 +77,28 @@ def test_each_week_is_like_the_first(begin: int, lasts: int, now: int) -> None:
         ("Fri 24:00 - Mon 06:00", "is no time like"),
         ("Fri 16:00 - Fri 16:00", "begins when it ends"),
         ("2027-01-02 - 2026-12-23", "ends before it begins"),
+        ("2026-12-23 - 2026-12-22", "ends before it begins"),
         ("2026-02-30 - 2026-03-01", "day is out of range"),
     ],
 )
 def test_what_is_no_time_is_refused(text: str, said: str) -> None:
     with pytest.raises(ValueError, match=said):
         parse_freeze(text)
+
+
+def test_the_days_are_called_as_the_calendar_calls_them() -> None:
+    for day in (datetime(2026, 12, number) for number in range(7, 14)):
+        assert until(f"{day:%F} 09:00", f"{day:%a} 08:00 - {day:%a} 10:00") == f"{day:%F} 10:00"
+
+
+def test_without_time_zones_utc_is_read_and_any_other_zone_is_frozen(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def missing(key: str) -> None:
+        raise zoneinfo.ZoneInfoNotFoundError(key)
+
+    monkeypatch.setattr(zoneinfo, "ZoneInfo", missing)
+    assert why_frozen("2026-12-23 - 2027-01-02", "UTC", 0) == ""
+    assert why_frozen("2026-12-23 - 2027-01-02", "Asia/Tokyo", 0) == (
+        "nobody knows here what time it is in Asia/Tokyo; write deployment.freeze in UTC"
+    )

@@ -46,6 +46,14 @@ def test_nothing_at_all_redeploys_the_current_revision() -> None:
         ({"image": "v2", "approval": True}, {"image": "v2", "approval": True}),
         ({"description": "why " * 50}, {"description": "why " * 50}),
         ({"description": ""}, {"description": ""}),
+        ({"initiator": ""}, {"initiator": ""}),
+        ({"whenBusy": "fail"}, {"when_busy": "fail"}),
+        ({"whenBusy": "replace"}, {"when_busy": "replace"}),
+        ({"overrideFreeze": "a hotfix"}, {"override_freeze": "a hotfix"}),
+        (
+            {"source": {"repository": "a/b.git", "commit": "0a1b2c3"}},
+            {"source": Source("a/b", "0a1b2c3")},
+        ),
         ({"initiator": "run 7"}, {"initiator": "run 7"}),
         (
             {"source": {"repository": "lopatin/Snaketron", "commit": "0a1b2c3"}},
@@ -98,6 +106,13 @@ def test_a_request_survives_the_state_machine() -> None:
         ({"image": "a/b@sha256:12"}, "64 hex digits"),
         ({"image": "a b"}, "a tag only has letters"),
         ({"image": "a/B:c"}, "image: 'a/B:c' is not usable"),
+        ({"image": "a_b.example/c:d"}, "write <registry>/<name>:<tag>"),
+        ({"image": "a/b:c d"}, "write <registry>/<name>:<tag>"),
+        ({"image": "x" * 513}, "513 characters are too many"),
+        ({"taskDefinition": "x" * 513}, "513 characters are too many"),
+        ({"whenBusy": "wait"}, "'wait' is not usable; write fail, skip"),
+        ({"source": {"repository": 7, "commit": ""}}, "source.repository: expected text"),
+        ({"source": {"repository": "a/b", "commit": ""}}, "source.commit: is empty"),
         ({"taskDefinition": "sample"}, "family:revision"),
         ({"taskDefinition": "sample:0"}, "family:revision"),
         ({"taskDefinition": ARN.replace("ecs", "ec2")}, "a revision's ARN"),
@@ -125,6 +140,7 @@ def test_anything_else_is_refused_by_key_and_fix(given: Any, says: str) -> None:
     with pytest.raises(InvalidRequest) as caught:
         parse_request(given, DEFAULT)
     assert says in str(caught.value)
+    assert str(caught.value).startswith(tuple(given) if isinstance(given, dict) else "the input")
 
 
 @pytest.mark.parametrize(
@@ -139,3 +155,26 @@ def test_anything_else_is_refused_by_key_and_fix(given: Any, says: str) -> None:
 )
 def test_an_image_reference_is_taken_apart(text: str, parts: tuple[str, ...]) -> None:
     assert parse_image(text) == ImageReference(*parts)
+
+
+def test_what_is_asked_for_is_named_for_people() -> None:
+    assert Request(DEFAULT, image="v2").what() == "image v2"
+    assert Request(DEFAULT, Source("a/b", "0a1b2c3")).what() == "commit 0a1b2c3 of a/b"
+
+
+def test_only_previous_or_ignored_alarms_can_mean_nothing_but_going_back() -> None:
+    assert Request(DEFAULT, task_definition="previous").goes_back
+    assert Request(DEFAULT, task_definition="sample:7", ignore_alarms=True).goes_back
+    assert not Request(DEFAULT, task_definition="sample:7").goes_back
+
+
+def test_with_ecs_the_traffic_must_move_in_a_way_that_it_knows_and_before_the_deadline() -> None:
+    def read(config: str) -> str:
+        given = {"deploymentConfig": config}
+        return parse_request(given, DEFAULT, engine="ecs", minutes=5).deployment_config
+
+    assert parse_request({}, DEFAULT, engine="ecs", minutes=5) == Request(DEFAULT)
+    assert read("canary:10%/4m") == "canary:10%/4m"
+    for config, says in (("canary:10%/5m", "it takes 5 minutes"), ("Ours", "ECS has no such")):
+        with pytest.raises(InvalidRequest, match=f"^deploymentConfig: '{config}' .*; {says}"):
+            read(config)

@@ -29,6 +29,7 @@ def test_the_same_has_no_changes() -> None:
             {"portMappings": [{"containerPort": 80}]},
             Change("app.portMappings", None, '[{"containerPort": 80}]'),
         ),
+        ({"command": ["hostname"]}, Change("app.command", None, '["hostname"]')),
         ({"command": ["a", "b"]}, Change("app.command", None, '["a", "b"]')),
         (
             {"environment": [{"name": "URL", "value": "postgres://me:secret@db"}]},
