@@ -17,7 +17,6 @@ from quorumshift.domain.rollout.event_budget import (
     EVENTS_A_MISSED_LOOK,
     EVENTS_A_RETRIED_LOOK,
     EVENTS_A_TURN,
-    MISSED_EVENTS,
     MOST_EVENTS,
     OTHER_EVENTS,
     SLOW_SECONDS,
@@ -123,7 +122,7 @@ def test_the_defaults_are_as_fast_as_asked() -> None:
 
 def test_if_one_more_poll_does_not_fit_the_pause_grows() -> None:
     """The last poll of each loop comes after its deadline, and counts too."""
-    seconds = 7 * (MOST_EVENTS - OTHER_EVENTS - MISSED_EVENTS - 2)
+    seconds = 7 * (MOST_EVENTS - OTHER_EVENTS - MOST_FAILED * sum(MISSED.values()) - 2)
     assert pace(5, ((seconds, 1), (0, 1))) == 7
     assert pace(5, ((seconds, 1), (1, 1))) == 8
     assert pace(9, ((seconds, 1), (1, 1))) == 9
@@ -160,3 +159,8 @@ def test_a_handover_that_acts_and_gets_nowhere_ends_by_itself(seconds: float) ->
         began += seconds + least_pause(turns)
     events += sum(worst(HANDOVER[name]) for name in ("WhichGoal", "Conclude", "WasItAskedFor"))
     assert events < MOST_EVENTS
+
+
+def test_the_longest_deadline_slows_the_polls_down_enough() -> None:
+    waits = (ROOM_SECONDS, BUILD_DEADLINE_SECONDS, LONGEST_MINUTES * 60)
+    assert most_events(paced(5, *waits), *waits) <= MOST_EVENTS

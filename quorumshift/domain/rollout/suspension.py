@@ -42,8 +42,8 @@ class Suspension:
 
 def read_suspension(text: str | None) -> Suspension | None:
     """The record in the value of a tag, or ``None`` if it is not one of ours."""
-    deployment, found, letters = (text or "").rpartition(" before:")
-    if not found or not deployment or not set(letters) <= set(_LETTERS):
+    deployment, _, letters = (text or "").rpartition(" before:")
+    if not deployment or not set(letters) <= set(_LETTERS):
         return None
     return Suspension(deployment, frozenset(_LETTERS[letter] for letter in letters))
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.rollout.answers import answers_that_count, at_step
+from quorumshift.domain.rollout.answers import answers_that_count, at_step, given_at
 from quorumshift.domain.rollout.rollout import HookResult
 
 
@@ -21,3 +21,15 @@ def test_the_first_answer_counts_until_the_traffic_takes_a_step() -> None:
 def test_a_no_stays() -> None:
     no = answer(10, "at 10 %", passed=False)
     assert answers_that_count((answer(0, "first"), no, answer(20, "at 20 %"))) == (no,)
+
+
+def test_only_a_no_replaces_a_yes_that_was_logged_as_unsent() -> None:
+    unsent = HookResult("BeforeAllowTraffic", True, "first", {"unsent": True})
+    no = answer(0, "no", passed=False)
+    assert answers_that_count((unsent, answer(0, "again"))) == (unsent,)
+    assert answers_that_count((unsent, no)) == (no,)
+
+
+def test_a_logged_answer_tells_its_step() -> None:
+    logged = HookResult("AllowTraffic", True, "", {"greenPercent": 10})
+    assert (given_at(logged, 10), given_at(logged, 20)) == (True, False)

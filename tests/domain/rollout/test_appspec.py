@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from quorumshift.domain.rollout.appspec import (
     HANDOVER_STAGE,
+    ON_DEMAND,
+    SPOT,
     Blueprint,
     Capacity,
     TaskNetwork,
@@ -68,3 +70,13 @@ def test_defaults_of_aws_stay_defaults() -> None:
 
 def test_the_votes_are_handed_over_at_the_last_stage_that_is_asked_for() -> None:
     assert ASKED[-1] == HANDOVER_STAGE
+
+
+def test_fargates_providers_have_no_base_and_no_weight_unless_they_are_given() -> None:
+    """As in the Amazon ECS API Reference, CapacityProviderStrategyItem."""
+    blueprint = Blueprint("app", 80, None, None, (Capacity(ON_DEMAND, base=3), Capacity(SPOT, 1)))
+    properties = app_spec(ARN, blueprint, HOOKS)["Resources"][0]["TargetService"]["Properties"]
+    assert properties["CapacityProviderStrategy"] == [
+        {"CapacityProvider": "FARGATE", "Base": 3, "Weight": 0},
+        {"CapacityProvider": "FARGATE_SPOT", "Base": 0, "Weight": 1},
+    ]

@@ -80,3 +80,25 @@ def test_other_events_are_no_calls(other: Any) -> None:
 def test_an_answer_is_all_that_ecs_reads() -> None:
     assert HookReply(HookStatus.SUCCEEDED).document() == {"hookStatus": "SUCCEEDED"}
     assert HookReply(HookStatus.FAILED, 5, 5).document() == {"hookStatus": "FAILED"}
+
+
+def test_a_call_needs_nothing_but_its_stage() -> None:
+    assert HookCall.read({"lifecycleStage": "SCALE_UP"}) == HookCall("", "SCALE_UP")
+
+
+@pytest.mark.parametrize("details", [{"waited": 0}, {"waited": 120, "since": 1000.5}])
+def test_what_an_earlier_answer_kept_is_kept_again(details: dict[str, float]) -> None:
+    call = HookCall.read(event("PRE_SCALE_UP", hookDetails=details))
+    assert call is not None
+    assert call.again(30).document() == {
+        "hookStatus": "IN_PROGRESS",
+        "callBackDelay": 30,
+        "hookDetails": details,
+    }
+
+
+def test_only_details_with_our_key_say_what_a_deployment_is_for() -> None:
+    ours = {"quorumshift": "release-42"}
+    for details, asked in ((ours, ours), ({"at": "noon"}, {})):
+        call = HookCall.read(event("PRE_SCALE_UP", hookDetails=details))
+        assert call == HookCall("NCWG-aa_1", "PRE_SCALE_UP", asked=asked)

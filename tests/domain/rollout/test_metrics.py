@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorumshift.domain.rollout.checks.metrics import Condition, Metric, parse_metric
+from tests.adapters.aws.api import model
 
 GREEN = ("targetgroup/two/2", "app/lb/1", "12")
 
@@ -66,6 +67,7 @@ def test_what_holds(text: str, holds: bool | None) -> None:
         ("blue.t < 1", "compare a metric of green"),
         ("FILL(green.failed, 0) < 5", "a metric of green outside FILL"),
         ("green.t < FILL(blue.t, 0)", "a metric of blue outside FILL"),
+        ("FILL(green.t, 0) < FILL(blue.t, 0)", "a metric of blue outside FILL"),
         ("green.t < limit", "limit is not known"),
         ("green.t < red.t", "red.t is not known"),
         ("green.t == 1", "green.t == 1 is not known"),
@@ -76,3 +78,18 @@ def test_what_holds(text: str, holds: bool | None) -> None:
 def test_what_is_no_condition(text: str, why: str) -> None:
     with pytest.raises(ValueError, match=why):
         Condition(text)
+
+
+@pytest.mark.parametrize("statistic", model("cloudwatch").shape_for("Statistic").enum)
+def test_every_statistic_of_cloudwatch_is_known(statistic: str) -> None:
+    assert parse_metric(f"Orders Paid {statistic}").statistic == statistic
+
+
+def test_the_metrics_of_a_condition_are_named_once_and_in_order() -> None:
+    names = [f"green.{letter}" for letter in "qwertyuiop"]
+    assert Condition(f"{' + '.join(names)} > green.q").names == sorted(names)
+
+
+def test_no_placeholder_is_left_without_a_value() -> None:
+    with pytest.raises(ValueError, match="shorter"):
+        parse_metric("Orders Paid Sum Task={revision}").of(GREEN[:2])

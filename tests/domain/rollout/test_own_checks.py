@@ -91,3 +91,15 @@ def test_they_are_due_once_at_each_step_that_is_not_the_last() -> None:
     assert not is_due(ROLLOUT, (other, asked))
     assert is_due(at(20), (other, asked))
     assert not is_due(at(20), (judged(SO_FAR, {"a": Answer(False)}, 10),))
+
+
+def test_an_answer_needs_no_reason() -> None:
+    assert read_answer('{"ok": true}') == Answer(True, "")
+
+
+@pytest.mark.parametrize("passed", [True, False])
+def test_what_was_logged_between_two_steps_is_read(passed: bool) -> None:
+    evidence = {"greenPercent": 10, "ownChecks": [{"name": "a", "ok": False}]}
+    logged = HookResult("AllowTraffic", passed, "", evidence)
+    assert refused_by_own(logged) is not passed
+    assert not is_due(ROLLOUT, (logged,))

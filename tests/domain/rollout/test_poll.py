@@ -29,6 +29,7 @@ from quorumshift.domain.rollout.rollout import (
     TaskFailure,
     Traffic,
 )
+from quorumshift.domain.rollout.room import make_room
 from tests.domain.cluster_builder import cluster
 
 POLICY = Policy(stabilisation_seconds=2, settle_deadline_seconds=10)
@@ -194,12 +195,16 @@ def test_an_ended_rollout_is_explained_by_what_ended_it() -> None:
     asked = asking(HookResult("AfterAllowTestTraffic", True, "Fine."), "hook-1")
     rejected = answered(approved=False, who="ada", comment="too red")
     ringing = Alarm("slow", True, "2 datapoints over 1.0")
+    room = make_room("two", "ada", "image v2")
     for look, error, says in (
         (ended(EndedBy.CHECK, checks=(said_no,)), "CheckFailed", "RuntimeError: boom"),
         (ended(EndedBy.CHECK, checks=(asked,)), "NotApproved", "nobody approved"),
         (ended(EndedBy.CHECK, checks=(asked, rejected)), "Rejected", "rejected by ada: too red"),
         (ended(EndedBy.REQUEST, checks=(asked,)), "StoppedByRequest", "somebody stopped"),
         (ended(EndedBy.ALARM, alarms=(ringing,)), "AlarmRang", "2 datapoints over 1.0"),
+        (ended(EndedBy.REQUEST, checks=(said_no,)), "StoppedByRequest", "somebody stopped"),
+        (ended(EndedBy.REQUEST, checks=(said_no, room)), "StoppedForAnother", "execution two"),
+        (ended(EndedBy.ENGINE, checks=(asked,)), "RolloutFailed", "said (CODE)"),
         (ended(EndedBy.ALARM), "AlarmRang", "said (CODE)"),
         (ended(EndedBy.REQUEST), "StoppedByRequest", "in AllowTraffic"),
         (ended(EndedBy.ENGINE, failures=(DIED,)), "TasksDoNotStart", "exit code 1"),
@@ -254,3 +259,52 @@ def test_an_alarm_stops_an_irreversible_rollout_at_once_but_not_after_the_last_o
     assert decision(follow(*looks)) == ("wait", "")
     late = replace(looks[0], waited=3600)
     assert decision(follow(late)) == ("danger", "DeadlinePassed")
+
+
+def test_a_larger_service_may_lose_more_green_tasks() -> None:
+    three = seen(failures=(replace(DIED, exit_code=None),) * 3, cluster=None)
+    assert (
+        assess_rollout(three, POLICY).cause == f"3 green tasks stopped; the last one: {DIED.reason}"
+    )
+    assert decision(follow(replace(three, cluster=replace(cluster(), desired=7)))) == ("wait", "")
+
+
+@pytest.mark.parametrize(
+    ("by", "advice"),
+    [(EndedBy.CHECK, "A hook left no reason."), (EndedBy.ENGINE, "Read that message.")],
+)
+def test_an_end_without_a_reason_says_where_to_look(by: EndedBy, advice: str) -> None:
+    meaning = assess_rollout(seen(rollout=Rollout("d-1", Progress.FAILED, ended_by=by)), POLICY)
+    assert meaning.cause == "the engine gave no reason"
+    assert meaning.advice.startswith(advice)
+
+
+def test_a_cluster_in_danger_is_explained_by_the_verdict_if_there_is_one() -> None:
+    look = follow(sick(1000), sick(1010))
+    assert look.verdict is not None
+    since = "the Raft cluster has not been healthy for 10 s: "
+    assert assess_rollout(look, POLICY).cause == since + look.verdict.sentence
+    assert assess_rollout(replace(look, verdict=None), POLICY).cause == since
+
+
+@pytest.mark.parametrize(
+    ("install", "passed", "where"),
+    [
+        (StageStatus.DONE, True, "after Install"),
+        (StageStatus.PENDING, True, "after BeforeInstall"),
+        (StageStatus.PENDING, False, "before it began"),
+    ],
+)
+def test_the_stages_or_else_the_hooks_tell_how_far_it_came(
+    install: StageStatus, passed: bool, where: str
+) -> None:
+    stages = (RolloutStage("Install", install),)
+    stopped = Rollout("d-1", Progress.STOPPED, stages, ended_by=EndedBy.REQUEST)
+    look = seen(rollout=stopped, checks=(HookResult("BeforeInstall", passed, ""),))
+    assert assess_rollout(look, POLICY).cause == f"somebody stopped the rollout ({where})"
+
+
+def test_counts_that_an_earlier_release_did_not_keep_begin_at_nothing() -> None:
+    known = to_json(follow(seen(missed=0, renewed=0)))
+    earlier = {key: value for key, value in known.items() if key not in ("missed", "renewed")}
+    assert to_json(from_json(RolloutObservation, earlier)) == known

@@ -48,6 +48,7 @@ def test_every_metric_that_is_declared_has_a_number_and_its_dimension() -> None:
         "Lag": 0,
         "GreenTraffic": 30.0,
     }
+    assert {"Name": "Lag", "Unit": "Count"} in described["Metrics"]
     assert (document["Service"], document["Deployment"]) == ("orders", "d-1")
 
 

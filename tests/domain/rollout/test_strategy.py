@@ -5,7 +5,14 @@ from __future__ import annotations
 import pytest
 
 from awsstage.ecs.deployments import configuration
-from quorumshift.domain.rollout.strategy import BLUE_GREEN, CANARY, LINEAR, Strategy, parse_strategy
+from quorumshift.domain.rollout.strategy import (
+    BLUE_GREEN,
+    CANARY,
+    LINEAR,
+    Strategy,
+    minutes_in_all,
+    parse_strategy,
+)
 
 ALL_AT_ONCE = Strategy(BLUE_GREEN, 100, 0)
 
@@ -43,7 +50,7 @@ def test_what_ecs_does_not_have_is_refused_in_words(text: str, says: str) -> Non
         parse_strategy(text)
 
 
-@pytest.mark.parametrize("text", ["blue-green", "linear:30%/2m", "canary:5%/7m"])
+@pytest.mark.parametrize("text", ["blue-green", "linear:30%/2m", "canary:15%/7m"])
 def test_ecs_moves_the_traffic_as_the_strategy_says(text: str) -> None:
     strategy = parse_strategy(text)
     moved, minute = [], 0.0
@@ -51,3 +58,14 @@ def test_ecs_moves_the_traffic_as_the_strategy_says(text: str) -> None:
         moved.append((green, minute))
         minute += pause
     assert [(float(step.green), float(step.minute)) for step in strategy.steps] == moved
+
+
+def test_blue_does_not_stay_unless_that_is_asked_for() -> None:
+    assert parse_strategy("blue-green").settings() == {
+        "strategy": "BLUE_GREEN",
+        "bakeTimeInMinutes": 0,
+    }
+
+
+def test_a_configuration_that_only_codedeploy_knows_is_never_too_long() -> None:
+    assert (minutes_in_all("linear:30%/2m"), minutes_in_all("Our.OwnConfiguration")) == (6, 0)

@@ -8,7 +8,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.rollout.rollout import Progress, Rollout, RolloutStage, StageStatus
-from quorumshift.domain.rollout.way_back import is_final, is_irreversible
+from quorumshift.domain.rollout.way_back import is_final, is_irreversible, may_be_final, must_go_on
 from tests.domain.cluster_builder import cluster
 
 GREEN = ("g1", "g2", "g3")
@@ -25,6 +25,7 @@ def rollout(stage: StageStatus) -> Rollout:
         (StageStatus.PENDING, ("b1", "b2", "b3"), False),
         (StageStatus.RUNNING, ("b1", "b2", "b3"), False),
         (StageStatus.RUNNING, ("b3", *GREEN), False),
+        (StageStatus.RUNNING, (), False),
         (StageStatus.RUNNING, GREEN, True),
         (StageStatus.DONE, GREEN, True),
         (StageStatus.FAILED, GREEN, False),
@@ -53,4 +54,24 @@ def test_the_same_revision_again_can_always_be_undone() -> None:
     assert is_irreversible(declared)
     assert not is_irreversible({**declared, "revision": {"from": "a:2", "to": "a:2"}})
     assert not is_irreversible({**declared, "request": {}})
+    assert not is_irreversible({**declared, "revision": None})
     assert not is_irreversible({})
+
+
+@pytest.mark.parametrize("irreversible", [True, False])
+def test_what_the_engine_does_not_stop_any_more_is_final(irreversible: bool) -> None:
+    ending = Rollout("d-1", Progress.RUNNING, irreversible=irreversible, unstoppable=True)
+    assert may_be_final(ending)
+    assert is_final(ending, None)
+
+
+def test_it_must_go_on_if_too_few_blue_tasks_are_seen_after_the_handover() -> None:
+    seen = cluster(green=GREEN, voters=GREEN)
+    nodes = (replace(one, task=None) if one.address in ("b1", "b2") else one for one in seen.nodes)
+    few = replace(seen, nodes=tuple(nodes))
+    done = replace(rollout(StageStatus.DONE), irreversible=False)
+    assert must_go_on(done, few)
+    assert not must_go_on(done, seen)
+    assert not must_go_on(done, None)
+    assert not must_go_on(replace(done, stages=()), few)
+    assert not must_go_on(replace(done, progress=Progress.STOPPED), few)

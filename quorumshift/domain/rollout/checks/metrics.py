@@ -90,7 +90,8 @@ class Condition:
         self.names = sorted({ast.unparse(one) for one in nodes if isinstance(one, ast.Attribute)})
         if not isinstance(self._tree, ast.Compare) or not any(map(is_green, self.names)):
             raise ValueError('compare a metric of green: "green.time <= 1.5 * blue.time"')
-        for colour in sorted({name.split(".")[0] for name in self.names} - _needed(self._tree)):
+        if filled := {name.split(".")[0] for name in self.names} - _needed(self._tree):
+            colour = min(filled)
             raise ValueError(
                 f"use a metric of {colour} outside FILL too, such as its requests: without one, "
                 "nobody can tell a minute without errors from a minute without data"

@@ -1,0 +1,91 @@
+"""One look at the metrics; ``tests/tasks/test_analysis.py`` has whole deployments."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from quorumshift.domain.description.checks import OwnCheck
+from quorumshift.domain.rollout.checks.analysis import Analysis, Series, Share, has_passed
+from quorumshift.domain.rollout.checks.metrics import Metric
+from quorumshift.domain.rollout.poll import RolloutObservation
+from quorumshift.domain.rollout.rollout import HookResult, Progress, Rollout, Traffic
+from quorumshift.domain.rollout.serving import ForwardedGroup
+from quorumshift.usecases.checks.analysing import Analysing
+from tests.domain.cluster_builder import cluster
+
+CHECKS = tuple(
+    OwnCheck(name, holds="green.n > 0", metrics={"n": f"Orders {name} Sum Revision={{revision}}"})
+    for name in ("paid", "sent")
+)
+ROLLOUT = Rollout("d-1", Progress.RUNNING, traffic=Traffic(0, 100), revision=12)
+WAITING = Analysis(0, (Share(100, 60, 60, 0),), waits="waiting for data")
+SEEN = RolloutObservation(300, 240, 3600, ROLLOUT, cluster=cluster(green=("g1",)), analysis=WAITING)
+
+
+class Account:
+    """Every port. ``values``: a metric of revision 12 → what it has been for three minutes."""
+
+    def __init__(self, **values: float) -> None:
+        self.values, self.tasks = values, {"b1": "arn/app:11", "g1": "arn/app:12"}
+        self.logged: list[HookResult] = []
+
+    def read(self, wanted: Mapping[str, Metric], _since: float, _until: float) -> Series:
+        return {
+            name: dict.fromkeys((60.0, 120.0, 180.0), self.values[metric.name])
+            for name, metric in wanted.items()
+            if metric.name in self.values and metric.dimensions == {"Revision": "12"}
+        }
+
+    def revisions(self) -> dict[str, str]:
+        return self.tasks
+
+    def leads_to(self) -> tuple[ForwardedGroup, ...]:
+        return (ForwardedGroup("two", 100, ("g1",)),)
+
+    def write(self, _deployment: str, found: HookResult) -> None:
+        self.logged.append(found)
+
+
+def look(account: Any, seen: RolloutObservation = SEEN) -> RolloutObservation:
+    groups = ("targetgroup/one/1", "targetgroup/two/2")
+    return Analysing(CHECKS, "app/lb/1", groups, account, account, account, account).look(seen)
+
+
+def test_the_last_yes_names_every_check_and_ends_the_waiting() -> None:
+    account = Account(paid=1, sent=1)
+    seen = look(account)
+    (yes,) = account.logged
+    assert yes.reason == "Your own checks said yes with 100 % of the traffic on green: paid, sent."
+    assert seen.analysis is not None
+    assert (seen.checks, seen.analysis.waits) == ((yes,), "")
+    assert look(account, seen) == replace(seen, analysis=None)
+
+
+def test_a_no_is_not_blamed_on_a_check_that_waits_for_data() -> None:
+    (no,) = look(Account(sent=0)).checks
+    assert no.reason.startswith('your check "sent" said no')
+
+
+def test_a_rollout_that_has_ended_is_not_judged() -> None:
+    ended = replace(SEEN, rollout=replace(ROLLOUT, progress=Progress.STOPPED))
+    assert look(Account(sent=0), ended) == ended
+
+
+def test_tasks_of_both_colours_must_have_been_seen_once() -> None:
+    account = Account(paid=1, sent=1)
+    del account.tasks["b1"]
+    assert look(account).checks == ()
+    assert has_passed(look(account, look(Account())).checks)
+
+
+def test_each_step_gets_its_own_yes_and_gets_it_once() -> None:
+    account = Account(paid=1, sent=1)
+    half = replace(ROLLOUT, traffic=Traffic(50, 50))
+    seen = replace(SEEN, rollout=half, analysis=Analysis(0, (Share(50, 60, 60, 0),)))
+    seen = look(account, look(account, seen))
+    last = look(account, replace(seen, rollout=ROLLOUT)).analysis
+    assert [one.evidence["greenPercent"] for one in account.logged] == [50]
+    assert last is not None
+    assert last.waits == "waiting for data with 100 % on green: paid, sent"
