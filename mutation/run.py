@@ -101,7 +101,7 @@ class Choice:
                 test for line in self.traces.lines.get(mutant.path, {}).values() for test in line
             }
             found |= self._users(mutant.names)
-            found |= {test for test in self.traces.seconds if test.split("::")[0] in TESTS.of_all}
+            found |= {test for test in self.traces.seconds if _distance(test, mutant.path) == 0}
         else:
             found = self.traces.of(mutant.path, *mutant.lines)
         ordered = sorted(
