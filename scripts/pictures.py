@@ -27,7 +27,7 @@ def main() -> None:
             ("rolled-back.png", rolled_back.as_uri(), 390, True),
         ):
             page = browser.new_page(
-                viewport={"width": width, "height": 630}, color_scheme="dark" if dark else "light"
+                viewport={"width": width, "height": 655}, color_scheme="dark" if dark else "light"
             )
             page.goto(address)
             page.screenshot(path=DOCS / name)

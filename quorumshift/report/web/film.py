@@ -128,6 +128,10 @@ class Film:
         running = next((str(one["name"]) for one in known if one["status"] == "running"), "")
         if running == _VOTES_MOVE and self._says:
             return self._says
+        if running == _VOTES_MOVE and table(table(document, "observation"), "analysis").get(
+            "waits"
+        ):
+            return "Green has all users, and the votes wait for its metrics"
         return STAGES_SAY.get(running, str(self._shown.get("says", "")))
 
     def _cluster_of(self, document: Document) -> dict[str, Any]:

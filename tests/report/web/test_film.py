@@ -144,3 +144,11 @@ def _stages(output: str) -> list[dict[str, Any]]:
 
     seen = json.loads(output).get("observation") or {}
     return list((seen.get("rollout") or {}).get("stages") or [])
+
+
+def test_votes_that_wait_for_metrics_are_not_said_to_move() -> None:
+    last = {"stages": [{"name": "AfterAllowTraffic", "status": "running"}]}
+    seen = {"observation": {"rollout": last, "analysis": {"waits": "waiting for data"}}}
+    film = Film(Policy())
+    film.take(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
+    assert film.frames[-1]["says"] == "Green has all users, and the votes wait for its metrics"

@@ -144,6 +144,7 @@ function tile(node) {
   const sick = (isMember && !node.healthy) || (node.ended && isMember);
   const role = node.leads ? "★ leader" : isMember ? node.standing : "no vote";
   const state = node.ended ? "its task has ended" : sick ? "not healthy" : isMember || node.healthy ? "" : "starts";
+  const lag = node.lag == null ? "" : `lag ${node.lag.toLocaleString("en")}`;
   return make(
     "li",
     { className: `node ${node.colour} ${node.standing} ${sick ? "sick" : ""}` },
@@ -151,8 +152,10 @@ function tile(node) {
     make("span", {}, make("strong", {}, role), node.locked ? " · locked" : ""),
     node.address === node.name ? null : make("span", {}, node.address), // a shared report has names alone
     node.zone ? make("span", {}, node.zone) : null,
-    state ? make("span", { className: "state" }, state) : null,
-    node.lag == null ? null : make("span", { title: "Log entries behind the leader" }, `lag ${node.lag.toLocaleString("en")}`),
+    // Always one line, so that nothing jumps.
+    state
+      ? make("span", { className: "state" }, state + (node.lag ? `, ${lag}` : ""))
+      : make("span", { title: lag && "Log entries behind the leader" }, lag || "\u00a0"),
   );
 }
 
