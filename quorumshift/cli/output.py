@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import sys
 from typing import TextIO
 
@@ -16,12 +15,6 @@ def put_out(text: str) -> None:
         print(page(text), flush=True)
     except BrokenPipeError:  # the reader left; the exit code still tells how it ended
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-
-
-def width() -> int:
-    """How many columns a page may have: the terminal's, and 100 where there is none."""
-    columns = shutil.get_terminal_size((100, 0)).columns if sys.stdout.isatty() else 100
-    return max(columns, 60)
 
 
 def drawable(stream: TextIO) -> bool:

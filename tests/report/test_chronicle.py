@@ -114,3 +114,11 @@ def test_no_name_of_a_fact_runs_into_its_text() -> None:
     )
     assert "  freeze     overridden: a fix" in as_text(found).splitlines()
     assert all(len(name) < 11 for name in facts(found))
+
+
+def test_the_end_fits_a_narrow_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
+    """It was folded at 100 columns, so the terminal broke its words. Only the image is longer."""
+    monkeypatch.setenv("COLUMNS", "80")
+    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
+    lines = replayed("stopped").page.splitlines()
+    assert [one for one in lines if len(one) > 80 and "sha256:" not in one] == []

@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import broke, say
 from quorumshift.cli.exit_codes import ExitCode
-from quorumshift.cli.output import put_out, width
+from quorumshift.cli.output import put_out
 from quorumshift.cli.service import Service, add_options
 from quorumshift.domain.errors import InvalidConfiguration, ObservationFailed
+from quorumshift.report.folding import width
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.look import Look

@@ -7,9 +7,9 @@ import time
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.exit_codes import ExitCode
-from quorumshift.cli.output import width
 from quorumshift.cli.service import Service, add_options, explained, put
 from quorumshift.domain.errors import ObservationFailed
+from quorumshift.report.folding import width
 
 if TYPE_CHECKING:
     from quorumshift.domain.rollout.rollout import Rollout
