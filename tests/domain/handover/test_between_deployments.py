@@ -179,3 +179,12 @@ def test_an_unworkable_cluster_is_a_problem_with_advice() -> None:
     assert troubled(seen) == f"{REFUSED[0]} Then start again."
     nobodys = replace(fleet(0, 3, voters="g1 g2 g3", leader="g1"), unworkable=REFUSED)
     assert troubled(nobodys) == REFUSED[0]
+
+
+def test_a_lost_quorum_is_told_early_only_if_it_cannot_come_back() -> None:
+    lost = (fleet(3, 0, gone="b2 b3"), fleet(3, 0, silent="b2 b3"))
+    told = [
+        rest(replace(seen, membership=Membership.LOCAL), POLICY.stabilisation_seconds)
+        for seen in lost
+    ]
+    assert [one and one[0] for one in told] == [PlanDecision.BLOCKED, PlanDecision.WAIT]

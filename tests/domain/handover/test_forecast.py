@@ -20,9 +20,11 @@ from quorumshift.domain.handover.path import present_row
 from quorumshift.domain.handover.planned import Planned, TurnDecision
 from quorumshift.domain.handover.prospect import Prospect, look_ahead
 from quorumshift.domain.handover.situation import Situation
-from quorumshift.domain.handover.steps import PathRow, PlanDecision, StepKind
+from quorumshift.domain.handover.steps import PathRow, PlanDecision, Step, StepKind
 from quorumshift.domain.handover.turns import next_turn
 from tests.domain import cases
+from tests.domain.handover import lessons
+from tests.domain.handover.sketch import Sketch
 from tests.domain.strategies import (
     ETCD,
     dialects,
@@ -284,3 +286,45 @@ def test_green_may_not_end_after_a_way_back_that_leaves_a_green_voter() -> None:
     assert found.plan.path[-1].voters == ("b1", "b2", "b3", "g1")
     assert found.ending is not None
     assert found.ending.decision is Decision.ABORT
+
+
+@pytest.mark.parametrize("rule", lessons.rules("forecast"))
+def test_lesson(rule: str) -> None:
+    lessons.check("forecast", rule)
+
+
+@pytest.mark.parametrize(
+    ("always", "now", "then"),
+    [
+        ("", "learners g1; behind g1", "voters b1 b2 b3 g1; leader g1; locked b1 g1"),
+        ("voters b1 b2", "unready b2 b3 g1", "unready b3"),
+        ("limited b2 b3", "", "locked b1"),
+        ("blue 9; behind b6; stale b7; leaderless b8; gone b9", "", "locked b1"),
+        ("behind b3", "", "leader b2"),
+        ("", "misinformed b1", ""),
+    ],
+)
+def test_at_a_later_row_all_went_well_but_for_unhealthy_voters(
+    always: str, now: str, then: str
+) -> None:
+    expected = Sketch(f"{always}; {then}").seen
+    assert at_row_of(expected, Sketch(f"{always}; {now}").seen) == expected
+
+
+def at_row_of(then: ClusterObservation, now: ClusterObservation) -> ClusterObservation:
+    """What is forecast ``now`` for a row at which the cluster stands as it does ``then``."""
+    course = Objective(Colour.GREEN, ETCD, Policy(lock_minutes=120))
+    row = present_row(
+        Situation(then, read(then, course.policy), course.voters(then), ETCD, course.policy)
+    )
+    return reached(now, replace(row, step=Step(StepKind.LOCK, "b1", None, None, "")), course)
+
+
+def test_a_voter_in_an_old_term_does_not_learn_of_a_new_leader() -> None:
+    now = Sketch("stale b3").seen
+    assert at_row_of(Sketch("stale b3; leader b2").seen, now).node("b3") == now.node("b3")
+
+
+def test_no_row_is_reached_without_a_leader() -> None:
+    with pytest.raises(ValueError, match="a path needs a leader: No node leads"):
+        at_row_of(fleet(3, 3), fleet(3, 3, leader=""))

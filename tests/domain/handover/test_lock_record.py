@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -9,6 +11,7 @@ from hypothesis import strategies as st
 from quorumshift.domain.handover.lock_record import (
     MOST_MINUTES,
     SLACK_SECONDS,
+    TAG,
     LockRecord,
     foreign_until,
     minutes_to_restore,
@@ -149,3 +152,7 @@ def test_a_crash_between_the_calls_loses_no_protection(
     renewed = record_for_lock(read, until, then, minutes)
     if renewed is not None and back == 0:
         assert minutes_to_restore(read_lock_record(renewed.text()), until, then) == 0
+
+
+def test_the_tag_is_the_documented_one() -> None:
+    assert f"the tag `{TAG}`" in (Path(__file__).parents[3] / "docs/handover.md").read_text()

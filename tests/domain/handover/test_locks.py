@@ -12,6 +12,7 @@ from quorumshift.domain.handover.locks import (
     RENEWED_TIMES,
     SHORTEST_MINUTES,
     is_locked,
+    is_pinned,
     lock_all_step,
     quorum_lock_step,
     renewal_step,
@@ -23,6 +24,7 @@ from quorumshift.domain.handover.steps import Goal, PlanDecision, StepKind
 from quorumshift.domain.handover.turns import LONGEST_SECONDS
 from quorumshift.domain.request.request import BUILD_DEADLINE_SECONDS
 from quorumshift.domain.rollout.event_budget import EVENTS_A_LOOK, pace
+from tests.domain.handover import lessons
 from tests.domain.strategies import ETCD, NOW, fleet
 
 POLICY = Policy(lock_minutes=120)
@@ -230,3 +232,19 @@ def test_a_task_that_was_told_to_stop_needs_no_lock() -> None:
     nodes = tuple(replace(node, stopping=node.address == "b2") for node in seen.nodes)
     reasons = unlocked_votes(replace(seen, nodes=nodes), POLICY)
     assert reasons == {"b2": "AWS has told the task to stop, which no lock prevents"}
+
+
+@pytest.mark.parametrize("rule", lessons.rules("locks"))
+def test_lesson(rule: str) -> None:
+    lessons.check("locks", rule)
+
+
+def test_the_protection_of_somebody_else_counts_until_it_ends_and_only_while_ecs_shows_it() -> None:
+    node = replace(fleet(1, 0, locked="b1").nodes[0], foreign_until=NOW + 1)
+    assert is_pinned(node, NOW)
+    assert not is_pinned(node, NOW + 1)
+    assert not is_pinned(replace(node, locked_until=None), NOW)
+
+
+def test_without_a_deployment_an_open_vote_is_left_to_the_keeper() -> None:
+    assert "the keeper" in unlocked_votes(fleet(3, 0, locked="b1 b2"), POLICY)["b3"]

@@ -19,6 +19,7 @@ from quorumshift.domain.handover.memory import (
     updated_memory,
 )
 from quorumshift.domain.handover.steps import Step, StepKind
+from tests.domain.handover.sketch import Sketch
 from tests.domain.strategies import NOW, fleet
 
 POLICY = Policy(lock_minutes=100, stabilisation_seconds=10, settle_deadline_seconds=60)
@@ -321,3 +322,14 @@ def test_a_learner_that_stays_unfit_gives_way_to_another_ready_task() -> None:
 def test_on_the_way_forward_unfit_learners_are_not_excluded() -> None:
     memory = Memory(passed_over=frozenset({"task/g1"}))
     assert excluded_nodes(fleet(3, 2), memory, Colour.GREEN) == frozenset()
+
+
+def test_a_task_that_aws_stops_needs_no_second_look() -> None:
+    memory = remembered(Sketch("blue 5; stopping b4; gone b5").seen, between_deployments=True)
+    assert memory.doubtful(POLICY) == ["b5"]
+
+
+def test_a_removed_voter_whose_task_has_ended_too_is_forgotten() -> None:
+    before = remembered(fleet(4, 0, silent="b4"))
+    after = updated_memory(fleet(3, 0), before, step(StepKind.REMOVE, "b4"), "", POLICY)
+    assert (after.removed, after.refusals, after.unhealthy) == (frozenset(), (), ())

@@ -25,6 +25,7 @@ from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.search.space import Space
 from quorumshift.domain.handover.situation import Situation, healthy_others
 from quorumshift.domain.handover.steps import Goal, PathRow, Plan, PlanDecision
+from tests.domain.handover import lessons
 from tests.domain.handover.oracle import Puzzle, State, cost_of, solve
 from tests.domain.strategies import ETCD, fleet, under_way
 
@@ -208,3 +209,15 @@ def test_no_path_from_anywhere_is_better_than_ours(
     observation: ClusterObservation, tolerance: int, keep: bool, back: bool
 ) -> None:
     compare(observation, Policy(tolerance=tolerance), keep, back)
+
+
+@pytest.mark.parametrize("rule", lessons.rules("path"))
+def test_lesson(rule: str) -> None:
+    lessons.check("path", rule)
+
+
+def test_the_nodes_of_a_row_are_sorted() -> None:
+    blue, green = (tuple(f"{colour}{at}" for at in range(1, 10)) for colour in "bg")
+    seen = fleet(9, 9, learners=" ".join(green), locked=" ".join(blue), behind=" ".join(blue[1:]))
+    (row,) = planned(seen).path
+    assert (row.voters, row.learners, row.locked, row.unhealthy) == (blue, green, blue, blue[1:])

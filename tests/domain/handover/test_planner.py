@@ -26,10 +26,10 @@ from quorumshift.domain.handover.steps import (
     PathRow,
     Plan,
     PlanDecision,
-    Step,
     StepKind,
 )
 from tests.domain import cases
+from tests.domain.handover import lessons
 from tests.domain.strategies import (
     ETCD,
     dialects,
@@ -249,7 +249,7 @@ def test_following_the_plan_ends_with_green_alone() -> None:
     """The steps in order, as in the log of a rehearsal."""
     path = plan(fleet(3, 3), GREENS, ETCD, Policy()).path
     steps = [row.step for row in path if row.step]
-    assert [words(step) for step in steps] == [
+    assert [lessons.words(step) for step in steps] == [
         "lock b1 b2 g1",
         "admit g1",
         "promote g1",
@@ -265,11 +265,6 @@ def test_following_the_plan_ends_with_green_alone() -> None:
         "remove b1",
         "release b1",
     ]
-
-
-def words(step: Step) -> str:
-    targets = [task.removeprefix("task/") for task in step.tasks] or [step.address]
-    return f"{step.kind} {' '.join(targets)}"
 
 
 def test_without_writes_votes_go_back_to_blue_and_not_to_green() -> None:
@@ -321,3 +316,8 @@ def test_a_renewal_comes_first_unless_locks_are_refused() -> None:
     assert plan(seen, GREENS, ETCD, Policy(), admission) == due
     locks = plan(seen, GREENS, ETCD, Policy(), frozenset({(StepKind.LOCK, "")}))
     assert "is about to expire" not in locks.reason
+
+
+@pytest.mark.parametrize("rule", lessons.rules("planner"))
+def test_lesson(rule: str) -> None:
+    lessons.check("planner", rule)

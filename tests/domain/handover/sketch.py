@@ -1,0 +1,104 @@
+"""A situation in one line: ``voters b1 b2 g1; silent g1; to blue; tolerance 0``.
+
+Without a word there are three blue and three green tasks, blue votes, b1 leads, nothing is locked,
+and green should vote, with etcd and the default policy. The words are the arguments of ``fleet``,
+the fields of ``Policy`` and ``Dialect`` (with values as in JSON), and those of the tables below.
+Of a word that stands twice the last one counts.
+"""
+
+from __future__ import annotations
+
+import inspect
+import json
+from dataclasses import fields, replace
+from typing import Any
+
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Membership, Node
+from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.handover.steps import StepKind
+from tests.domain.strategies import ETCD, LAST, LATER, NOW, TERM, fleet
+
+_ENDED = {"task": None, "colour": Colour.NONE, "ready": False, "locked_until": None}
+OF_NODE: dict[str, dict[str, Any]] = {
+    "expiring": {"locked_until": NOW + 60},
+    "pinned": {"locked_until": LATER, "foreign_until": LATER},
+    "shared": {"locked_until": LATER, "foreign_until": NOW + 600},
+    "unlisted": _ENDED,
+    "stopping": {**_ENDED, "stopping": True},
+    "leaving": {"leaving": True},
+    "founder": {"other_cluster": "founded its own cluster"},
+    "used": {"connections": 5},
+    "north": {"zone": "north"},
+    "south": {"zone": "south"},
+}
+"""Each is followed by addresses. ``pinned``: somebody else protects the task; ``shared``: we do
+too; ``unlisted``: the node answers, and ECS lists no task for it."""
+
+OF_REPORT: dict[str, dict[str, Any]] = {
+    "stale": {"term": TERM - 1},
+    "leaderless": {"leader": None},
+    "applying": {"applied_index": LAST - 251},
+    "misinformed": {"voters": frozenset({"id-b1"})},
+    "ringing": {"alarms": ("NOSPACE",)},
+}
+
+OTHERS = {
+    "to": "the colour that should vote",
+    "refused": "steps to avoid: `admit g1, lock b1`",
+    "without": "addresses that are left out of the goal",
+    "membership": "how the member list was learnt",
+    "reversed": "the nodes are listed in the opposite order",
+    "at": "seconds since the beginning",
+    "answer": "what came of the step of the turn before: `done`, or why not",
+    "stopped": "the deployment has stopped",
+    "busy": "the deployment that is under way",
+    "overtaken": "why the votes no longer belong to this deployment",
+    "between_deployments": "as for next_turn",
+    "called_home": "as for next_turn",
+}
+_FLEET = set(inspect.signature(fleet).parameters)
+_POLICY = {field.name for field in fields(Policy)} - _FLEET
+_DIALECT = {field.name for field in fields(Dialect)}
+
+
+class Sketch:
+    """What a line says."""
+
+    def __init__(self, line: str) -> None:
+        parts = (part.strip().partition(" ") for part in line.split(";"))
+        self.words = {word: rest for word, _, rest in parts if word}
+        assert self.words.keys() <= {*_FLEET, *_POLICY, *_DIALECT, *OF_NODE, *OF_REPORT, *OTHERS}
+        self.to = Colour(self.words.get("to", "green"))
+        self.policy = Policy(**self._values(_POLICY))
+        self.dialect = replace(ETCD, **self._values(_DIALECT))
+        steps = (one.split() for one in self.words.get("refused", "").split(",") if one)
+        self.refused = frozenset((StepKind(kind), address) for kind, address in steps)
+        self.seen = self._observation()
+
+    def addresses(self, word: str) -> frozenset[str]:
+        """Those that follow the word."""
+        return frozenset(self.words.get(word, "").split())
+
+    def _values(self, words: set[str]) -> dict[str, Any]:
+        return {word: json.loads(self.words[word] or "true") for word in words & self.words.keys()}
+
+    def _observation(self) -> ClusterObservation:
+        told: dict[str, Any] = {"blue": 3, "green": 3}
+        told |= {word: rest for word, rest in self.words.items() if word in _FLEET}
+        seen = fleet(**told | self._values({"blue", "green", "desired"}))
+        nodes = tuple(self._changed(node) for node in seen.nodes)
+        return replace(
+            seen,
+            at=NOW + float(self.words.get("at", 0)),
+            nodes=nodes[::-1] if "reversed" in self.words else nodes,
+            membership=Membership(self.words.get("membership", seen.membership)),
+        )
+
+    def _changed(self, node: Node) -> Node:
+        for word, change in OF_NODE.items():
+            if node.address in self.addresses(word):
+                node = replace(node, **change)
+        for word, change in OF_REPORT.items():
+            if node.report and node.address in self.addresses(word):
+                node = replace(node, report=replace(node.report, **change))
+        return node

@@ -1,0 +1,25 @@
+"""A whole handover, seen from now."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.handover.prospect import imagine_replacement, look_ahead
+from tests.domain.handover import lessons
+from tests.domain.strategies import ETCD, fleet
+
+
+@pytest.mark.parametrize("rule", lessons.rules("prospect"))
+def test_lesson(rule: str) -> None:
+    lessons.check("prospect", rule)
+
+
+def test_a_replacement_is_one_ready_task_more_that_takes_the_vote() -> None:
+    policy = Policy(voters="odd")
+    seen = imagine_replacement(fleet(3, 0, locked="b1 b2 b3"), "b2", policy)
+    assert (seen.desired, seen.seats) == (4, 3)
+    found = look_ahead(seen, Colour.BLUE, ETCD, policy).plan
+    assert found.step == found.path[1].step
+    assert found.path[-1].voters == ("a new task", "b1", "b3")
