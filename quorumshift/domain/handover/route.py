@@ -136,6 +136,7 @@ def _plan_onward(
     if found.resting and _stuck_for(last, seen) >= rules.policy.stabilisation_seconds:
         rules = replace(rules, rested=True)
         found = rules.plan(seen, goal)
+        last = None  # the rest was no standstill, so the settle deadline begins anew
     return Route(goal, turned, rules, found, _stuck_since(seen, found, last, rules))
 
 
