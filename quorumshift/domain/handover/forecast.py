@@ -22,7 +22,7 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Dialect, Policy
 from quorumshift.domain.cluster.reading import membership_doubts, read
-from quorumshift.domain.handover.locks import is_locked
+from quorumshift.domain.handover.locks import is_locked, is_pinned
 from quorumshift.domain.handover.planner import fallback_goal, goal_for, last_resort_policy, plan
 from quorumshift.domain.handover.situation import awaits_tasks, last_removal_impossible
 from quorumshift.domain.handover.steps import Goal, PathRow, Plan, PlanDecision, StepKind
@@ -93,9 +93,8 @@ class Objective:
         return goal_for(seen, self.goal, least=self.least)
 
     def back(self) -> Objective:
-        """The same rules for the way back to blue, without a rest."""
-        policy = replace(self.policy, bake_before_majority=False)
-        return Objective(Colour.BLUE, self.dialect, policy)
+        """The same rules for the way back to blue."""
+        return Objective(Colour.BLUE, self.dialect, self.policy)
 
 
 def forecast(
@@ -208,7 +207,7 @@ def _with_replacement(seen: ClusterObservation, node: Node, objective: Objective
 
 def _outlook_back(seen: ClusterObservation, objective: Objective) -> Outlook:
     """The outlook if the handover cannot go on: whether the votes can go back to blue, if need be
-    with nothing but the quorum kept."""
+    by the last resort."""
     home = objective.back()
     goal = objective.voters(seen)
     fallback = fallback_goal(seen, goal, objective.dialect, objective.policy)
@@ -217,7 +216,9 @@ def _outlook_back(seen: ClusterObservation, objective: Objective) -> Outlook:
     if last_removal_impossible(seen, home.voters(seen)):
         return Outlook.STUCK
     least = home.policy.minimum_voters
-    last_resort = replace(home, policy=last_resort_policy(home.policy), least=least)
+    complaints = read(seen, home.policy).complaints
+    silent = any(node.task and node.address in complaints for node in seen.voters)
+    last_resort = replace(home, policy=last_resort_policy(home.policy, silent=silent), least=least)
     if any(_goes_on(way.plan(seen)) for way in (home, last_resort)):
         return Outlook.GOES_ON if objective.goal is Colour.BLUE else Outlook.TURNS_BACK
     return Outlook.STUCK
@@ -315,6 +316,7 @@ def _what_a_plan_sees(node: Node, at: float) -> object:
         node.standing,
         node.ready,
         is_locked(node, at),
+        is_pinned(node, at),
         report and (report.term, report.leader, report.last_index, report.applied_index),
         report and (report.voters, report.capabilities),
     )
