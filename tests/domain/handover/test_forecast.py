@@ -15,7 +15,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour, S
 from quorumshift.domain.cluster.policy import Dialect, Policy
 from quorumshift.domain.cluster.reading import read
 from quorumshift.domain.data import from_json
-from quorumshift.domain.handover.forecast import Objective, Outlook, TaskLoss, reached
+from quorumshift.domain.handover.forecast import Objective, Outlook, TaskLoss, forecast, reached
 from quorumshift.domain.handover.path import present_row
 from quorumshift.domain.handover.planned import Planned, TurnDecision
 from quorumshift.domain.handover.prospect import Prospect, look_ahead
@@ -27,8 +27,10 @@ from tests.domain.handover import lessons
 from tests.domain.handover.sketch import Sketch
 from tests.domain.strategies import (
     ETCD,
+    TERM,
     dialects,
     fleet,
+    node,
     observations,
     policies,
     under_way,
@@ -300,6 +302,7 @@ def test_lesson(rule: str) -> None:
         ("voters b1 b2", "unready b2 b3 g1", "unready b3"),
         ("limited b2 b3", "", "locked b1"),
         ("blue 9; behind b6; stale b7; leaderless b8; gone b9", "", "locked b1"),
+        ("", "", "voters b1 b2"),
         ("behind b3", "", "leader b2"),
         ("", "misinformed b1", ""),
     ],
@@ -328,3 +331,17 @@ def test_a_voter_in_an_old_term_does_not_learn_of_a_new_leader() -> None:
 def test_no_row_is_reached_without_a_leader() -> None:
     with pytest.raises(ValueError, match="a path needs a leader: No node leads"):
         at_row_of(fleet(3, 3), fleet(3, 3, leader=""))
+
+
+def test_an_election_does_not_reach_an_old_leader_that_is_cut_off() -> None:
+    seen = fleet(3, 3, voters="b1 b2 g1 g2 g3", locked="b2 g1 g2")
+    old = node("g3", Standing.VOTER, leader="g3", term=TERM - 1)
+    (leader, *_), *_ = ahead(replace(seen, nodes=(*seen.nodes[:-1], old))).forecast
+    assert leader == TaskLoss("b1", Standing.VOTER, 0, True, Outlook.TURNS_BACK)
+
+
+def test_a_lost_voter_is_no_silent_one_for_which_the_tolerance_is_given_up() -> None:
+    seen = fleet(3, 1, voters="b1 b2 b3 g1")
+    course = Objective(Colour.BLUE, ETCD, Policy(tolerance=2))
+    (losses,) = forecast(seen, ahead(seen).plan.path[:1], course)
+    assert losses[-1] == TaskLoss("g1", Standing.VOTER, 0, False, Outlook.STUCK)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -154,5 +152,6 @@ def test_a_crash_between_the_calls_loses_no_protection(
         assert minutes_to_restore(read_lock_record(renewed.text()), until, then) == 0
 
 
-def test_the_tag_is_the_documented_one() -> None:
-    assert f"the tag `{TAG}`" in (Path(__file__).parents[3] / "docs/handover.md").read_text()
+def test_the_tag_that_an_earlier_release_left_on_a_task_is_read() -> None:
+    tags = {"quorumshift:lock": "until:2000 before:1000"}
+    assert read_lock_record(tags.get(TAG)) == LockRecord(2000, 1000)

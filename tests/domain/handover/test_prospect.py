@@ -6,6 +6,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.prospect import imagine_replacement, look_ahead
 from tests.domain.handover import lessons
 from tests.domain.strategies import ETCD, fleet
@@ -23,3 +24,9 @@ def test_a_replacement_is_one_ready_task_more_that_takes_the_vote() -> None:
     found = look_ahead(seen, Colour.BLUE, ETCD, policy).plan
     assert found.step == found.path[1].step
     assert found.path[-1].voters == ("a new task", "b1", "b3")
+
+
+def test_the_plan_is_that_of_the_handover_also_if_it_locks_during_a_wait() -> None:
+    seen = fleet(3, 3, unready="g1")
+    expected = plan(seen, goal_for(seen, Colour.GREEN), ETCD, Policy())
+    assert look_ahead(seen, Colour.GREEN, ETCD, Policy()).plan == expected

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import combinations
 
@@ -46,7 +47,7 @@ def space_of(puzzle: Puzzle, cover: LockCover = LockCover.QUORUM) -> Space:
             healthy=at in puzzle.fit,
             leads=False,
         )
-        for at in NODES
+        for at in sorted(puzzle.nodes)
     )
     asked = replace(
         PROBLEM, budget=puzzle.budget, tolerance=puzzle.tolerance, minimum_voters=puzzle.minimum
@@ -54,10 +55,10 @@ def space_of(puzzle: Puzzle, cover: LockCover = LockCover.QUORUM) -> Space:
     return Space(replace(asked, groups=groups, strict=True, ending=puzzle.ending, cover=cover))
 
 
-def packed(space: Space, state: State) -> int:
+def packed(space: Space, state: State, nodes: Sequence[str] = NODES) -> int:
     voters, locked, leader = state
-    counts = [Counts(at in voters, at in locked & voters, at in locked - voters) for at in NODES]
-    return space.pack(counts) + (NODES.index(leader) << space.leader_at)
+    counts = [Counts(at in voters, at in locked & voters, at in locked - voters) for at in nodes]
+    return space.pack(counts) + (nodes.index(leader) << space.leader_at)
 
 
 def states(voters: str) -> list[State]:
@@ -81,17 +82,28 @@ def states(voters: str) -> list[State]:
     ],
 )
 def test_the_same_operations_are_allowed_at_the_same_price(puzzle: Puzzle, voters: str) -> None:
+    compare(puzzle, states(voters))
+
+
+def compare(puzzle: Puzzle, starts: list[State]) -> None:
     """Only the search does not try to unlock the goal while a place is free. Each part of a price
     is one byte, so that no sum of lesser parts outweighs it."""
-    space = space_of(puzzle)
-    for state in states(voters):
+    space, nodes = space_of(puzzle), sorted(puzzle.nodes)
+    for state in starts:
         kept = state.locked & puzzle.goal if len(state.locked) < puzzle.budget else frozenset()
-        edges = space.edges(packed(space, state), puzzle.weakest)
+        edges = space.edges(packed(space, state, nodes), puzzle.weakest)
         assert {after: price for _, after, price in edges} == {
-            packed(space, after): int.from_bytes(puzzle.price(state, after))
+            packed(space, after, nodes): int.from_bytes(puzzle.price(state, after))
             for after in puzzle.moves(state)
             if kept <= after.locked
         }, state
+
+
+def test_the_highest_tolerances_are_not_told_apart() -> None:
+    nodes = frozenset(f"{colour}{at}" for colour in "bg" for at in range(1, 10))
+    goal = frozenset(at for at in nodes if at[0] == "g")
+    puzzle = replace(FORWARD, nodes=nodes, goal=goal, fit=nodes, fully_capable=nodes, budget=18)
+    compare(puzzle, [State(nodes, nodes, "b1")])
 
 
 @pytest.mark.parametrize("voters", ["b1 b2 b3", "b1 g1 g2 g3", "b1 b2 b3 g1 g2 g3 n1"])
