@@ -14,7 +14,7 @@ from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
 from quorumshift.domain.rollout.rollout import WAS_STOPPED, HookResult
 from quorumshift.domain.shown import one_line
 from quorumshift.usecases.checks.questions import Question, answer
-from quorumshift.usecases.votes_first import RETURNED
+from quorumshift.usecases.votes_first import awaits_answer
 from tasks.wiring import evidence, hook_answers, patience, wiring
 
 
@@ -39,7 +39,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     asked = HandoverInput.read(event)
     question = Question(asked.deployment, asked.hook)
     stopped = (event.get("observation") or {}).get("stopped", False)
-    if question.execution and (asked.hook, asked.goal) != (RETURNED, Colour.BLUE):
+    if awaits_answer(asked):
         where = "the votes are with blue" if done else "the votes were not handed back"
         seen = {"goal": planned.get("goal"), "plan": planned.get("reason")}
         because = str(planned.get("turned")).startswith(WAS_STOPPED)

@@ -15,7 +15,7 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import InvalidRequest, Transient
 from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.domain.messages.notice import cleaned_up, resumed
-from quorumshift.domain.messages.outcome import failed
+from quorumshift.domain.messages.outcome import failed, read_failure
 from quorumshift.domain.recovery.resume import EndedHandover, Recovery
 from quorumshift.domain.request.request import parse_request
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
@@ -25,6 +25,7 @@ from quorumshift.settings import Settings
 from quorumshift.usecases.arriving import find_deployment
 from quorumshift.usecases.checks.questions import Question, answer
 from quorumshift.usecases.resuming import Resuming
+from quorumshift.usecases.votes_first import awaits_answer
 from tasks.wiring import evidence, hook_answers, patience, wiring
 
 _A_TRY = 12
@@ -74,7 +75,7 @@ def _dead_hook(event: dict[str, Any]) -> dict[str, Any]:
 def _dead_handover(detail: dict[str, Any]) -> dict[str, Any]:
     w = wiring()
     asked = HandoverInput.read(json.loads(detail.get("input") or "{}"))
-    question = Question(asked.deployment, asked.hook)
+    question = Question(asked.deployment, asked.hook if awaits_answer(asked) else "")
     death = EndedHandover(
         execution=detail["executionArn"],
         status=detail["status"],
@@ -88,10 +89,18 @@ def _dead_handover(detail: dict[str, Any]) -> dict[str, Any]:
         w.notifier.publish(notice.subject, notice.message)
     if found is not Recovery.ANSWER:
         return {"answered": None, "fate": found.value}
-    reason = f"the handover was ended from outside ({death.status})"
+    reason = _why_it_ended(detail)
     check = HookResult(HANDOVER_STAGE, False, reason)
     answer(question, check, hook_answers(), evidence, patience(None))
     return {"answered": question.deployment, "fate": found.value, "reason": reason}
+
+
+def _why_it_ended(detail: dict[str, Any]) -> str:
+    """People read this if the handover could not log its own reason."""
+    if detail["status"] != _FAILED:
+        return f"the handover was ended from outside ({detail['status']})"
+    found = read_failure({"Error": detail.get("error"), "Cause": detail.get("cause")})
+    return f"the handover failed: {found.error}: {found.message}"
 
 
 def _dead_deploy(detail: dict[str, Any]) -> dict[str, Any]:

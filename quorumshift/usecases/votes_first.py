@@ -11,6 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import Colour, Membership
+from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.domain.recovery.keeper import GRACE_SECONDS
 from quorumshift.domain.recovery.rollback import members_to_remove
 from quorumshift.domain.rollout.hook_call import HookCall, HookReply, HookStatus
@@ -107,3 +108,9 @@ class VotesFirst:
         else:
             self.handovers.hand_back(call.deployment)
         return None
+
+
+def awaits_answer(asked: HandoverInput) -> bool:
+    """Whether a deployment hears yes or no from this handover. One that brings the votes to blue
+    before ECS goes on has nothing to refuse: if it fails, the hook starts another."""
+    return bool(asked.hook) and (asked.hook, asked.goal) != (RETURNED, Colour.BLUE)

@@ -9,11 +9,21 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.handover.turns import LONGEST_SECONDS
+from quorumshift.domain.rollout.answers import UNSENT
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
 from quorumshift.domain.rollout.marks import build_mark
-from quorumshift.domain.rollout.rollout import EndedBy, Progress, RolloutStage, StageStatus
+from quorumshift.domain.rollout.rollout import (
+    WAS_STOPPED,
+    EndedBy,
+    HookResult,
+    Progress,
+    RolloutStage,
+    StageStatus,
+)
 from quorumshift.usecases.arriving import IN_FLIGHT_SECONDS
-from tasks import create_deployment, poll_deployment, validate_request, watchdog
+from quorumshift.usecases.votes_first import RETURNED
+from tasks import conclude, create_deployment, poll_deployment, validate_request, watchdog
+from tasks.wiring import evidence
 from tests.adapters.aws.api import Api, build_environment, refusal
 from tests.tasks.aws import DEFINITION, EXECUTION, SETTINGS, MemoryAws
 from tests.usecases.service import DEPLOYMENT
@@ -323,3 +333,50 @@ def test_the_answer_for_a_dead_hook_needs_little_information(
     assert left["reason"].endswith(reason)
     assert left["unmade"] == ((payload or {}).get("errorType") == "Transient")
     assert done == {"answered": DEPLOYMENT, "reason": left["reason"]}
+
+
+@pytest.fixture
+def by_ecs() -> dict[str, str]:
+    """The input of a handover that ECS waits for. ECS learns of a no only after its end."""
+    return {**ASKED, "lifecycleEventHookExecutionId": RETURNED}
+
+
+@pytest.mark.parametrize("turned", ["g2 is gone", WAS_STOPPED])
+@pytest.mark.parametrize("said_yes", [False, True])
+def test_people_read_the_reason_that_the_handover_itself_gave(
+    aws: MemoryAws, by_ecs: dict[str, str], turned: str, said_yes: bool
+) -> None:
+    if said_yes:
+        evidence().write(DEPLOYMENT, HookResult(HANDOVER_STAGE, True, "", {UNSENT: True}))
+    conclude.handler({**by_ecs, "plan": {"decision": "done", "turned": turned}}, None)
+    watchdog.handler(ended(aws, "FAILED", input=json.dumps(by_ecs)), None)
+    (read,) = evidence().read(DEPLOYMENT)
+    assert read.reason == f"{turned} (the votes are with blue)"
+    assert read.consequence is (turned == WAS_STOPPED)
+
+
+@pytest.mark.parametrize(
+    ("status", "error", "cause", "reason"),
+    [
+        ("FAILED", "HandedBack", "g2 is gone", "failed: HandedBack: g2 is gone"),
+        ("FAILED", "Transient", '{"errorMessage": "no reply"}', "failed: Transient: no reply"),
+        ("FAILED", None, None, "failed: Unknown: no reason is known"),
+        ("TIMED_OUT", None, None, "was ended from outside (TIMED_OUT)"),
+    ],
+)
+def test_if_the_handover_logged_no_reason_people_read_how_it_ended(
+    aws: MemoryAws, status: str, error: str | None, cause: str | None, reason: str
+) -> None:
+    done = watchdog.handler(ended(aws, status, error=error, cause=cause), None)
+    assert done == {"answered": DEPLOYMENT, "fate": "answer", "reason": f"the handover {reason}"}
+    assert evidence().read(DEPLOYMENT) == (HookResult(HANDOVER_STAGE, False, done["reason"]),)
+
+
+@pytest.mark.parametrize("status", ["FAILED", "TIMED_OUT", "ABORTED"])
+def test_a_try_to_bring_the_votes_to_blue_before_ecs_goes_on_refuses_nothing(
+    aws: MemoryAws, by_ecs: dict[str, str], status: str
+) -> None:
+    """The hook starts the next try. A no in the log would have the deployment stopped."""
+    asked, arn = json.dumps({**by_ecs, "goal": "blue"}), f"arn:{DEPLOYMENT}-blue"
+    done = watchdog.handler(changed(SETTINGS.handover, status, input=asked, executionArn=arn), None)
+    assert (done, aws.evidence) == ({"answered": None, "fate": "nothing"}, [])

@@ -36,7 +36,7 @@ def answers_that_count(answers: Iterable[HookResult]) -> tuple[HookResult, ...]:
     found: dict[str, HookResult] = {}
     for answer in answers:
         known = found.get(answer.name)
-        withdrawn = known is not None and UNSENT in known.evidence and answer.refused
+        withdrawn = known is not None and UNSENT in known.evidence and not answer.passed
         if known is None or withdrawn or (known.passed and _PERCENT in answer.evidence):
             found[answer.name] = answer
     return tuple(found.values())
