@@ -166,6 +166,11 @@ EFFECTS: dict[str, tuple[str, Scenario, list[str]]] = {
         lambda aws: handover_until(aws, "done"),
         [_YES[0], *_locks(1), *_YES[1:]],
     ),
+    "green has the votes, and ECS waits": (
+        "answer_succeeded",
+        lambda aws: handover_until(aws, "done", lifecycleEventHookExecutionId="returned"),
+        [*_locks(1), *_YES[1:]],
+    ),
     "green does not get the votes": (
         "conclude",
         lambda _: {**ASKED, "failure": {"Error": "Died", "Cause": "so"}},
