@@ -113,8 +113,7 @@ class Stopping:
         return self._stop(deployment, execution)
 
     def _left_creating(self, execution: Execution) -> bool:
-        place = self.executions.place(execution.id)
-        return place.state != CREATE_DEPLOYMENT and not may_have_deployment(place)
+        return not may_have_deployment(self.executions.place(execution.id))
 
     def _stop(self, deployment: str, execution: Execution) -> Stopped:
         rollout = self.deployments.describe(deployment)
