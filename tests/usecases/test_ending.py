@@ -11,6 +11,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
 from quorumshift.domain.rollout.rollout import Progress, RolloutStage, StageStatus
+from quorumshift.ports import Roster
 from quorumshift.usecases.ending import Ending
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
@@ -232,3 +233,26 @@ def test_what_could_not_be_stopped_may_run_on() -> None:
     left = ending_of(service).after_failure("arn:one", "2026-11-22T10:00:00Z")
     assert left.runs_on
     assert "could not be done: ChangeRefused: not allowed" in left.standing
+
+
+def test_the_cluster_belongs_to_the_deployment_that_took_the_place_even_after_its_end() -> None:
+    service = Stopped()
+    service.rollout = replace(service.rollout, progress=Progress.STOPPED, replaced_by="d-9")
+    assert (ending_of(service).after_rollback(DEPLOYMENT).another, service.deeds) == ("d-9", [])
+
+
+def test_an_irreversible_deployment_is_stopped_while_blue_still_votes() -> None:
+    service = Stopped(runs=DEPLOYMENT)
+    service.rollout = replace(service.rollout, irreversible=True)
+    ending_of(service).after_failure("arn:one", "2026-11-22T10:00:00Z")
+    assert service.deeds == ["stop", "resume"]
+
+
+def test_a_deployment_is_stopped_even_if_the_cluster_cannot_be_seen() -> None:
+    def down(deployment: str | None) -> Roster:
+        raise Transient("ECS did not answer")
+
+    service = Stopped(runs=DEPLOYMENT)
+    service.roster = down
+    ending_of(service).after_failure("arn:one", "2026-11-22T10:00:00Z")
+    assert service.deeds == ["stop", "resume"]

@@ -8,12 +8,18 @@ import pytest
 
 from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.domain.errors import (
+    ChangeRefused,
+    Transient,
+)
 from quorumshift.domain.handover.planned import Planned
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.handover.turns import next_turn
-from quorumshift.domain.rollout.rollout import Progress, Rollout
-from quorumshift.usecases.handover import PATIENCE_SECONDS, Handover
+from quorumshift.domain.rollout.rollout import (
+    Progress,
+    Rollout,
+)
+from quorumshift.usecases.handover import FRESH_SECONDS, PATIENCE_SECONDS, Handover
 from tests.usecases.service import DEPLOYMENT, MemoryService
 from tests.usecases.test_turns import POLICY, machine
 
@@ -122,3 +128,54 @@ def test_a_step_on_a_member_needs_its_raft_id(kind: StepKind) -> None:
     act = over(service, raft).act(planned(service, look, step), look, DEPLOYMENT)
     assert "g1 has no Raft id" in act.refused
     assert raft.tries == 0
+
+
+@pytest.mark.parametrize(
+    ("asked_before", "order"), [(0, "b4 b2 b3 b1"), (1, "b2 b3 b1 b4"), (6, "b3 b1 b4 b2")]
+)
+def test_a_step_goes_to_the_latest_leader_first_and_after_refusals_to_the_next_member(
+    asked_before: int, order: str
+) -> None:
+    """b2 still thinks that it leads, b1 lags, and b5 is silent."""
+    service = Service(5)
+    look = machine(service).look(DEPLOYMENT)
+    turn = planned(service, look, Step(StepKind.ADMIT, "g1", None, "arn:g1", "it is its turn"))
+    says = {"b1": ("2", 1), "b2": ("2", 1), "b3": ("4", 2), "b4": ("4", 2)}
+    nodes = []
+    for node in look.cluster.nodes:
+        said = says.get(node.address)
+        report = (
+            replace(node.report, leader=said[0], term=said[1]) if said and node.report else None
+        )
+        nodes.append(replace(node, report=report))
+    look = replace(look, cluster=replace(look.cluster, nodes=tuple(nodes)))
+    sent: list[str] = []
+    service.raft.admit = lambda address, via: sent.extend(via)
+    machine(service).act(replace(turn, asked_before=asked_before), look, DEPLOYMENT)
+    assert sent == order.split()
+
+
+@pytest.mark.parametrize(
+    ("before", "since", "refused"),
+    [("3", "", ""), ("", "2", "b2 answered before, and does not answer now")],
+)
+def test_only_a_new_silence_keeps_a_lock_even_that_of_its_own_voter(
+    before: str, since: str, refused: str
+) -> None:
+    service = Service()
+    for raft_id in before:
+        service.cluster.nodes[raft_id].up = False
+    look = machine(service).look(DEPLOYMENT)
+    for raft_id in since:
+        service.cluster.nodes[raft_id].up = False
+    turn = planned(service, look, Step(StepKind.RELEASE, "b2", "2", "arn:b2", "it is its turn"))
+    assert machine(service).act(turn, look, DEPLOYMENT).refused == refused
+
+
+def test_the_last_look_is_repeated_only_when_it_is_no_longer_fresh() -> None:
+    service = Service()
+    last = machine(service).last_look(DEPLOYMENT)
+    service.clock.sleep(FRESH_SECONDS)
+    assert machine(service).refreshed(last, DEPLOYMENT) == last
+    service.clock.sleep(0.1)
+    assert machine(service).refreshed(last, DEPLOYMENT).at == service.clock.now()

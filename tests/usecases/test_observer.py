@@ -2,16 +2,23 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from quorumshift.domain.cluster.health import Decision
-from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.cluster.observation import ClusterObservation, Standing
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled, Transient
+from quorumshift.domain.errors import (
+    ClusterUnsafe,
+    ClusterUnsettled,
+    Transient,
+)
 from quorumshift.ports import Roster
 from quorumshift.usecases.observer import PAUSE, HealthWait, Observer, require_healthy
 from tests.domain.strategies import fleet
-from tests.usecases.service import MemoryService
+from tests.usecases.service import DEPLOYMENT, MemoryService
+from tests.usecases.test_between_deployments import add_elsewhere
 
 POLICY = Policy(stabilisation_seconds=5, settle_deadline_seconds=20)
 
@@ -26,6 +33,7 @@ def test_a_healthy_cluster_is_looked_at_twice() -> None:
     seen = observer(service).wait_until_steady(None)
     assert seen.verdict.decision is Decision.PROCEED
     assert service.clock.now() - began == pytest.approx(5)
+    assert require_healthy(seen, "nothing was deployed") == seen
 
 
 def counted(service: MemoryService) -> list[int]:
@@ -171,3 +179,28 @@ def test_a_look_that_always_fails_ends_at_the_deadline() -> None:
         HealthWait(throttled, first, service.clock, POLICY).wait_until_healthy(None)
     assert service.clock.now() - began == pytest.approx(20)
     assert looks == [20 / PAUSE + 1]
+
+
+def test_a_voter_that_was_told_to_stop_is_still_ours() -> None:
+    service = MemoryService(green=False)
+    service.interrupt("b3")
+    seen = observer(service).look(None)
+    assert ([node.stopping for node in seen.voters], seen.unknown) == ([False, False, True], ())
+
+
+def test_a_member_outside_the_service_is_asked_too() -> None:
+    service = MemoryService(green=False)
+    add_elsewhere(service, Standing.LEARNER)
+    service.raft.dialect = replace(service.raft.dialect, learners_in_all=1)
+    (doubt,) = observer(service).look(None).unknown
+    assert doubt.startswith("e1 learns outside the service, and this Raft takes no more than 1")
+
+
+@pytest.mark.parametrize(("meant", "seats"), [(None, 3), (DEPLOYMENT, 5)])
+def test_only_between_deployments_more_votes_wait_after_a_scale_in(
+    meant: str | None, seats: int
+) -> None:
+    service = MemoryService(green=False)
+    roster = replace(service.roster(None), desired=6, scaled_in=0.0)
+    service.roster = lambda deployment: roster
+    assert observer(service, replace(POLICY, voters="odd")).look(meant).seats == seats

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 import pytest
 
 from quorumshift.domain.rollout.rollout import Progress, Rollout
-from quorumshift.usecases.overtaking import other_deployment
+from quorumshift.usecases.overtaking import look_overtaken, other_deployment
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
 
@@ -35,6 +35,7 @@ class Engine(MemoryService):
     ("runs", "undone_by", "undoes", "other"),
     [
         (None, None, None, ""),
+        (None, "d-2", None, ""),
         (DEPLOYMENT, None, None, ""),
         ("d-2", "d-2", None, ""),
         ("d-2", None, DEPLOYMENT, ""),
@@ -46,3 +47,8 @@ def test_a_rollback_is_known_from_either_of_its_ends(
     runs: str | None, undone_by: str | None, undoes: str | None, other: str
 ) -> None:
     assert other_deployment(Engine(runs=runs, undoes=undoes), DEPLOYMENT, undone_by) == other
+
+
+def test_the_votes_of_a_stopped_deployment_belong_to_the_next_one() -> None:
+    why = look_overtaken(Engine(runs="d-9"), Rollout(DEPLOYMENT, Progress.STOPPED))
+    assert why == "d-9 is under way: votes and locks belong to it."

@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from types import SimpleNamespace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Standing
-from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.domain.cluster.observation import Membership, Standing
+from quorumshift.domain.errors import (
+    ChangeRefused,
+    Transient,
+)
 from quorumshift.domain.handover.planned import TurnDecision
 from quorumshift.domain.recovery.lone_restart import RecoveryDecision, SavedSnapshot
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconciling import Reconciling
 from quorumshift.usecases.recovering import Recovering
+from tasks import recover
 from tests.adapters.raft.memory_cluster import MemoryNode
 from tests.usecases.service import MemoryService
 from tests.usecases.test_between_deployments import has_quorum, quiet, reconcile
@@ -173,13 +178,16 @@ def test_tasks_that_are_starting_are_waited_for(lost: MemoryService) -> None:
 
 def test_a_task_that_never_answers_may_belong_to_a_quorum(lost: MemoryService) -> None:
     tasks = MemoryRestart(lost, starts={"new-b3": 1e9})
+    deadline = lost.clock.now() + POLICY.settle_deadline_seconds
     assert recovering(lost, tasks).plan().decision is RecoveryDecision.WAIT
+    assert lost.clock.now() == pytest.approx(deadline)
 
 
 def test_only_the_member_that_a_person_saw_is_started_again(lost: MemoryService) -> None:
     tasks = MemoryRestart(lost)
+    began = lost.clock.now()
     found = recovering(lost, tasks).recover("1")
-    assert (found.done, tasks.asked) == (False, [])
+    assert (found.done, tasks.asked, lost.clock.now()) == (False, [], began)
 
 
 def test_a_member_that_does_not_lead_in_time_is_reported(lost: MemoryService) -> None:
@@ -192,6 +200,7 @@ def test_without_the_contract_nothing_is_done(lost: MemoryService) -> None:
     way = recovering(lost, None)
     assert way.plan().decision is RecoveryDecision.BY_HAND
     assert not way.recover("2").done
+    assert not way.recover("").done
 
 
 def test_if_all_is_lost_a_task_starts_from_the_last_snapshot(lost: MemoryService) -> None:
@@ -212,3 +221,49 @@ def test_if_all_is_lost_a_task_starts_from_the_last_snapshot(lost: MemoryService
     assert reconcile(lost).decision is TurnDecision.DONE
     assert lost.voters() == lost.locked == {f"new-b{number}" for number in range(1, 6)}
     assert has_quorum(lost)
+
+
+@pytest.mark.parametrize(
+    ("membership", "members"), [(Membership.LOCAL, {"b2"}), (Membership.CONFIRMED, {"b1", "b2"})]
+)
+def test_the_member_must_both_lead_and_be_alone_by_the_deadline(
+    lost: MemoryService, membership: Membership, members: set[str]
+) -> None:
+    tasks, before = MemoryRestart(lost, deaf=True), lost.raft.observe(list(lost.tasks))
+    listed = tuple(one for one in before.members if one.address in members)
+    after = replace(before, membership=membership, members=listed)
+    lost.raft.observe = lambda addresses: after if tasks.asked else before
+    deadline = lost.clock.now() + POLICY.stabilisation_seconds + POLICY.settle_deadline_seconds
+    with pytest.raises(Transient, match="does not lead one yet"):
+        recovering(lost, tasks).recover("2")
+    assert lost.clock.now() == pytest.approx(deadline)
+
+
+def test_a_task_that_was_told_to_stop_is_asked_for_its_data_too(lost: MemoryService) -> None:
+    lost.interrupt("b1")
+    tasks, asked = MemoryRestart(lost), set[str]()
+    tasks.have_data = lambda addresses: (
+        asked.update(addresses) or MemoryRestart(lost).have_data(addresses)
+    )
+    recovering(lost, tasks).plan()
+    assert asked == {*lost.tasks, "b1"}
+
+
+@pytest.mark.parametrize("bucket", [False, True])
+def test_what_is_left_can_be_saved_first_if_there_is_a_bucket(
+    lost: MemoryService, bucket: bool
+) -> None:
+    way = recovering(lost, MemoryRestart(lost), snapshots=MemorySnapshots() if bucket else None)
+    assert way.plan().can_be_saved is bucket
+
+
+@pytest.mark.parametrize(("event", "asked"), [({}, []), ({"way": "2"}, ["b2"])])
+def test_the_function_only_plans_unless_it_is_given_a_way(
+    lost: MemoryService, monkeypatch: pytest.MonkeyPatch, event: dict[str, str], asked: list[str]
+) -> None:
+    tasks = MemoryRestart(lost)
+    monkeypatch.setattr(
+        recover, "wiring", lambda: SimpleNamespace(recovering=recovering(lost, tasks))
+    )
+    told = recover.handler(event, None)
+    assert (told["plan"]["address"], told["done"], tasks.asked) == ("b2", bool(asked), asked)

@@ -6,12 +6,14 @@ from dataclasses import dataclass, replace
 
 import pytest
 
+from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 from quorumshift.domain.cluster.observation import Replacement, quorum
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import LONGEST_SECONDS, ReplacementProgress
 from quorumshift.domain.handover.planned import TurnDecision
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.replacing import Replacing
+from tests.adapters.aws.ecs.one_target import OneTarget
 from tests.usecases.service import MemoryService
 from tests.usecases.test_between_deployments import quiet, reconcile
 from tests.usecases.test_turns import POLICY
@@ -134,3 +136,15 @@ def test_a_number_that_somebody_else_has_changed_stays() -> None:
     assert finish(service, use, POLICY) is ReplacementProgress.LEFT
     assert service.size == 5
     assert "b2" not in service.tasks
+
+
+def test_scaling_rests_in_the_name_of_the_task_and_a_task_that_has_ended_is_not_stopped() -> None:
+    service, scaling = quiet(3), ServiceScaling(OneTarget().api, "cluster", "sample")
+    ecs = Size(service)
+    ecs.stop = lambda task, reason: service.deeds.append(task)
+    use = Replacing(ecs, scaling)
+    begin(service, use, "b2")
+    assert scaling.suspended_for() == "replace-arn:b2"
+    service.kill("b2")
+    assert finish(service, use, POLICY) is ReplacementProgress.LEFT
+    assert (scaling.suspended_for(), service.deeds) == (None, [])

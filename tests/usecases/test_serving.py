@@ -43,10 +43,10 @@ def test_targets_that_become_healthy_are_waited_for() -> None:
 
 @pytest.mark.parametrize(("revision", "healthy_at"), [("9", 1e9), ("7", 0)])
 def test_what_does_not_come_is_told_with_what_was_seen(revision: str, healthy_at: float) -> None:
-    world = Balanced(healthy_at)
+    world = Balanced(healthy_at, time=1000)
     with pytest.raises(TrafficAstray) as caught:
         Measure(world, world, world).require(f"{ARN}{revision}", "deployment d-1 has succeeded")
-    assert world.time == PATIENCE_SECONDS
+    assert world.time == 1000 + PATIENCE_SECONDS
     assert f"app:{revision} should serve all traffic, but" in str(caught.value)
     seen = "app:9 serves all traffic" if healthy_at == 0 else "forwards to app-green, which has no"
     assert seen in str(caught.value)

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.messages.execution import Execution, Place
 from quorumshift.domain.rollout.rollout import Progress, Rollout, RolloutStage, StageStatus
 from quorumshift.usecases.arriving import IN_FLIGHT_SECONDS
@@ -106,7 +107,12 @@ def stop(account: Account, tell: Callable[[str], None] = lambda _: None) -> Stop
     engine: Any = Engine(account)
     green = ("g1", "g2", "g3")
     seen = cluster(green=green, voters=(*account.old_voters, *green))
-    stopping = Stopping(machine, engine, lambda _: seen, account, "by hand", tell)
+
+    def look(deployment: str) -> ClusterObservation:
+        assert account.describe_deployment(deployment).irreversible, "a stop needs no cluster"
+        return seen
+
+    stopping = Stopping(machine, engine, look, account, "by hand", tell)
     return stopping.stop(account.execution)
 
 
@@ -193,7 +199,7 @@ def test_a_creation_that_fails_is_not_waited_for() -> None:
 def test_a_creation_that_never_ends_is_given_up() -> None:
     account = Account(state="CreateDeployment")
     assert stop(account).deed is StopEffect.NOTHING
-    assert CREATION_SECONDS <= account.time < CREATION_SECONDS + 1
+    assert account.time == CREATION_SECONDS
 
 
 @pytest.mark.parametrize(

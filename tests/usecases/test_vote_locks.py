@@ -25,7 +25,8 @@ def locks(service: MemoryService, policy: Policy = POLICY) -> VoteLocks:
 @pytest.mark.parametrize(("size", "needed"), [(3, 2), (5, 3)])
 def test_a_quorum_is_locked_with_the_leader_in_it(size: int, needed: int) -> None:
     service = MemoryService(size)
-    locks(service).lock_quorum(DEPLOYMENT)
+    seen = locks(service).lock_quorum(DEPLOYMENT)
+    assert {node.address for node in seen.nodes if node.locked_until} == service.locked
     assert len(service.locked) == needed
     assert "b1" in service.locked
 

@@ -8,11 +8,13 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.handover.execution_input import HandoverInput
+from quorumshift.domain.recovery.keeper import GRACE_SECONDS
 from quorumshift.domain.recovery.rollback import HandBack
 from quorumshift.domain.rollout.hook_call import HookCall, HookReply, HookStatus
 from quorumshift.domain.rollout.rollout import Progress
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.votes_first import VotesFirst
+from quorumshift.usecases.votes_first import VotesFirst, awaits_answer
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
 LAST = HookCall(DEPLOYMENT, "POST_PRODUCTION_TRAFFIC_SHIFT", waited=300)
@@ -81,7 +83,7 @@ def test_a_day_of_watching_leaves_the_votes_their_hour(
     while not handovers.started:
         reply = votes.answer(call)
         call = replace(call, waited=reply.waited, since=reply.since)
-        service.clock.sleep(reply.again + 4)
+        service.cluster.now += reply.again + 4
     assert 0 <= service.clock.now() - began - 1380 * 60 <= 120
 
 
@@ -142,3 +144,45 @@ def test_without_a_quorum_nothing_ends(votes: VotesFirst, service: MemoryService
         service.kill(address)
     call = HookCall(DEPLOYMENT, "TEST_TRAFFIC_SHIFT", back=True)
     assert votes.answer(call).status is HookStatus.IN_PROGRESS
+
+
+def test_the_last_pause_is_what_is_left_of_the_watch(
+    votes: VotesFirst, handovers: MemoryHandovers
+) -> None:
+    reply = votes.answer(replace(LAST, waited=299))
+    assert (reply.again, reply.waited, handovers.started) == (1, 300, [])
+
+
+@pytest.mark.parametrize(
+    ("ago", "status", "took"),
+    [(0, HookStatus.IN_PROGRESS, 50), (GRACE_SECONDS - 7, HookStatus.FAILED, 7)],
+)
+def test_a_call_waits_a_while_whether_the_watchdog_resumes_a_stopped_handover(
+    votes: VotesFirst, handovers: MemoryHandovers, ago: float, status: HookStatus, took: float
+) -> None:
+    began = votes.clock.now()
+    handovers.succeeded = lambda deployment, by: None if began - ago > by else False
+    assert (votes.answer(LAST).status, votes.clock.now() - began) == (status, took)
+
+
+def test_no_vote_moves_before_the_metrics_were_good(
+    votes: VotesFirst, handovers: MemoryHandovers
+) -> None:
+    reply = replace(votes, votes_may_move=lambda _: False).answer(LAST)
+    assert (reply.status, handovers.started) == (HookStatus.IN_PROGRESS, [])
+
+
+@pytest.mark.parametrize(
+    ("hook", "goal", "awaits"),
+    [
+        ("hook-1", "blue", True),
+        ("returned", "green", True),
+        ("returned", "blue", False),
+        ("", "blue", False),
+    ],
+)
+def test_the_input_of_an_execution_says_whether_it_owes_an_answer(
+    hook: str, goal: str, awaits: bool
+) -> None:
+    asked = HandoverInput.read({"lifecycleEventHookExecutionId": hook, "goal": goal})
+    assert awaits_answer(asked) is awaits
