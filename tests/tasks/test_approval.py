@@ -52,7 +52,10 @@ def test_codedeploy_is_answered_by_the_person(
 def test_ecs_asks_again_until_a_person_has_answered(
     aws: MemoryAws, approving: Approving, approved: bool, answer: str
 ) -> None:
-    assert [ask(STAGE), ask(STAGE)] == [IN_PROGRESS, IN_PROGRESS]
+    assert [ask(STAGE), ask(STAGE, hookDetails={"quorumshift": aws.description, "at": 5.0})] == [
+        IN_PROGRESS,
+        IN_PROGRESS,
+    ]
     assert len(aws.messages) == 1
     approving.decide(DEPLOYMENT, approved=approved, who="ada")
     assert ask(STAGE) == answer
@@ -79,7 +82,7 @@ def test_an_answer_that_did_not_arrive_is_given_again_but_never_turned(
     with pytest.raises(Exception, match="AccessDenied"):
         approving.decide(DEPLOYMENT, approved=True, who="ada")
     api["put_lifecycle_event_hook_execution_status"] = answers
-    with pytest.raises(InvalidRequest, match=r"has its answer \(approved by ada\)"):
+    with pytest.raises(InvalidRequest, match=r"has its answer \(approved by ada\); to end it"):
         approving.decide(DEPLOYMENT, approved=False, who="bob")
     assert approving.decide(DEPLOYMENT, approved=True, who="bob").reason == "approved by ada"
     assert aws.answers == [("hook-1", "Succeeded")]

@@ -8,16 +8,23 @@ from typing import Any
 
 import pytest
 
+from quorumshift.domain.data import to_json
+from quorumshift.domain.description.checks import OwnCheck, analysis_minutes
 from quorumshift.domain.errors import (
     ClusterUnsafe,
     DeploymentActive,
     DeploymentsFrozen,
     InvalidRequest,
     RollbackFailed,
+    Transient,
 )
 from quorumshift.domain.rollout.event_budget import EVENTS_A_LOOK, pace
 from quorumshift.domain.rollout.marks import mark_for, read_mark
-from quorumshift.domain.rollout.rollout import EndedBy, Progress
+from quorumshift.domain.rollout.rollout import (
+    EndedBy,
+    HookResult,
+    Progress,
+)
 from tasks import (
     create_deployment,
     notify_failed,
@@ -32,9 +39,11 @@ from tasks import (
     verify_raft,
     verify_rollback,
 )
+from tasks.wiring import evidence
 from tasks.wiring import wiring as wired
 from tests.adapters.aws.api import refusal
-from tests.tasks.aws import DEFINITION, DIGEST, EXECUTION, REPOSITORY, MemoryAws
+from tests.tasks import deploy_scenarios
+from tests.tasks.aws import DEFINITION, DIGEST, EXECUTION, REPOSITORY, SETTINGS, MemoryAws
 from tests.usecases.service import DEPLOYMENT
 
 MARKED = "[quorumshift 0123456789ab r12]"
@@ -104,6 +113,7 @@ def test_nothing_new_is_deployed_in_a_freeze(
     monkeypatch.setenv("QUORUMSHIFT_FREEZE_TIME_ZONE", "Asia/Tokyo")
     wired.cache_clear()
     until = r"nothing new is deployed until Thu 2026-12-24 06:00 \(Asia/Tokyo\)"
+    assert "skipped" not in validated({"taskDefinition": "previous"})
     for when_busy in ("fail", "replace"):  # so what is under way is not stopped for nothing
         with pytest.raises(DeploymentsFrozen, match=until):
             validated({"image": "v2", "whenBusy": when_busy})
@@ -345,3 +355,89 @@ def test_a_snapshot_is_saved_only_for_a_service_that_has_a_bucket(
     monkeypatch.setenv("QUORUMSHIFT_SNAPSHOTS", "sample-snapshots")
     wired.cache_clear()
     assert validated({})["snapshot"] is True
+
+
+def test_baking_and_the_analysis_use_up_the_deadline_too(aws: MemoryAws) -> None:
+    checks = (OwnCheck("paid", holds="green.n > 0"),)
+    wired().settings = replace(SETTINGS, engine="ecs", bake_minutes=30, checks=checks)
+    with pytest.raises(InvalidRequest, match=f"leaves {175 - 30 - analysis_minutes(checks)}"):
+        validated({"deploymentConfig": "linear:10%/20m"})
+
+
+def test_a_request_that_builds_and_stops_nothing_pays_for_neither(aws: MemoryAws) -> None:
+    for minutes in range(7200, 7210):  # so that rounding hides nothing
+        wired().settings = replace(SETTINGS, deadline_minutes=minutes)
+        assert validated({})["timing"]["pollSeconds"] == pace(
+            15, ((minutes * 60, EVENTS_A_LOOK),) * 2
+        )
+
+
+def test_a_request_may_give_way_to_what_is_under_way(aws: MemoryAws) -> None:
+    aws.description = MARKED
+    assert validated({"whenBusy": "skip"})["skipped"] == "deployment d-1 was under way"
+
+
+def test_an_old_revision_is_deployed_unless_an_irreversible_one_came_after_it(
+    aws: MemoryAws,
+) -> None:
+    old = aws.apis["ecs"].answers["describe_task_definition"]["taskDefinition"]
+    old["taskDefinitionArn"] = f"{DEFINITION}9"
+    state = validated({"taskDefinition": "sample:9"})
+    found = register_task_definition.handler(state, None)
+    assert (found["to"], found["registered"]) == (f"{DEFINITION}9", False)
+    aws.description = "[quorumshift 0123456789ab r11 one-way]"
+    aws.service.rollout = replace(aws.service.rollout, progress=Progress.SUCCEEDED)
+    with pytest.raises(InvalidRequest, match="sample:11 was irreversible"):
+        register_task_definition.handler(state, None)
+
+
+@pytest.mark.parametrize(
+    ("lost", "seen"), [(["b3"], "tolerance is 0"), (["b1", "b2", "b3"], "did not settle")]
+)
+def test_an_unhealthy_cluster_is_put_down_to_the_deployment_under_way(
+    aws: MemoryAws, lost: list[str], seen: str
+) -> None:
+    wired().settings = replace(SETTINGS, policy=replace(SETTINGS.policy, settle_deadline_seconds=1))
+    aws.description = MARKED
+    for node in aws.service.cluster.voters():
+        node.up = node.address not in lost
+    with pytest.raises(DeploymentActive, match=f"d-1 is under way and moves the votes: .*{seen}"):
+        verify_raft.handler(started(), None)
+
+
+def test_a_poll_prints_metrics_only_of_what_it_has_seen(
+    aws: MemoryAws, capsys: pytest.CaptureFixture[str]
+) -> None:
+    poll_deployment.handler(started(), None)
+    assert "_aws" in json.loads(capsys.readouterr().out)
+    aws.apis["codedeploy"].answers["get_deployment"] = Transient("down")
+    poll_deployment.handler(started(), None)
+    assert capsys.readouterr().out == "down\n"
+
+
+@pytest.mark.parametrize(("task", "serves"), [(verify_outcome, 12), (verify_rollback, 11)])
+def test_an_outcome_has_the_checks_the_cluster_and_who_serves(
+    aws: MemoryAws, task: Any, serves: int
+) -> None:
+    state = (
+        deploy_scenarios.ended(aws, Progress.SUCCEEDED)
+        if task is verify_outcome
+        else deploy_scenarios.rolled_back(aws)
+    )
+    check = HookResult("AfterInstall", True, "green is well")
+    evidence().write(DEPLOYMENT, check)
+    outcome = task.handler(state, None)
+    assert (outcome["checks"], outcome["cluster"]["decision"]) == ([to_json(check)], "proceed")
+    assert outcome["serving"] == f"sample:{serves} serves all traffic: 3 healthy targets"
+    assert outcome["serving"] in outcome["message"]
+
+
+@pytest.mark.parametrize(
+    ("known", "deeds"), [({"deployment": {"id": DEPLOYMENT}}, ["stop"]), ({"verification": {}}, [])]
+)
+def test_what_aws_does_not_list_is_stopped_only_if_the_execution_knows_it(
+    aws: MemoryAws, known: dict[str, Any], deeds: list[str]
+) -> None:
+    state = {**known, "execution": EXECUTION, "failure": failure("States.Timeout", "late")}
+    assert notify_failed.handler(state, None)["touched"] is bool(deeds)
+    assert aws.service.deeds == deeds

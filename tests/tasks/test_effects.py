@@ -22,7 +22,7 @@ from tests.tasks.effects import EFFECTS, Handler, effects
 
 FOLDER = Path(tasks.__file__).parent
 ELSEWHERE = ("slack", "after_allow_test_traffic", "keep", "save_snapshot")
-"""Held against a server that takes webhooks (test_slack.py), one that is green (test_hooks.py), a
+"""Held against a server that takes webhooks (test_slack.py), one that is green (hooks/), a
 service over hours (tests/workflows/test_kept.py), and an etcd (tests/adapters/test_snapshots.py).
 """
 

@@ -105,12 +105,15 @@ def test_after_a_slow_call_it_looks_again(
 def test_a_yes_that_ecs_never_heard_does_not_hide_the_no(aws: MemoryAws) -> None:
     state = run(aws, {**ASKED, "lifecycleEventHookExecutionId": RETURNED})
     answer_succeeded.handler(state, None)
+    assert json.loads(aws.evidence[0])["evidence"]["unsent"] is True
     conclude.handler({**state, "failure": {"Error": "Died", "Cause": "so"}}, None)
     assert [one.passed for one in evidence().read(DEPLOYMENT)] == [False]
 
 
-def test_yes_is_not_said_while_blue_is_needed(aws: MemoryAws) -> None:
-    answer = answer_succeeded.handler(dict(ASKED), None)
+@pytest.mark.parametrize("hook", ["hook-1", RETURNED])
+def test_yes_is_not_said_while_blue_is_needed(aws: MemoryAws, hook: str) -> None:
+    answer = answer_succeeded.handler({**ASKED, "lifecycleEventHookExecutionId": hook}, None)
+    assert aws.evidence == []
     assert not answer["answered"]
     assert "blue" in answer["reason"]
     assert aws.answers == []
@@ -151,7 +154,7 @@ def test_votes_that_are_back_with_blue_are_locked(aws: MemoryAws) -> None:
     answer = conclude.handler(state, None)
     assert answer["handedBack"]
     assert not answer["answered"]
-    assert aws.answers == []
+    assert (aws.answers, aws.evidence) == ([], [])
     assert aws.service.locked == aws.service.voters()
 
 

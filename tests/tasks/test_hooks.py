@@ -11,7 +11,6 @@ import pytest
 import tasks.wiring
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.rollout.rollout import Progress
-from quorumshift.ports import LoadSeen
 from tasks.hooks import (
     after_allow_test_traffic,
     after_allow_traffic,
@@ -20,7 +19,7 @@ from tasks.hooks import (
     before_install,
 )
 from tests.adapters.aws.api import Api, refusal
-from tests.tasks.aws import DIGEST, REPOSITORY, MemoryAws
+from tests.tasks.aws import MemoryAws
 from tests.tasks.site import Site
 from tests.usecases.service import DEPLOYMENT
 
@@ -37,158 +36,6 @@ HANDLERS = [
 def evidence(aws: MemoryAws) -> dict[str, Any]:
     (line,) = aws.evidence
     return dict(json.loads(line))
-
-
-def test_before_install_locks_the_votes_of_a_healthy_cluster(aws: MemoryAws) -> None:
-    before_install.handler(EVENT, None)
-    assert aws.answers == [("hook-1", "Succeeded")]
-    assert len(aws.service.locked) == 2
-    left = evidence(aws)
-    assert left["name"] == "BeforeInstall"
-    assert left["evidence"]["leader"] == "b1"
-    assert left["evidence"]["locked"] == sorted(aws.service.locked)
-
-
-def test_before_install_refuses_a_cluster_without_one_of_its_voters(aws: MemoryAws) -> None:
-    aws.service.kill("b3")
-    before_install.handler(EVENT, None)
-    assert aws.answers == [("hook-1", "Failed")]
-    assert "b3" in evidence(aws)["reason"]
-    assert aws.service.locked == set()
-
-
-def test_after_install_checks_every_green_task(aws: MemoryAws, site: Site) -> None:
-    after_install.handler(EVENT, None)
-    assert aws.answers == [("hook-1", "Succeeded")]
-    assert site.asked == [f"http://g{number}:8080/health" for number in (1, 2, 3)]
-
-
-def test_after_install_says_which_task_does_not_answer(aws: MemoryAws, site: Site) -> None:
-    site.broken = "g2"
-    after_install.handler(EVENT, None)
-    assert aws.answers == [("hook-1", "Failed")]
-    assert "http://g2:8080/health" in evidence(aws)["reason"]
-
-
-def test_after_install_refuses_a_green_task_that_votes(aws: MemoryAws, site: Site) -> None:
-    raft = aws.service.raft
-    raft.admit("g1", ["b1"])
-    aws.service.roster(None)
-    aws.service.clock.sleep(1)
-    raft.promote("4", ["b1"])
-    after_install.handler(EVENT, None)
-    assert aws.answers == [("hook-1", "Failed")]
-    assert "g1 took a vote" in evidence(aws)["reason"]
-
-
-def test_if_green_votes_too_early_a_quorum_is_locked_before_the_no(
-    aws: MemoryAws, site: Site
-) -> None:
-    """After the no, CodeDeploy ends green at once, and three of six voters are no quorum."""
-    raft = aws.service.raft
-    before_install.handler(EVENT, None)
-    for address, raft_id in (("g1", "4"), ("g2", "5"), ("g3", "6")):
-        raft.admit(address, ["b1"])
-        aws.service.roster(None)
-        aws.service.clock.sleep(6)
-        raft.promote(raft_id, ["b1"])
-    after_install.handler(EVENT, None)
-    assert aws.answers[-1] == ("hook-1", "Failed")
-    assert len(aws.service.voters()) == 6
-    staying = {"b1", "b2", "b3"} | (aws.service.locked & {"g1", "g2", "g3"})
-    assert len(staying) >= 4, aws.service.locked
-
-
-def test_after_install_refuses_too_few_tasks(aws: MemoryAws, site: Site) -> None:
-    aws.service.kill("g3")
-    after_install.handler(EVENT, None)
-    assert evidence(aws)["reason"] == "2 of 3 green tasks run and are healthy"
-
-
-def test_test_traffic_is_answered_by_green_and_its_websockets(aws: MemoryAws, site: Site) -> None:
-    after_allow_test_traffic.handler(EVENT, None)
-    assert aws.answers == [("hook-1", "Succeeded")]
-    assert site.host == "play.example.com"
-    assert site.asked == ["https://lb.example:9090/health"] * 9 + ["https://lb.example:9090/ws"]
-
-
-def test_a_service_with_only_websockets_is_tested_with_websockets(
-    aws: MemoryAws, site: Site, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """SnakeTron answers its health check on a port that the load balancer does not forward to."""
-    monkeypatch.setenv("QUORUMSHIFT_TRIAL_PATH", "")
-    after_allow_test_traffic.handler(EVENT, None)
-    assert aws.answers == [("hook-1", "Succeeded")]
-    assert site.asked == ["https://lb.example:9090/ws"] * 9
-    assert "9 WebSockets were answered by 3 green tasks" in evidence(aws)["reason"]
-
-
-def test_test_traffic_that_fails_or_goes_elsewhere_is_refused(aws: MemoryAws, site: Site) -> None:
-    site.broken = "/ws"
-    after_allow_test_traffic.handler(EVENT, None)
-    assert "1 of 10 failed: GET https://lb.example:9090/ws" in evidence(aws)["reason"]
-    aws.evidence.clear()
-    aws.service.kill("g3")
-    after_allow_test_traffic.handler(EVENT, None)
-    assert "leads to g1, g2, g3, green is g1, g2" in evidence(aws)["reason"]
-    assert [status for _, status in aws.answers] == ["Failed", "Failed"]
-
-
-@pytest.mark.parametrize(
-    ("bears", "answer", "says"),
-    [
-        (LoadSeen(200, (), 84), "Succeeded", "200 requests in 5 s: 0 failed, 99 % were answered"),
-        (LoadSeen(200, (), 501), "Failed", "within 501 ms (allowed: 500 ms)"),
-        (LoadSeen(200, ("GET /: 500",), 84), "Failed", "1 failed, 99 % were answered within 84"),
-    ],
-)
-def test_green_must_bear_the_load_that_the_team_asks_for(
-    aws: MemoryAws,
-    site: Site,
-    monkeypatch: pytest.MonkeyPatch,
-    bears: LoadSeen,
-    answer: str,
-    says: str,
-) -> None:
-    for name, value in (("REQUESTS", "200"), ("SECONDS", "5"), ("P99_MS", "500")):
-        monkeypatch.setenv(f"QUORUMSHIFT_TRIAL_{name}", value)
-    site.bears = bears
-    after_allow_test_traffic.handler(EVENT, None)
-    assert aws.answers == [("hook-1", answer)]
-    assert site.asked[-1] == "200 in 5 s: https://lb.example:9090/health"
-    assert says in evidence(aws)["reason"]
-
-
-def test_before_traffic_green_runs_the_digest_that_was_asked_for(aws: MemoryAws) -> None:
-    aws.description = "new menu [quorumshift 0123456789ab r12]"
-    before_allow_traffic.handler(EVENT, None)
-    assert aws.answers == [("hook-1", "Succeeded")]
-
-
-def test_before_traffic_another_digest_or_revision_is_refused(aws: MemoryAws) -> None:
-    aws.description = "new menu [quorumshift 0123456789ab r13]"
-    before_allow_traffic.handler(EVENT, None)
-    assert evidence(aws)["reason"] == "green runs revision 12, asked for was 13"
-    aws.evidence.clear()
-    aws.description = "by hand"
-    aws.digest = "sha256:" + "3" * 64
-    before_allow_traffic.handler(EVENT, None)
-    assert "runs sha256:333" in evidence(aws)["reason"]
-    assert f"not {REPOSITORY}@{DIGEST}" in evidence(aws)["reason"]
-
-
-def test_after_traffic_the_handover_answers_and_not_the_hook(aws: MemoryAws) -> None:
-    result = after_allow_traffic.handler(EVENT, None)
-    assert not result["answered"]
-    assert aws.answers == []
-    assert aws.executions == {f"{DEPLOYMENT}-green": "RUNNING"}
-
-
-def test_a_handover_that_cannot_start_is_a_no(aws: MemoryAws) -> None:
-    aws.apis["stepfunctions"].answers["start_execution"] = RuntimeError("no such machine")
-    after_allow_traffic.handler(EVENT, None)
-    assert aws.answers == [("hook-1", "Failed")]
-    assert evidence(aws)["reason"] == "RuntimeError: no such machine"
 
 
 class Invocation:
@@ -269,14 +116,13 @@ def test_a_hook_without_an_answer_of_aws_is_left_to_the_next_try(aws: MemoryAws,
     aws.apis["codedeploy"].answers["get_deployment"] = working
 
 
-@pytest.mark.parametrize("hook", HANDLERS)
-def test_every_error_becomes_a_no_that_names_it(
-    aws: MemoryAws, monkeypatch: pytest.MonkeyPatch, hook: Any
-) -> None:
+def no_after_an_error(aws: MemoryAws, hook: Any) -> dict[str, Any]:
+    """Every error becomes a no that names it. Returns what was logged."""
     aws.apis["codedeploy"].answers["get_deployment"] = RuntimeError("boom")
     hook.handler(EVENT, None)
     assert aws.answers == [("hook-1", "Failed")]
     assert evidence(aws)["reason"] == "RuntimeError: boom"
+    return evidence(aws)
 
 
 @pytest.mark.parametrize("hook", HANDLERS)
@@ -320,3 +166,20 @@ def test_a_late_call_of_the_hook_starts_nothing(
 def test_an_event_that_is_not_from_codedeploy_is_refused(aws: MemoryAws) -> None:
     with pytest.raises(ValueError, match="LifecycleEventHookExecutionId"):
         before_install.handler({}, None)
+
+
+@pytest.mark.parametrize(
+    ("kind", "does"),
+    [({"undoes": "d-0"}, "rolls d-0 back"), ({"founds": True}, "founds the service")],
+)
+def test_a_hook_says_why_it_checked_nothing(
+    aws: MemoryAws, kind: dict[str, Any], does: str
+) -> None:
+    tasks.wiring.wiring().deployments.describe = lambda deployment: replace(
+        aws.service.rollout, **kind
+    )
+    told = before_install.handler(EVENT, None)
+    assert (told["passed"], told["reason"]) == (
+        True,
+        f"this deployment {does}, so nothing was checked",
+    )

@@ -14,6 +14,7 @@ from botocore.exceptions import ReadTimeoutError
 import tasks.wiring
 from quorumshift.domain.description.checks import OwnCheck
 from quorumshift.domain.rollout.rollout import EndedBy, Progress, Traffic
+from quorumshift.ports import StatusSeen
 from quorumshift.wiring import Wiring
 from tasks import notify_rolled_back, poll_deployment, stop_deployment, verify_rollback
 from tasks.hooks import after_allow_test_traffic, before_allow_traffic
@@ -227,7 +228,7 @@ def test_a_rollback_past_the_alarms_asks_no_check(
 
 
 def test_evidence_that_cannot_be_written_or_read_yet_is_not_lost(
-    aws: MemoryAws, checks: Checks
+    aws: MemoryAws, checks: Checks, capsys: pytest.CaptureFixture[str]
 ) -> None:
     function, state = checks(YES), started()
     aws.apis["logs"].answers["put_log_events"] = refusal("ServiceUnavailableException", status=503)
@@ -235,6 +236,7 @@ def test_evidence_that_cannot_be_written_or_read_yet_is_not_lost(
     for _ in range(3):
         assert polls(state)["decision"] == "wait"
     assert len(function.calls) == 1
+    assert "the evidence was not logged: " in capsys.readouterr().out
     assert state["observation"]["checks"][0]["name"] == "AllowTraffic"
 
 
@@ -258,3 +260,22 @@ def test_ecs_asks_the_hook_before_each_further_step_and_the_poll_asks_nobody(
     by_ecs = Wiring(replace(SETTINGS, checks=(SMOKE,), engine="ecs"), aws.client)
     assert by_ecs.checks.own is not None
     assert by_ecs.watch.own is None
+
+
+def test_no_check_is_asked_about_green_that_does_not_answer(
+    aws: MemoryAws, site: Site, checks: Checks
+) -> None:
+    function, site.broken = checks(YES), "/health"
+    after_allow_test_traffic.handler(CALL, None)
+    assert (aws.answers, function.calls) == ([("hook-1", "Failed")], [])
+
+
+def test_a_check_may_use_all_of_its_time(aws: MemoryAws, site: Site, checks: Checks) -> None:
+    def slow(url: str, seconds: float) -> StatusSeen:
+        aws.service.clock.sleep(seconds)
+        return StatusSeen(204, url)
+
+    checks(YES, CART)
+    site.status = slow
+    after_allow_test_traffic.handler(CALL, None)
+    assert aws.answers == [("hook-1", "Succeeded")]

@@ -154,6 +154,7 @@ def test_a_loss_during_the_move_of_an_earlier_vote_is_told_once(between: MemoryA
     told_after(between, earlier)
     told_after(between, reconcile.handler(EVENT, None)["started"])
     assert len(between.messages) == 1
+    assert [name.rpartition("-")[0] for name in between.streams] == ["told-lost-quorum"]
 
 
 def test_a_message_that_could_not_be_sent_is_sent_by_the_next_try(

@@ -171,3 +171,8 @@ def test_a_wrong_secret_is_reported_with_what_belongs_there(secret: list[str], h
 def test_an_unreadable_secret_is_reported(aws: MemoryAws, secret: list[str]) -> None:
     aws.apis["secretsmanager"].answers["get_secret_value"] = refusal("ResourceNotFoundException")
     fails(MissingResource, r"cannot be read \(ResourceNotFoundException")
+
+
+def test_without_a_subject_the_first_line_is_the_title(server: Webhooks, secret: list[str]) -> None:
+    post(None)
+    assert [sent["text"] for _, sent in server.got] == ["It serves."]

@@ -8,6 +8,9 @@ from typing import Any
 
 import pytest
 
+from quorumshift.domain.errors import (
+    Transient,
+)
 from quorumshift.domain.handover.turns import LONGEST_SECONDS
 from quorumshift.domain.rollout.answers import UNSENT
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
@@ -23,7 +26,7 @@ from quorumshift.domain.rollout.rollout import (
 from quorumshift.usecases.arriving import IN_FLIGHT_SECONDS
 from quorumshift.usecases.votes_first import RETURNED
 from tasks import conclude, create_deployment, poll_deployment, validate_request, watchdog
-from tasks.wiring import evidence
+from tasks.wiring import evidence, wiring
 from tests.adapters.aws.api import Api, build_environment, refusal
 from tests.tasks.aws import DEFINITION, EXECUTION, SETTINGS, MemoryAws
 from tests.usecases.service import DEPLOYMENT
@@ -57,7 +60,13 @@ def test_the_deployment_of_a_dead_execution_is_stopped_and_its_votes_called_home
     aws: MemoryAws, status: str
 ) -> None:
     create(aws)
-    watchdog.handler(changed(SETTINGS.deploy, status), None)
+    aws.apis["codedeploy"].calls.clear()
+    done = watchdog.handler(changed(SETTINGS.deploy, status), None)
+    asked = aws.apis["codedeploy"].asked("list_deployments")
+    (since,) = (one["createTimeRange"]["start"] for one in asked if "createTimeRange" in one)
+    assert since.startswith("2026-11-22T")
+    assert done["touched"]
+    assert "is being stopped and rolled back" in done["cause"]
     assert aws.service.deeds == ["stop"]
     assert list(aws.executions) == [f"{DEPLOYMENT}-blue-1"]
     subject, text = aws.messages[0]
@@ -68,7 +77,8 @@ def test_the_deployment_of_a_dead_execution_is_stopped_and_its_votes_called_home
 def test_an_execution_that_failed_by_itself_is_left_alone(aws: MemoryAws) -> None:
     create(aws)
     aws.service.rollout = replace(aws.service.rollout, progress=Progress.STOPPED)
-    watchdog.handler(changed(SETTINGS.deploy, "FAILED"), None)
+    done = watchdog.handler(changed(SETTINGS.deploy, "FAILED"), None)
+    assert done == {"touched": False, "cause": "it has ended by itself and cleaned up"}
     assert (aws.service.deeds, aws.executions, aws.messages) == ([], {}, [])
 
 
@@ -122,7 +132,7 @@ def test_a_deployment_that_appears_after_the_stop_is_stopped_too(
 def test_the_watchdog_does_not_wait_for_a_deployment_that_cannot_appear_any_more(
     aws: MemoryAws,
 ) -> None:
-    now = aws.service.clock.now()
+    now = aws.service.cluster.now = 100_000
     ended = (now - IN_FLIGHT_SECONDS) * 1000
     watchdog.handler(changed(SETTINGS.deploy, "ABORTED", stopDate=ended), None)
     assert aws.service.clock.now() == now
@@ -211,6 +221,7 @@ def test_codedeploy_is_answered_if_the_handover_is_stopped_again(aws: MemoryAws)
 
 
 def test_codedeploy_is_answered_if_it_is_too_late_to_resume(aws: MemoryAws) -> None:
+    aws.service.cluster.now = 100_000
     began = aws.service.clock.now() - LONGEST_SECONDS - 1
     watchdog.handler(ended(aws, "ABORTED", startDate=began * 1000), None)
     assert (aws.redriven, aws.answers) == ([], [("hook-1", "Failed")])
@@ -380,3 +391,58 @@ def test_a_try_to_bring_the_votes_to_blue_before_ecs_goes_on_refuses_nothing(
     asked, arn = json.dumps({**by_ecs, "goal": "blue"}), f"arn:{DEPLOYMENT}-blue"
     done = watchdog.handler(changed(SETTINGS.handover, status, input=asked, executionArn=arn), None)
     assert (done, aws.evidence) == ({"answered": None, "fate": "nothing"}, [])
+
+
+def test_the_event_is_believed_that_a_handover_was_resumed_before(aws: MemoryAws) -> None:
+    """DescribeExecution may be out of date."""
+    watchdog.handler(ended(aws, "ABORTED", redriveCount=1), None)
+    assert (aws.redriven, aws.answers) == ([], [("hook-1", "Failed")])
+
+
+def test_a_handover_is_resumed_up_to_its_last_second(aws: MemoryAws) -> None:
+    aws.service.cluster.now = 100_000 + LONGEST_SECONDS
+    assert watchdog.handler(ended(aws, "ABORTED", startDate=100_000_000), None)["fate"] == "resume"
+
+
+def test_an_event_without_the_input_answers_nobody(aws: MemoryAws) -> None:
+    assert watchdog.handler(ended(aws, "FAILED", input=None), None)["fate"] == "nothing"
+
+
+def test_if_nobody_waits_for_an_answer_a_failed_resume_is_left_to_the_next_try(
+    aws: MemoryAws,
+) -> None:
+    aws.apis["stepfunctions"].answers["redrive_execution"] = Transient("down")
+    with pytest.raises(Transient):
+        watchdog.handler(ended(aws, "ABORTED", "blue"), None)
+
+
+def test_the_votes_stay_with_a_deployment_that_could_not_be_stopped(aws: MemoryAws) -> None:
+    create(aws)
+    aws.apis["codedeploy"].answers["stop_deployment"] = refusal("AccessDeniedException")
+    watchdog.handler(changed(SETTINGS.deploy, "ABORTED"), None)
+    assert aws.executions == {}
+
+
+def test_the_votes_of_what_was_seen_to_have_ended_go_back_though_a_later_look_fails(
+    aws: MemoryAws,
+) -> None:
+    create(aws)
+    aws.service.raft.admit("g1", ["b1"])
+    aws.service.stop(DEPLOYMENT)
+    api = aws.apis["codedeploy"].answers
+    told = api["get_deployment"]()
+    replies = iter([told, Transient("down")])
+    api["get_deployment"] = lambda **_: next(replies, told)
+    assert "Transient: down" in watchdog.handler(changed(SETTINGS.deploy, "ABORTED"), None)["cause"]
+    assert list(aws.executions) == [f"{DEPLOYMENT}-blue-1"]
+
+
+def test_the_message_names_the_execution_and_a_request_that_only_ecs_takes(aws: MemoryAws) -> None:
+    w = wiring()
+    assert w.deployments.active() is None  # AWS in memory only has CodeDeploy's
+    w.settings = replace(SETTINGS, engine="ecs")
+    given = json.dumps({"image": "v9", "deploymentConfig": "linear:7%/2m"})
+    watchdog.handler(changed(SETTINGS.deploy, "ABORTED", input=given), None)
+    ((_, text),) = aws.messages
+    assert "asked for:   image v9" in text
+    assert EXECUTION["id"] in text

@@ -11,16 +11,17 @@ from pathlib import Path
 import pytest
 
 import tasks.wiring
+from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.raft.etcd.control import EtcdRaft
 from quorumshift.adapters.raft.snaketron.control import SnaketronRaft
 from quorumshift.domain.errors import InvalidConfiguration, Transient
 from quorumshift.function_specs import FUNCTIONS
 from quorumshift.names import module
-from quorumshift.settings import Settings
+from quorumshift.settings import Settings, evidence_group
 from quorumshift.wiring import Wiring
 from tests.adapters.aws.api import Api
-from tests.tasks.aws import SETTINGS, SNAKETRON
+from tests.tasks.aws import SETTINGS, SNAKETRON, MemoryAws
 
 ROOT = Path(__file__).parents[2]
 # Lambda's runtime has none of these.
@@ -115,3 +116,33 @@ def test_a_setting_without_a_default_must_be_there() -> None:
     del environment["QUORUMSHIFT_CLUSTER"]
     with pytest.raises(InvalidConfiguration, match="QUORUMSHIFT_CLUSTER is missing"):
         Settings.read(environment)
+
+
+@pytest.mark.parametrize(
+    ("seconds", "limits"), [((), (FUNCTION_LIMITS.read, FUNCTION_LIMITS.tries)), ((77,), (77, 1))]
+)
+def test_a_client_that_waits_long_asks_once(
+    monkeypatch: pytest.MonkeyPatch, seconds: tuple[int, ...], limits: tuple[float, int]
+) -> None:
+    for name in ("DEFAULT_REGION", "ACCESS_KEY_ID", "SECRET_ACCESS_KEY"):
+        monkeypatch.setenv(f"AWS_{name}", "testing")
+    config = tasks.wiring.client.__wrapped__("sns", *seconds).meta.config
+    assert (config.read_timeout, config.retries["total_max_attempts"]) == limits
+
+
+def test_with_ecs_codedeploy_is_not_answered(
+    aws: MemoryAws, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("QUORUMSHIFT_ENGINE", "ecs")
+    tasks.wiring.hook_answers().answer("d-1", "returned", False)
+    assert aws.answers == []
+
+
+def test_the_evidence_is_in_the_log_of_the_service(
+    aws: MemoryAws, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    tasks.wiring.evidence().read("d-1")
+    monkeypatch.delenv("QUORUMSHIFT_SERVICE")
+    tasks.wiring.evidence().read("d-1")
+    groups = {call["logGroupName"] for _, call in aws.apis["logs"].calls}
+    assert groups == {evidence_group("sample"), evidence_group("unknown")}
