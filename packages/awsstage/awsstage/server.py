@@ -33,6 +33,7 @@ from awsstage.core.loud import (
     refuse,
 )
 from awsstage.core.outage import Outage
+from awsstage.core.parsing import parse_in_turns
 from awsstage.core.permissions import DENIED, needed, refusal
 from awsstage.core.quick import import_moto
 from awsstage.core.world import AWS_PORT, REGION, World
@@ -94,6 +95,7 @@ class EmbeddedAws:
         with _listen(self.world.block.aws, AWS_PORT) as listening:
             self._settings()
             import_moto()
+            parse_in_turns()
             for engine in self.engines:
                 engine.install()
             self._server = _server(listening, Gate(self.world, self.calls, self.outage))

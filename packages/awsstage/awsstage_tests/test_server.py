@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import ast
 import http.client
 import json
 import subprocess
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from awsstage.core.block import Block
 from awsstage.core.calls import Calls, iam_action, operation, signature
+from awsstage.core.parsing import TURN
 from awsstage.core.patching import MotoChanged, expect
 from awsstage.core.world import AWS_PORT, World
 from awsstage.server import EmbeddedAws
@@ -24,6 +27,16 @@ def test_a_port_in_use_is_named(aws: EmbeddedAws, world: World) -> None:
     second = EmbeddedAws(world)
     with pytest.raises(RuntimeError, match=rf"{world.block.aws}:{AWS_PORT}.*in use"):
         second.start()
+
+
+def test_while_one_thread_parses_no_other_may(world: World) -> None:
+    class Name:
+        def __fspath__(self) -> str:  # the parser asks for it
+            with ThreadPoolExecutor() as other:
+                assert not other.submit(TURN.acquire, blocking=False).result()
+            return "route"
+
+    ast.parse("1", Name())
 
 
 def test_connections_are_kept(world: World) -> None:
