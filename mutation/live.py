@@ -28,6 +28,17 @@ def functions_by_file(root: Path) -> dict[str, Functions]:
     return found
 
 
+def keep_closures(tree: ast.Module) -> None:
+    """A living closure only takes code with the same free variables. So each nested function
+    names its own once more, and keeps them when a change removes their last use."""
+    code = compile(tree, "", "exec", dont_inherit=True)
+    free = {(one.co_name, one.co_firstlineno): one.co_freevars for one in _inner(code)}
+    for node in ast.walk(tree):
+        if isinstance(node, ast.FunctionDef) and (names := free.get((node.name, node.lineno))):
+            used = ast.parse(f"if False: {', '.join(names)}").body[0]
+            node.body.append(used)
+
+
 def compiled(tree: ast.Module, mutant: Mutant, file: str) -> CodeType:
     """The whole module with the change in it; the tree is afterwards as before."""
     old = mutant.change.swap(mutant.change.new)

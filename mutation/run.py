@@ -25,6 +25,7 @@ from mutation.live import (
     compiled,
     functions_by_file,
     import_changed,
+    keep_closures,
 )
 from mutation.places import PRODUCT, ROOT, TESTS
 from mutation.sites import Mutant, mutants
@@ -146,6 +147,7 @@ def run(
     modules = []
     for path in files:
         tree, found = mutants(path, (ROOT / path).read_text())
+        keep_closures(tree)
         modules.append(Module(path, tree, [choice.timed(one) for one in found if wanted(one)]))
     inside = [_only(module, at_import=False) for module in modules]
     _in_one_session([module for module in inside if module.mutants], choice, jobs, tell)
