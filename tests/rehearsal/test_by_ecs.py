@@ -17,6 +17,7 @@ from tests.rehearsal.test_every_verb import (
     a_node_is_replaced,
     a_rollback_that_is_stopped,
     kept,
+    plan_foretells_what_was_called,
     while_nothing_runs,
 )
 from tests.rehearsal.test_rehearsal import ended_as_documented
@@ -33,6 +34,7 @@ def test_a_service_that_ecs_deploys_is_used_like_any_other(
         ended_as_documented(None, stage.result)
         assert [check["name"] for check in stage.result["hooks"]][-1] == "AfterAllowTraffic"
         while_nothing_runs(stage, tmp_path)
+        plan_foretells_what_was_called(stage)
         assert "controller: ECS" in stage.run(0, "doctor")[0]
         a_node_is_replaced(stage, monkeypatch)
         a_rollback_that_is_stopped(stage, monkeypatch)

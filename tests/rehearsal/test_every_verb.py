@@ -170,6 +170,7 @@ def test_every_verb_with_every_option_against_what_is_packaged(
     ended_as_documented(None, stage.result)
     assert misfits("rehearse", stage.result) == []
     while_nothing_runs(stage, tmp_path)
+    plan_foretells_what_was_called(stage)
     a_description_of_what_runs(stage, tmp_path)
     users_that_are_led_to_nobody(stage)
     what_was_deployed(stage)
@@ -244,7 +245,6 @@ def while_nothing_runs(stage: Stage, folder: Path) -> None:
     assert page.startswith("No deployment is under way, so this plan assumes 3 new tasks.")
     plan = stage.json(0, "plan", "--goal", "green")
     assert plan["plan"]["decision"] == "step"
-    plan_foretells_what_was_called(stage, plan)
     answer = folder / "answer.json"
     told = stage.client("lambda").invoke(FunctionName="sample-observe", Payload=b"{}")
     answer.write_bytes(told["Payload"].read())
@@ -252,8 +252,9 @@ def while_nothing_runs(stage: Stage, folder: Path) -> None:
     assert again["plan"] == plan["plan"]
 
 
-def plan_foretells_what_was_called(stage: Stage, plan: dict[str, Any]) -> None:
+def plan_foretells_what_was_called(stage: Stage) -> None:
     """The next deployment is like the rehearsed one: a new image, and nothing scales."""
+    plan = stage.json(0, "plan")
     used = json.loads((Path(stage.result["logs"]) / FILE).read_text(encoding="utf-8"))
     frames = story_in(Path(stage.result["report"]))["frames"]
     done = [frame["steps"] for frame in frames if "steps" in frame][-1]

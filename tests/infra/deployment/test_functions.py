@@ -13,6 +13,7 @@ from infra.permissions.actions import WITHOUT_RESOURCE
 from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS
 from quorumshift.config import load
 from quorumshift.function_specs import (
+    COMPARE_METRICS,
     FUNCTIONS,
     NOTIFY_SECONDS,
     PACKAGES,
@@ -150,6 +151,7 @@ BY_THE_KEEPER = {"ecs:UpdateService"}
 def test_what_the_adapters_call_is_granted_and_nothing_else() -> None:
     specs = (*SPECS, *SPECS_BY_ECS)
     granted = {action for spec in specs for action in spec.actions} | set(READ_SECRET)
+    granted.update(*COMPARE_METRICS.values())
     assert {
         action_of(each) for each in granted - NOT_CALLED
     } == called_by_adapters() - BY_THE_KEEPER
