@@ -17,7 +17,7 @@ from mutation import run, traces
 from mutation.places import CACHE, MUTATED
 from mutation.run import Outcome
 from mutation.sites import Mutant
-from mutation.survivors import compare
+from mutation.survivors import compare, explained
 
 GOAL = 95.0
 LAST = CACHE / "survived.json"
@@ -39,6 +39,7 @@ def main() -> int:
 
     outcomes: list[Outcome] = []
     run.run(files, wanted, choice, options.jobs, _Progress(outcomes))
+    outcomes = _second_try(outcomes, files, choice.traces, options.jobs)
     for path in files:
         before[path] = [e.mutant.id for e in outcomes if e.mutant.path == path and not e.died]
     LAST.write_text(json.dumps(before))
@@ -49,6 +50,20 @@ def main() -> int:
     if few:
         print(f"Fewer than {GOAL:g} % were killed.", file=sys.stderr)
     return 1 if wrong or few else 0
+
+
+def _second_try(
+    first: list[Outcome], files: list[str], traced: traces.Traces, jobs: int
+) -> list[Outcome]:
+    """Which tests fit into a mutant's time differs from run to run. So a survivor that nobody has
+    explained meets all of them before it counts."""
+    found = {(one.mutant.path, one.mutant.id): one for one in first}
+    doubted = {key for key, one in found.items() if not one.died} - explained().keys()
+    print(f"{len(doubted)} survivors meet all tests of their modules", flush=True)
+    again: list[Outcome] = []
+    choice = run.Choice(traced, thorough=True)
+    run.run(files, lambda one: (one.path, one.id) in doubted, choice, jobs, _Progress(again))
+    return list((found | {(one.mutant.path, one.mutant.id): one for one in again}).values())
 
 
 class _Progress:

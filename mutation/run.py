@@ -79,10 +79,11 @@ def _distance(test: str, path: str) -> int:
 
 
 class Choice:
-    """Which tests are run against a mutant, and in which order."""
+    """Which tests are run against a mutant, and in which order. ``thorough``: every test that runs
+    its module, imported anew, however long that takes."""
 
-    def __init__(self, traces: Traces) -> None:
-        self.traces = traces
+    def __init__(self, traces: Traces, *, thorough: bool = False) -> None:
+        self.traces, self.thorough = traces, thorough
         self.sources = {
             str(file.relative_to(ROOT)): file.read_text().splitlines()
             for name in PRODUCT
@@ -92,7 +93,7 @@ class Choice:
     def timed(self, mutant: Mutant) -> Mutant:
         """A function that no test runs may run at import, so its mutants are made before that."""
         ran = self.traces.of(mutant.path, *mutant.lines)
-        return mutant if ran else replace(mutant, at_import=True)
+        return mutant if ran and not self.thorough else replace(mutant, at_import=True)
 
     def tests(self, mutant: Mutant) -> list[str]:
         """Those that run the statement, or, if it acts at import, what its module or its names
@@ -109,6 +110,8 @@ class Choice:
             found,
             key=lambda test: (_distance(test, mutant.path), self.traces.seconds[test], test),
         )
+        if self.thorough:
+            return ordered
         chosen: list[str] = []
         spent = {True: 0.0, False: 0.0}
         files = set(TESTS.of_all)
