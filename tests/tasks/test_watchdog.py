@@ -129,13 +129,14 @@ def test_a_deployment_that_appears_after_the_stop_is_stopped_too(
     assert "Nothing was touched" not in aws.messages[0][1]
 
 
-def test_the_watchdog_does_not_wait_for_a_deployment_that_cannot_appear_any_more(
-    aws: MemoryAws,
+@pytest.mark.parametrize("left", [0, 20])
+def test_the_watchdog_waits_only_while_a_deployment_may_still_appear(
+    aws: MemoryAws, left: int
 ) -> None:
     now = aws.service.cluster.now = 100_000
-    ended = (now - IN_FLIGHT_SECONDS) * 1000
+    ended = (now + left - IN_FLIGHT_SECONDS) * 1000
     watchdog.handler(changed(SETTINGS.deploy, "ABORTED", stopDate=ended), None)
-    assert aws.service.clock.now() == now
+    assert aws.service.clock.now() == pytest.approx(now + left, abs=0.5)
     assert "Nothing was touched" in aws.messages[0][1]
 
 
