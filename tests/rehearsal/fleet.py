@@ -124,12 +124,13 @@ def running(
     directory: Path, size: int = 3, behaviour: str = "normal", **environment: str
 ) -> Iterator[Fleet]:
     """A fleet whose cluster has been founded, by all of them: on a busy machine some come late, and
-    serve before they are members."""
+    serve by forwarding before their own etcd is ready. The member list does not show that, since it
+    names all founders from the start. An etcd that is not ready stays silent without a quorum."""
     fleet = Fleet(directory, size)
     try:
         addresses = [fleet.start(behaviour=behaviour, **environment) for _ in range(size)]
         until(lambda: all(sees_leader(address) for address in addresses))
-        until(lambda: members(addresses[0]).keys() == {*addresses})
+        until(lambda: all(status(address) for address in addresses))
         yield fleet
     finally:
         fleet.close()
@@ -175,10 +176,13 @@ def until(holds: Callable[[], T | None], seconds: float = 60.0) -> T:
     port while it is asked."""
     deadline = time.monotonic() + seconds
     while True:
-        with contextlib.suppress(Silent, TimeoutError, ConnectionResetError):
+        try:
             if answer := holds():
                 return answer
-        assert time.monotonic() < deadline, f"{holds} did not hold within {seconds} s"
+            seen = repr(answer)
+        except (Silent, TimeoutError, ConnectionResetError) as error:
+            seen = repr(error)
+        assert time.monotonic() < deadline, f"{holds} did not hold within {seconds} s: {seen}"
         time.sleep(0.05)
 
 
