@@ -41,6 +41,7 @@ from awsstage.eventbridge.events import EventsEngine
 from awsstage.eventbridge.schedules import SchedulesEngine
 from awsstage.lambdas.engine import LambdaEngine
 from awsstage.sns.notifications import NotificationsEngine
+from awsstage.sqs.queues import QueuesEngine
 from awsstage.stepfunctions.engine import StepFunctionsEngine
 
 _log = logging.getLogger("awsstage")
@@ -81,6 +82,7 @@ class EmbeddedAws:
             self.schedules,
             self.builds,
             NotificationsEngine(world),
+            QueuesEngine(world),
             CloudFormationEngine(world),
             ScalingEngine(world),
             ScalingTagsEngine(),

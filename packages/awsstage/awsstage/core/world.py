@@ -74,7 +74,7 @@ class World:
 
     ``speed``: how many of AWS's seconds pass in one real second. Raft's own times are real.
     ``directory``: logs, sockets and data of this run.
-    ``drops_events``: while it is set, EventBridge delivers nothing.
+    ``drops_events``: while it is set, EventBridge delivers nothing, and Lambda no success.
     """
 
     block: Block

@@ -31,11 +31,13 @@ Invoke = Callable[[Any, Any, str], Outcome]
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """A function's own: retries, AWS's seconds that an event is kept, and where it goes then."""
+    """A function's own: retries, AWS's seconds that an event is kept, and where it goes then.
+    ``on_success``: who hears of an event that went well."""
 
     retries: int = len(RETRY_SECONDS)
     oldest: float = OLDEST_SECONDS
     destination: str | None = None
+    on_success: str | None = None
 
     @classmethod
     def of(cls, function: Any) -> Terms:
@@ -48,6 +50,7 @@ class Terms:
                 int(told.get("MaximumRetryAttempts", terms.retries)),
                 float(told.get("MaximumEventAgeInSeconds", terms.oldest)),
                 (to.get("OnFailure") or {}).get("Destination"),
+                (to.get("OnSuccess") or {}).get("Destination"),
             )
         return terms
 
@@ -76,6 +79,10 @@ class AsyncQueue:
             outcome = self._through_outages(function, event, request, deadline)
             attempts += not outcome.in_lambda
             if not outcome.failed:
+                lost = self._world.drops_events.is_set() or self._world.stopping.is_set()
+                if terms.on_success and not lost:
+                    record = _record(function, request, "Success", attempts, event, outcome)
+                    self._send(function.function_name, terms.on_success, record)
                 return
             if outcome.in_lambda or pause is None or self._world.sleep(pause):
                 break
@@ -101,8 +108,8 @@ class AsyncQueue:
             pause = min(2 * pause, LONGEST_PAUSE)
 
     def _send(self, function: str, destination: str, record: dict[str, Any]) -> None:
-        """To the on-failure destination, a function or a queue, in the name of the function that
-        failed: its role must grant that."""
+        """To a destination, a function or a queue, in the name of the function that ran:
+        its role must grant that."""
         service = destination.split(":")[2]
         operation = "SendMessage" if service == "sqs" else "Invoke"
         if why := refusal(function, iam_action(service, operation)):
@@ -113,7 +120,7 @@ class AsyncQueue:
             send(destination, json.dumps(record))
             return
         if ":function:" not in destination:
-            said = f"the on-failure destination {destination} is not known here: not delivered"
+            said = f"the destination {destination} is not known here: not delivered"
             self._world.events.say("error", said)
             return
         self._world.client("lambda").invoke(
@@ -124,7 +131,7 @@ class AsyncQueue:
 def _record(
     function: Any, request: str, why: str, attempts: int, event: Any, outcome: Outcome
 ) -> dict[str, Any]:
-    """What Lambda sends to an on-failure destination; without a response where there was none."""
+    """What Lambda sends to a destination; without a response where there was none."""
     record: dict[str, Any] = {
         "version": "1.0",
         "timestamp": datetime.now(UTC).isoformat(),
@@ -140,7 +147,7 @@ def _record(
         record["responseContext"] = {
             "statusCode": 200,
             "executedVersion": "$LATEST",
-            "functionError": "Unhandled",
+            **({"functionError": "Unhandled"} if outcome.failed else {}),
         }
         record["responsePayload"] = json.loads(outcome.payload)
     return record

@@ -7,7 +7,7 @@ overwritten by what the interrupted state still does; RedriveExecution is there;
 reach EventBridge; it is as strict as AWS (``step_functions_strict``), and a history and the data of
 a state end where AWS ends them. Lambda functions are called directly, and run on when their
 execution ends. State and machine timeouts are real time, as
-Lambda's are.
+Lambda's are, except where a state waits for a task token (``callbacks``).
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from awsstage.core.world import World
 from awsstage.eventbridge.events import emit
 from awsstage.lambdas.engine import LambdaEngine
 from awsstage.lambdas.environment import Outcome
-from awsstage.stepfunctions import history, sizes
+from awsstage.stepfunctions import callbacks, history, sizes
 from awsstage.stepfunctions import redrive as step_functions_redrive
 from awsstage.stepfunctions import strict as step_functions_strict
 
@@ -52,6 +52,7 @@ class StepFunctionsEngine:
         history.install(self.world)
         step_functions_strict.install(self.world)
         sizes.install()
+        callbacks.install(self.world)
         step_functions_redrive.install(self.ending, self.changed)
 
     def start(self) -> None:
