@@ -128,12 +128,9 @@ class EcsService:
     def failures(self, deployment: str) -> tuple[TaskFailure, ...]:
         """The green tasks that failed, oldest first. ECS remembers a stopped task for about an
         hour."""
-        green = self._green_ids(deployment)
-        dead = [
-            task
-            for task in self._tasks("STOPPED")
-            if task.get("startedBy") in green and not _was_wanted(task)
-        ]
+        failed = [task for task in self._tasks(_STOPPED) if not _was_wanted(task)]
+        green = self._green_ids(deployment) if failed else ()
+        dead = [task for task in failed if task.get("startedBy") in green]
         dead.sort(key=lambda task: str(task.get("stoppedAt") or task.get("stoppingAt") or ""))
         return tuple(self._failure(task) for task in dead)
 
