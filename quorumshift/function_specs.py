@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from quorumshift.names import HOOKS, KEEP, RECONCILE, RECOVER, SLACK, WATCHDOG
+from quorumshift.names import HOOKS, KEEP, RECONCILE, RECOVER, SLACK, WAKE, WATCHDOG
 from quorumshift.states import SAVE_SNAPSHOT, STATES
 
 
@@ -341,10 +341,15 @@ _RECOVER = FunctionSpec(
     reaches_nodes=True,
     timeout_seconds=LONGEST_SECONDS,
 )
+_WAKE = FunctionSpec(
+    WAKE,
+    ("sqs:ReceiveMessage", "states:SendTaskSuccess"),
+    "Has a deployment looked at at once when a hook has answered or the deployment has ended",
+)
 
 SPECS = tuple(
     spec if spec.description else replace(spec, description=STATES[spec.name].comment)
-    for spec in (*_DEPLOY, *_HANDOVER, *_HOOKS, _WATCHDOG, _RECONCILE, _KEEP, _RECOVER)
+    for spec in (*_DEPLOY, *_HANDOVER, *_HOOKS, _WATCHDOG, _RECONCILE, _KEEP, _RECOVER, _WAKE)
 )
 """The functions that every service has."""
 FUNCTIONS = tuple(spec.name for spec in SPECS)

@@ -22,6 +22,8 @@ RECONCILE = "Reconcile"
 KEEP = "Keep"
 EVENT_HANDLERS = (WATCHDOG, RECONCILE, KEEP)
 """The functions that EventBridge calls."""
+WAKE = "Wake"
+"""The function that ends a wait of ``deploy`` early."""
 RECOVER = "Recover"
 """The function that `quorumshift recover` calls."""
 SLACK = "Slack"
@@ -118,6 +120,11 @@ class Names:
     def undelivered(self) -> str:
         """The queue of events that could not be delivered."""
         return f"{self.root}-undelivered"
+
+    @property
+    def waits(self) -> str:
+        """The queue in which each wait of ``deploy`` leaves its task token."""
+        return f"{self.root}-waits"
 
     @property
     def hook_prefix(self) -> str:

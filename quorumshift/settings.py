@@ -152,6 +152,8 @@ class Settings:
     """ARN of the production listener."""
     test_url: str
     """The test listener, ``https://name:port``."""
+    waits: str = ""
+    """URL of the queue with the task tokens, for the function that wakes executions."""
     balancer: str = ""
     """The load balancer as CloudWatch names it, ``app/name/id``, if checks compare metrics."""
     target_groups: tuple[str, ...] = ()

@@ -17,7 +17,8 @@ from enum import StrEnum
 class StateType(StrEnum):
     """The states' types, as Amazon States Language calls them.
 
-    A ``TASK`` is run by the function of the same name.
+    A ``TASK`` is run by the function of the same name. A ``WAIT`` that an event can end is a Task
+    to Step Functions, which waits for a task token.
     """
 
     TASK = "Task"
@@ -60,6 +61,7 @@ CREATE_DEPLOYMENT = "CreateDeployment"
 """Nobody knows whether a deployment exists while this state is at work."""
 NOTIFY_STARTED = "NotifyStarted"
 """The first state after a deployment was created."""
+POLL_DEPLOYMENT = "PollDeployment"
 ROLLED_BACK = "RolledBack"
 SKIPPED = "Skipped"
 OBSERVE = "Observe"
@@ -76,6 +78,8 @@ _BEFORE = "Raft cluster before"
 _ROLLBACK = "Rollback"
 _AFTER = "Raft cluster after"
 _END = "End"
+_WOKEN = "An event ends the wait early. Without one it ends with a timeout, which is normal."
+_PAUSE = "Waits until the next look, and no event ends this wait: Lambda or SQS is out of order."
 
 DEPLOY = (
     State(
@@ -182,11 +186,12 @@ DEPLOY = (
         StateType.WAIT,
         "Waits until the next look. Meanwhile CodeDeploy or ECS starts green beside blue, moves "
         "the traffic, and calls our hooks at each stage. The last hook starts the state machine "
-        "handover.",
+        f"handover. {_WOKEN}",
         DEPLOYMENT,
     ),
+    State("PauseForDeployment", StateType.WAIT, _PAUSE, DEPLOYMENT),
     State(
-        "PollDeployment",
+        POLL_DEPLOYMENT,
         StateType.TASK,
         "Looks at the deployment: stages, traffic, alarms, tasks, answers of the hooks, Raft "
         "cluster. Everything that reports show comes from these looks. If AWS does not answer, "
@@ -232,8 +237,12 @@ DEPLOY = (
         _ROLLBACK,
     ),
     State(
-        "WaitForRollback", StateType.WAIT, "Waits until the next look at the rollback.", _ROLLBACK
+        "WaitForRollback",
+        StateType.WAIT,
+        f"Waits until the next look at the rollback. {_WOKEN}",
+        _ROLLBACK,
     ),
+    State("PauseForRollback", StateType.WAIT, _PAUSE, _ROLLBACK),
     State(
         "PollRollback",
         StateType.TASK,
@@ -418,6 +427,8 @@ HANDOVER = (
 
 STATES: Mapping[str, State] = {state.name: state for state in (*DEPLOY, *HANDOVER)}
 """By name, which is unique in both machines together."""
+WAITS = frozenset(state.name for state in DEPLOY if state.type is StateType.WAIT)
+"""The states in which ``deploy`` only waits."""
 
 
 def tasks(states: tuple[State, ...]) -> tuple[str, ...]:

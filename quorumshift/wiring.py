@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
     from quorumshift.adapters.aws.sns import SnsNotifier
     from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
+    from quorumshift.adapters.aws.stepfunctions.waits import Waits
     from quorumshift.adapters.raft.security import Access
     from quorumshift.adapters.slack import SlackNotifier
     from quorumshift.domain.cluster.policy import Dialect, Policy
@@ -311,6 +312,14 @@ class Wiring:
         from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
 
         return StepFunctionsHandovers(self._client("stepfunctions"), self.settings.handover)
+
+    @functools.cached_property
+    def waits(self) -> Waits:
+        """Wakes the execution that waits for its next look."""
+        from quorumshift.adapters.aws.stepfunctions.waits import Waits
+
+        clients = self._client("sqs"), self._client("stepfunctions")
+        return Waits(*clients, self.settings.waits, self.clock)
 
     @functools.cached_property
     def scaling(self) -> ServiceScaling:

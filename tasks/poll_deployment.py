@@ -21,8 +21,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     last = event.get("observation")
     previous = from_json(RolloutObservation, last) if last else None
-    timing = event["timing"]
-    pace = Pace(timing["pollSeconds"], timing["deadlineSeconds"])
+    pace = Pace.of(event)
     w = wiring()
     seen = w.watch.look(event["deployment"]["id"], previous, pace, failed_polls(event, OF_ROLLOUT))
     if seen.unseen:

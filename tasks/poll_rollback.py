@@ -12,12 +12,11 @@ from tasks.wiring import wiring
 
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.rollback``: ``{"decision", "reason", "waited", "undo", "rollout", "cluster",
-    "missed"}``.
+    "missed", "early"}``.
 
     Raises ``RollbackFailed``.
     """
-    timing = event["timing"]
-    pace = Pace(timing["pollSeconds"], timing["deadlineSeconds"])
+    pace = Pace.of(event)
     last = from_json(Undone, event["rollback"]) if event.get("rollback") else None
     watch, missed = wiring().watch, failed_polls(event, OF_ROLLBACK)
     return dict(to_json(watch.look_at_rollback(event["deployment"]["id"], last, pace, missed)))

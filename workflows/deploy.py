@@ -82,7 +82,8 @@ def _states_before() -> tuple[Any, ...]:
 def _states_of_deployment() -> tuple[Any, ...]:
     return (
         sdk.notify("NotifyStarted"),
-        sdk.wait("WaitForDeployment", "$.timing.pollSeconds"),
+        sdk.wait_for_event("WaitForDeployment", "$.timing.pollSeconds"),
+        sdk.wait("PauseForDeployment", "$.timing.pollSeconds"),
         sdk.poll("PollDeployment", "$.observation", seconds=POLL_SECONDS),
         sdk.count_failed_poll("CountFailedPoll", "$.missed"),
         sdk.choice("PollAgain"),
@@ -90,7 +91,8 @@ def _states_of_deployment() -> tuple[Any, ...]:
         sdk.task("StopDeployment", "$.stop", policy=sdk.FOR_AN_HOUR),
         sdk.choice("DidItSucceed"),
         sdk.notify("NotifyRollingBack"),
-        sdk.wait("WaitForRollback", "$.timing.pollSeconds"),
+        sdk.wait_for_event("WaitForRollback", "$.timing.pollSeconds"),
+        sdk.wait("PauseForRollback", "$.timing.pollSeconds"),
         sdk.poll("PollRollback", "$.rollback", seconds=POLL_SECONDS),
         sdk.count_failed_poll("CountFailedRollbackPoll", "$.missedOfRollback"),
         sdk.choice("PollRollbackAgain"),
@@ -136,13 +138,15 @@ def _prepare(machine: sdk.Machine) -> None:
 
 
 def _follow_deployment(machine: sdk.Machine) -> None:
-    machine.chain("NotifyStarted", "WaitForDeployment", "PollDeployment", "HowIsItGoing")
+    machine.chain("NotifyStarted", "WaitForDeployment")
+    machine.wait_before("PollDeployment", "WaitForDeployment", "PauseForDeployment")
+    machine.chain("PollDeployment", "HowIsItGoing")
     decision = "$.observation.meaning.decision"
     machine.when("HowIsItGoing", decision, "wait", "WaitForDeployment")
     machine.when("HowIsItGoing", decision, "succeeded", "VerifyOutcome")
     machine.otherwise("HowIsItGoing", "StopDeployment")
     machine.chain("CountFailedPoll", "PollAgain")
-    machine.when_less("PollAgain", "$.missed.looks", "$.missed.most", "WaitForDeployment")
+    machine.when_less("PollAgain", "$.missed.looks", "$.missed.most", "PauseForDeployment")
     machine.otherwise("PollAgain", "StopDeployment")
     machine.chain("VerifyOutcome", "NotifySucceeded", "Deployed")
 
@@ -151,13 +155,15 @@ def _follow_rollback(machine: sdk.Machine) -> None:
     machine.chain("StopDeployment", "DidItSucceed")
     machine.when("DidItSucceed", "$.stop.progress", "succeeded", "VerifyOutcome")
     machine.otherwise("DidItSucceed", "NotifyRollingBack")
-    machine.chain("NotifyRollingBack", "WaitForRollback", "PollRollback", "IsItUndone")
+    machine.chain("NotifyRollingBack", "WaitForRollback")
+    machine.wait_before("PollRollback", "WaitForRollback", "PauseForRollback")
+    machine.chain("PollRollback", "IsItUndone")
     machine.when("IsItUndone", "$.rollback.decision", "done", "VerifyRollback")
     machine.when("IsItUndone", "$.rollback.decision", "succeeded", "VerifyOutcome")
     machine.otherwise("IsItUndone", "WaitForRollback")
     machine.chain("CountFailedRollbackPoll", "PollRollbackAgain")
     missed, most = "$.missedOfRollback.looks", "$.missedOfRollback.most"
-    machine.when_less("PollRollbackAgain", missed, most, "WaitForRollback")
+    machine.when_less("PollRollbackAgain", missed, most, "PauseForRollback")
     machine.otherwise("PollRollbackAgain", "GiveUpRollback")
     machine.chain("GiveUpRollback", "NotifyFailed", "Failed")
     machine.chain("VerifyRollback", "NotifyRolledBack", "RolledBack")

@@ -40,6 +40,9 @@ DIED = ("Lambda.Unknown", "Runtime.ExitError", "Sandbox.Timedout", "States.Timeo
 These get fewer tries than ``TRANSIENT``, because each try may take as long as the function may
 run."""
 
+_WOKEN = "$.woken"
+"""How a wait for an event has ended (``quorumshift/domain/rollout/event_budget.py``)."""
+
 UNSETTLED = "ClusterUnsettled"
 """An election, or a member that catches up. It passes, but may take longer than one try."""
 
@@ -173,6 +176,23 @@ def wait(name: str, seconds_path: str) -> Any:
     return steps.Wait(name, comment=STATES[name].comment, seconds_path=seconds_path)
 
 
+def wait_for_event(name: str, seconds_path: str) -> Any:
+    """Waits as :func:`wait` does, or until the function ``Wake`` returns the task token that this
+    puts into the queue ``${Waits}``. ``${SendToken}`` becomes the ARN of
+    ``sqs:sendMessage.waitForTaskToken``. Connect it with :meth:`Machine.wait_before`."""
+    return steps.Task(
+        name,
+        comment=STATES[name].comment,
+        resource="${SendToken}",
+        parameters={
+            "QueueUrl": "${Waits}",
+            "MessageBody": {"token.$": "$$.Task.Token", "since.$": "$$.State.EnteredTime"},
+        },
+        timeout_seconds_path=seconds_path,
+        result_path=_WOKEN,
+    )
+
+
 def choice(name: str) -> Any:
     """A branch; see :meth:`Machine.when` and :meth:`Machine.otherwise`."""
     return steps.Choice(name, comment=STATES[name].comment)
@@ -194,6 +214,14 @@ class Machine:
         """One after the other."""
         for name, following in itertools.pairwise(names):
             self._states[name].next(self._states[following])
+
+    def wait_before(self, then: str, waits: str, pauses: str) -> None:
+        """``then`` follows the :func:`wait_for_event` ``waits``, with an event or without. If it
+        cannot wait, the plain :func:`wait` ``pauses`` does."""
+        self.chain(waits, then)
+        self._catch(waits, ("States.Timeout",), then, _WOKEN)
+        self._catch(waits, ("States.ALL",), pauses, _WOKEN)
+        self.chain(pauses, then)
 
     def when(self, branch: str, variable: str, equals: str | bool, then: str) -> None:
         """Go to ``then`` when ``variable`` equals a text, or a truth value."""

@@ -46,6 +46,7 @@ from quorumshift.names import (
     KEEP,
     RECOVER,
     SLACK,
+    WAKE,
     WATCHDOG,
     Names,
     kebab,
@@ -97,8 +98,8 @@ class _Shared:
     ``code``: the folder of the packages.
     ``architecture``: the processor.
     ``environment``: the variables.
-    ``starting``: those of the function that starts deployments.
-    ``moves``: whether that one moves the service from CodeDeploy to ECS.
+    ``own``: function → its variables, where they differ.
+    ``moves``: whether a deployment moves the service from CodeDeploy to ECS.
     ``settle_seconds``: how long a function may wait for the cluster.
     ``layers``: function → its layers.
     ``of_nodes``: more actions for functions that reach nodes.
@@ -117,7 +118,7 @@ class _Shared:
     code: Path
     architecture: lambda_.Architecture
     environment: Mapping[str, str]
-    starting: Mapping[str, str]
+    own: Mapping[str, Mapping[str, str]]
     moves: bool
     settle_seconds: float
     layers: Mapping[str, Sequence[lambda_.ILayerVersion]]
@@ -136,7 +137,7 @@ class Functions(Construct):
 
     ``code``: the folder of the packages. ``snapshots``: the bucket for snapshots, or empty.
     ``libraries``: the zip file of the layer, which only the functions get that import one of its
-    libraries. ``starting``: the variables of the function that starts deployments.
+    libraries. ``own``: function → its variables, where they are not ``environment``.
     """
 
     def __init__(
@@ -152,7 +153,7 @@ class Functions(Construct):
         libraries: Path | None = None,
         *,
         undelivered: sqs.IQueue,
-        starting: Mapping[str, str],
+        own: Mapping[str, Mapping[str, str]],
     ) -> None:
         super().__init__(scope, "Functions")
         by_codedeploy = configuration.deployment.engine == CODEDEPLOY
@@ -165,7 +166,7 @@ class Functions(Construct):
             code,
             _ARCHITECTURES[configuration.functions.architecture],
             environment,
-            starting,
+            own,
             configuration.deployment.moved_from_codedeploy,
             # The last look may begin just before the deadline and still take the stabilisation
             # time.
@@ -238,9 +239,7 @@ class Functions(Construct):
             memory_size=spec.memory,
             timeout=Duration.seconds(self._timeout(spec, common.settle_seconds)),
             reserved_concurrent_executions=(spec.reserved if common.reserves else 0) or None,
-            environment=dict(
-                common.starting if spec.name == CREATE_DEPLOYMENT else common.environment
-            ),
+            environment=dict(common.own.get(spec.name, common.environment)),
             role=self._role(spec, group, common),
             log_group=log_group,
             tracing=lambda_.Tracing.ACTIVE,
@@ -292,7 +291,7 @@ class Functions(Construct):
             asked = [arns.own_function(one) for one in common.checks]
             statements.append(allow("lambda:InvokeFunction", *asked))
         if spec.name in HOOKS and common.answered_later:
-            statements.append(allow("lambda:InvokeFunction", arns.function(WATCHDOG)))
+            statements.append(allow("lambda:InvokeFunction", *map(arns.function, (WAKE, WATCHDOG))))
         return exact_role(
             self,
             f"{spec.name}Role",
@@ -304,9 +303,14 @@ class Functions(Construct):
     def _watch_hooks(self) -> None:
         """Call the watchdog for a hook that has died, because its deployment would wait for an
         hour. Lambda tries the hook twice more, a minute and two minutes later. After three times
-        fifteen minutes there is still time for the watchdog to answer."""
+        fifteen minutes there is still time for the watchdog to answer. A hook that ends well
+        wakes the execution."""
+        wake = destinations.LambdaDestination(self.by_name[WAKE])
         watchdog = destinations.LambdaDestination(self.by_name[WATCHDOG])
         for hook in HOOKS:
             self.by_name[hook].configure_async_invoke(
-                on_failure=watchdog, retry_attempts=2, max_event_age=Duration.hours(1)
+                on_success=wake,
+                on_failure=watchdog,
+                retry_attempts=2,
+                max_event_age=Duration.hours(1),
             )

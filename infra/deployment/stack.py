@@ -19,6 +19,7 @@ from infra.events.canary_schedule import CanarySchedule
 from infra.events.keeper_schedule import KeeperSchedule
 from infra.events.reconcile_rules import ReconcileRules
 from infra.events.undelivered import UndeliveredEvents
+from infra.events.waking import Waking
 from infra.events.watchdog_rules import WatchdogRules
 from infra.monitoring.dashboard import Dashboard
 from infra.monitoring.deployment_alarms import DeploymentAlarms
@@ -32,8 +33,9 @@ from infra.stack_properties import stack_properties
 from quorumshift.config import Configuration
 from quorumshift.domain.description.choices import CODEDEPLOY
 from quorumshift.domain.rollout.moved_service import MovedService
-from quorumshift.names import KEEP, RECONCILE, SLACK, WATCHDOG, Names
+from quorumshift.names import KEEP, RECONCILE, SLACK, WAKE, WATCHDOG, Names
 from quorumshift.settings import Settings, evidence_group
+from quorumshift.states import CREATE_DEPLOYMENT
 
 
 class DeploymentStack(Stack):
@@ -72,11 +74,12 @@ class DeploymentStack(Stack):
         days = configuration.raft.snapshot_days
         snapshots = SnapshotBucket(self, days).name if days else ""
         settings = _settings(configuration, names, arns, traffic, snapshots)
-        starting = settings
+        waking = Waking(self, configuration)
+        # The variables of one function may have 4 KB, and these two ask no checks.
+        own = {WAKE: replace(settings, waits=waking.queue.queue_url, checks=())}
         if roles is not None and configuration.deployment.moved_from_codedeploy:
             moved = _moved(self, traffic, roles, alarms.names)
-            # The variables of one function may have 4 KB, and this one asks no checks.
-            starting = replace(settings, moved=moved, checks=())
+            own[CREATE_DEPLOYMENT] = replace(settings, moved=moved, checks=())
         functions = Functions(
             self,
             configuration,
@@ -93,11 +96,12 @@ class DeploymentStack(Stack):
             snapshots,
             artifacts.libraries,
             undelivered=undelivered,
-            starting=starting.environment(),
+            own={name: its.environment() for name, its in own.items()},
         )
         if SLACK in functions.by_name:
             notifications.post_to(functions.by_name[SLACK], undelivered)
-        machines = StateMachines(self, names, artifacts.workflows, functions.by_name)
+        machines = StateMachines(self, names, artifacts.workflows, functions.by_name, waking.queue)
+        waking.by(functions.by_name[WAKE], arns)
         if roles is not None and configuration.deployment.created_for_ecs:
             # ECS asks the hooks as soon as the service is created.
             made = EcsController(self, configuration, arns, network, traffic, roles, alarms.names)

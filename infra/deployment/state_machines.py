@@ -6,10 +6,11 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from aws_cdk import RemovalPolicy
+from aws_cdk import Aws, RemovalPolicy
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_lambda as lambda_
 from aws_cdk import aws_logs as logs
+from aws_cdk import aws_sqs as sqs
 from aws_cdk import aws_stepfunctions as sfn
 from constructs import Construct
 
@@ -19,6 +20,7 @@ from infra.permissions.roles import anything_of, exact_role
 from quorumshift.names import Names
 
 _PLACEHOLDER = re.compile(r"\$\{([A-Za-z0-9]+)\}")
+_SEND_TOKEN = f"arn:{Aws.PARTITION}:states:::sqs:sendMessage.waitForTaskToken"
 
 
 class StateMachines(Construct):
@@ -30,24 +32,26 @@ class StateMachines(Construct):
         names: Names,
         definitions: Path,
         functions: Mapping[str, lambda_.Function],
+        waits: sqs.IQueue,
     ) -> None:
         super().__init__(scope, "Workflows")
-        self._functions = functions
+        arns = {state: function.function_arn for state, function in functions.items()}
+        self._values = {**arns, "Waits": waits.queue_url, "SendToken": _SEND_TOKEN}
+        self._grants = {state: allow("lambda:InvokeFunction", arn) for state, arn in arns.items()}
+        self._grants["Waits"] = allow("sqs:SendMessage", waits.queue_arn)
         self.deploy = self._machine("Deploy", names.deploy, definitions / "deploy.asl.json")
         self.handover = self._machine("Handover", names.handover, definitions / "handover.asl.json")
 
     def _machine(self, construct: str, name: str, file: Path) -> sfn.StateMachine:
         text = file.read_text(encoding="utf-8")
-        used = {state: self._functions[state] for state in sorted(set(_PLACEHOLDER.findall(text)))}
+        used = sorted(set(_PLACEHOLDER.findall(text)))
         return sfn.StateMachine(
             self,
             construct,
             state_machine_name=name,
             state_machine_type=sfn.StateMachineType.STANDARD,
             definition_body=sfn.DefinitionBody.from_string(text),
-            definition_substitutions={
-                state: function.function_arn for state, function in used.items()
-            },
+            definition_substitutions={key: self._values[key] for key in used},
             role=self._role(construct, name, used),
             tracing_enabled=True,
             logs=sfn.LogOptions(
@@ -66,12 +70,8 @@ class StateMachines(Construct):
             ),
         )
 
-    def _role(
-        self, construct: str, name: str, functions: Mapping[str, lambda_.Function]
-    ) -> iam.IRole:
-        statements = [
-            allow("lambda:InvokeFunction", function.function_arn) for function in functions.values()
-        ]
+    def _role(self, construct: str, name: str, used: list[str]) -> iam.IRole:
+        statements = [self._grants[key] for key in used if key in self._grants]
         statements += [allow(action, "*") for action in (*LOG_DELIVERY, *SAMPLED_TRACING)]
         return exact_role(
             self,

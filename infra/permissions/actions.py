@@ -54,6 +54,7 @@ WITHOUT_RESOURCE = frozenset(
         "elasticloadbalancing:DescribeRules",
         "elasticloadbalancing:DescribeTargetGroups",
         "elasticloadbalancing:DescribeTargetHealth",
+        "states:SendTaskSuccess",
         # For the logs of Step Functions.
         "logs:CreateLogDelivery",
         "logs:DeleteLogDelivery",

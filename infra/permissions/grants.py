@@ -129,6 +129,10 @@ class Arns:
         """The queue of undelivered events."""
         return self.stack.format_arn(service="sqs", resource=self.names.undelivered)
 
+    def waits(self) -> str:
+        """The queue of task tokens."""
+        return self.stack.format_arn(service="sqs", resource=self.names.waits)
+
     def log_streams(self, group: str) -> str:
         """The streams of a log group."""
         return self._arn("logs", "log-group", f"{group}:*", ArnFormat.COLON_RESOURCE_NAME)
@@ -227,6 +231,7 @@ def _resources(arns: Arns) -> dict[str, list[str]]:
         "logs:GetLogEvents": [arns.log_streams(evidence)],
         "logs:PutLogEvents": [arns.log_streams(evidence)],
         "sns:Publish": [arns.topic()],
+        "sqs:ReceiveMessage": [arns.waits()],
         "states:DescribeExecution": [arns.executions(arns.names.handover)],
         "states:ListExecutions": [arns.state_machine(arns.names.handover)],
         "states:RedriveExecution": [arns.executions(arns.names.handover)],

@@ -26,7 +26,6 @@ _REGISTER = "ECS requires it to register a revision with tags or roles"
 _SCALES = "Application Auto Scaling requires it from whoever registers a scalable target"
 _UNCHECKED = "finds out whether a new task, which has no health status yet, has a health check"
 _LETTERS = "Lambda itself keeps the events there that the function failed to handle"
-_DIES = "Lambda calls the watchdog when a hook has died; rehearsals kill two of the five hooks"
 _LOST = "has people been told of this lost quorum today?"
 _UNRECONCILED = "tells people that a vote cannot follow its task between deployments"
 _WAITS = "tells people that the way back is blocked; in no rehearsal that lasts long enough"
@@ -72,7 +71,6 @@ _RESTORES: Mapping[str, str] = dict.fromkeys(
     ),
     _RECORD,
 )
-_HOOK: Mapping[str, str] = {**_HEALTH, "lambda:InvokeFunction": _DIES}
 _MEASURES: Mapping[str, str] = dict.fromkeys(
     ("elasticloadbalancing:DescribeListeners", "elasticloadbalancing:DescribeTargetHealth"), _SERVES
 )
@@ -144,7 +142,7 @@ OWN: Mapping[str, Mapping[str, str]] = {
         **dict.fromkeys(READ_SECRET, _SNAPSHOT),
     },
     "PollDeployment": _LOCKS,
-    "VerifyOutcome": _CLEANS_UP,
+    "VerifyOutcome": {**_CLEANS_UP, **_LOCKS},
     "PollRollback": {
         **_HEALTH,
         "codedeploy:BatchGetDeployments": _WHOSE,
@@ -161,7 +159,7 @@ OWN: Mapping[str, Mapping[str, str]] = {
         "ecs:UpdateService": _SCALES,
     },
     "Observe": {"codedeploy:BatchGetDeployments": _ANOTHER},
-    "Act": _LISTS,
+    "Act": {"codedeploy:BatchGetDeployments": _WHOSE, "codedeploy:GetDeploymentTarget": _WHOSE},
     "Plan": {"sns:Publish": _WAITS},
     "AnswerSucceeded": {**_HEALTH, **_LISTS, "ecs:UntagResource": _LOCKED},
     "Conclude": {
@@ -172,10 +170,10 @@ OWN: Mapping[str, Mapping[str, str]] = {
         "logs:GetLogEvents": _LOST,
         "sns:Publish": _UNRECONCILED,
     },
-    "BeforeInstall": {**_HOOK, "ecs:UntagResource": _LOCKED},
-    "AfterInstall": {**_HOOK, **_LOCKS, "ecs:UpdateTaskProtection": _STRAY_VOTE},
+    "BeforeInstall": {**_HEALTH, "ecs:UntagResource": _LOCKED},
+    "AfterInstall": {**_HEALTH, **_LOCKS, "ecs:UpdateTaskProtection": _STRAY_VOTE},
     "AfterAllowTestTraffic": {
-        **_HOOK,
+        **_HEALTH,
         "logs:GetLogEvents": _APPROVAL,
         "sns:Publish": _APPROVAL,
     },

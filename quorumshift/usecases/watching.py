@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from typing import Any, TypeVar
 
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.observation import ClusterObservation
@@ -18,8 +20,9 @@ from quorumshift.domain.recovery.rollback import (
 from quorumshift.domain.rollout.answers import answers_that_count
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
 from quorumshift.domain.rollout.checks.own_checks import BETWEEN_STEPS, is_due
+from quorumshift.domain.rollout.event_budget import MOST_EARLY, seconds_saved
 from quorumshift.domain.rollout.poll import RolloutDecision, RolloutObservation, interpret
-from quorumshift.domain.rollout.rollout import HookResult, Progress, Rollout, StageStatus
+from quorumshift.domain.rollout.rollout import EndedBy, HookResult, Progress, Rollout, StageStatus
 from quorumshift.domain.shown import one_line
 from quorumshift.ports import (
     AlarmReader,
@@ -35,13 +38,33 @@ from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.overtaking import describe_owner
 from quorumshift.usecases.vote_locks import VoteLocks
 
+REASON_SECONDS = 5
+"""How long to wait for the reason of a hook's no: the event of the end is quicker than the log."""
+
 
 @dataclass(frozen=True, slots=True)
 class Pace:
-    """How long one wait lasts, and how long all of them may last together."""
+    """How long the waits between two looks last."""
 
     poll_seconds: int
+    """One of them, unless an event ends it."""
     deadline_seconds: int
+    """All of them together, at most."""
+    saved: int = 0
+    """By how many seconds an event has shortened the last one."""
+
+    @classmethod
+    def of(cls, state: Mapping[str, Any]) -> Pace:
+        """From the execution's data."""
+        poll = state["timing"]["pollSeconds"]
+        return cls(poll, state["timing"]["deadlineSeconds"], seconds_saved(state, poll))
+
+    def counted(self, before: _Look, missed: int) -> _Look:
+        """``before``, with the waits since then. ``missed``: how many looks have failed so far."""
+        waits = 1 + missed - before.missed
+        saved = self.saved if before.early < MOST_EARLY else 0
+        waited = before.waited + self.poll_seconds * waits - saved
+        return replace(before, waited=waited, missed=missed, early=before.early + bool(saved))
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +85,11 @@ class Undone:
     """The cluster, as it was last seen."""
     missed: int = 0
     """How many looks could not be made."""
+    early: int = 0
+    """How many came before their time, because of an event."""
+
+
+_Look = TypeVar("_Look", RolloutObservation, Undone)
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,12 +120,7 @@ class Watch:
         before = previous or RolloutObservation(
             self.clock.now(), 0, pace.deadline_seconds, Rollout(deployment, Progress.RUNNING)
         )
-        counted = replace(
-            before,
-            waited=before.waited + pace.poll_seconds * (1 + missed - before.missed),
-            missed=missed,
-            unseen="",
-        )
+        counted = replace(pace.counted(before, missed), unseen="")
         try:
             fresh = self._ask_own(self._gather(deployment, counted), before.checks)
             fresh = self.analysing.look(fresh) if self.analysing else fresh
@@ -122,10 +145,20 @@ class Watch:
             rollout=rollout,
             alarms=self.alarms.describe(),
             failures=failures,
-            checks=self.evidence.read(deployment),
+            checks=self._answers(rollout),
             cluster=cluster,
             verdict=assess(cluster, self.policy),
         )
+
+    def _answers(self, rollout: Rollout) -> tuple[HookResult, ...]:
+        """What the hooks have said, with the no that ended the rollout if it can be read soon."""
+        checks = self.evidence.read(rollout.id)
+        for _ in range(REASON_SECONDS if rollout.ended_by is EndedBy.CHECK else 0):
+            if any(check.refused for check in checks):
+                break
+            self.clock.sleep(1)
+            checks = self.evidence.read(rollout.id)
+        return checks
 
     def _ask_own(
         self, fresh: RolloutObservation, before: tuple[HookResult, ...]
@@ -156,8 +189,7 @@ class Watch:
         Raises ``RollbackFailed`` if a person has to look.
         """
         before = last or Undone(RollbackDecision.WAIT, "", 0, None, None, None)
-        waits = 1 + missed - before.missed
-        counted = replace(before, waited=before.waited + pace.poll_seconds * waits, missed=missed)
+        counted = pace.counted(before, missed)
         try:
             return self._undone(deployment, counted, pace)
         except Transient as error:
@@ -191,6 +223,7 @@ class Watch:
             rollout,
             seen.cluster,
             counted.missed,
+            counted.early,
         )
 
     def _keep_locks(self, seen: RolloutObservation) -> RolloutObservation:

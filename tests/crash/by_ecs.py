@@ -349,6 +349,7 @@ class OwnDeployments(Engine):
             answer: dict[str, Any] = process.value or unanswered
             status = answer["hookStatus"]
             if status == "SUCCEEDED":
+                self.tell()
                 return
             if status == "FAILED":
                 raise Over("Failed", HOOK_FAILED)

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from quorumshift.domain.description.choices import CODEDEPLOY
-from tests.crash.faults import APIS, Fault, Schedule, read, shuffled, tell
+from tests.crash.faults import APIS, EVENTS, Fault, Schedule, read, shuffled, tell
 from tests.crash.recording import Call, Recording, reads
 from tests.crash.world import Ran, World
 
@@ -41,10 +41,11 @@ PATHS = (
     "second@60",
     "skip@60",
     "replace@60",
+    "events@0",
 )
 """What leads where a run without a fault does not go: a commit that is built, an approval, the
 watchdog, the ways back with and without votes on green, a deployment that is refused, one that is
-skipped, one that takes the place of another."""
+skipped, one that takes the place of another, an execution that events wake."""
 RARE_PATHS = (
     "nospace@20+600",
     "stop:deployment@66 outage:raft@66+100",
@@ -117,7 +118,9 @@ def known_run(schedule: Schedule, size: int = 3, engine: str = CODEDEPLOY) -> Re
     """A run that begins as one with this schedule does."""
     path = schedule[:-1]
     if engine == CODEDEPLOY and path in map(read, PATHS):
-        return _made(path)
+        return _made(path, size)
+    if path and path[0].kind == EVENTS:
+        return _made(path[:1], size, engine)
     return plain(size, engine).recording
 
 
@@ -126,8 +129,8 @@ def _what(call: Call) -> tuple[str, str, str]:
 
 
 @functools.cache
-def _made(schedule: Schedule) -> Recording:
-    world = World(schedule)
+def _made(schedule: Schedule, size: int = 3, engine: str = CODEDEPLOY) -> Recording:
+    world = World(schedule, size, engine=engine)
     world.run()
     return world.recording()
 
@@ -172,9 +175,10 @@ def _moments(apart: float, engine: str) -> Iterator[float]:
 
 
 def seeded(seed: int, engine: str = CODEDEPLOY) -> Schedule:
-    """The schedule of a seed."""
+    """The schedule of a seed. In two of five, events arrive."""
     known = plain(engine=engine)
-    return shuffled(seed, len(known.calls), known.lasted)
+    events = (Fault(EVENTS, 0),) if seed % 5 < 2 else ()
+    return (*events, *shuffled(seed, len(known.calls), known.lasted))
 
 
 def size_of(seed: int) -> int:

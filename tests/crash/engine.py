@@ -73,6 +73,8 @@ class Engine:
     ) -> None:
         self.all: dict[str, Deployment] = {}
         self.rings: Callable[[], bool] = lambda: False
+        self.tell: Callable[[], None] = lambda: None
+        """Called when a hook has answered, and when a deployment has ended."""
         self.asks_again = True
         """Whether a hook is called again if Lambda was out of order."""
         self._hub = hub
@@ -135,8 +137,9 @@ class Engine:
             one.code, one.message = code, f"{code} was said"
             self._undo(one)
             one.status = status
-            return
-        one.status = "Succeeded"
+        else:
+            one.status = "Succeeded"
+        self.tell()
 
     def _roll_out(self, one: Deployment) -> None:
         service = self._service
@@ -177,6 +180,7 @@ class Engine:
                 one.late.append(question)
                 raise Over("Failed", HOOK_FAILED) from why
             raise
+        self.tell()
         if one.answers[question] != "Succeeded":
             raise Over("Failed", HOOK_FAILED)
         one.stages[stage] = "Succeeded"

@@ -71,6 +71,8 @@ BUILD = "build"
 """No fault: the first request names a commit, which is built first."""
 APPROVE = "approve"
 """No fault: a person must approve the first deployment, and does so from then on."""
+EVENTS = "events"
+"""No fault: from then on events wake the execution. Without it all of them are lost."""
 _LAST = ("freeze", "alarm", "silenced", "protect", "misled", "nospace")
 LONGEST_OUTAGE = 3 * 3600.0
 _TEXT = re.compile(
@@ -114,7 +116,7 @@ def read(text: str) -> Schedule:
 
 def _read(text: str) -> Fault:
     found = _TEXT.fullmatch(text)
-    known = (*CALLS, *DEEDS, BUILD, APPROVE, *(f"outage:{api}" for api in APIS))
+    known = (*CALLS, *DEEDS, BUILD, APPROVE, EVENTS, *(f"outage:{api}" for api in APIS))
     if found is None or found["kind"] not in known:
         raise ValueError(f"{text} is no fault: KIND@AT[+SECONDS][#WHICH], KIND one of {known}")
     at, seconds = float(found["at"]), float(found["seconds"] or 0)

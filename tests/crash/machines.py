@@ -14,7 +14,7 @@ from tests.crash.functions import Functions
 from tests.crash.hub import Hub, Process
 from tests.tasks.aws import SETTINGS
 from tests.workflows.event_costs import BOTH_ENDS
-from tests.workflows.interpreter import Copied, Ended, run, through_json
+from tests.workflows.interpreter import Copied, Ended, Listen, run, through_json, waits_for_token
 
 GOLDEN = Path(__file__).parents[2] / "workflows" / "golden"
 DEPLOY, HANDOVER = "deploy", "handover"
@@ -49,7 +49,9 @@ class Execution:
     @property
     def events(self) -> int:
         """Of its history (``tests/workflows/event_costs.py``), all tries of its tasks included."""
-        return BOTH_ENDS + 2 * len(self.states) + 3 * self.calls
+        states = definition(self.machine)["States"]
+        tokens = sum(waits_for_token(states[name]) for name in self.states)
+        return BOTH_ENDS + 2 * len(self.states) + 3 * self.calls + 4 * tokens
 
     @property
     def arn(self) -> str:
@@ -58,7 +60,8 @@ class Execution:
 
 
 class Machines:
-    """``changed`` is told of each end, as EventBridge would be. ``copied``: see the interpreter."""
+    """``changed`` is told of each end, as EventBridge would be. ``copied``, ``listen``: see the
+    interpreter."""
 
     def __init__(
         self,
@@ -66,12 +69,14 @@ class Machines:
         functions: Functions,
         changed: Callable[[Execution], None],
         copied: Copied = through_json,
+        listen: Listen | None = None,
     ) -> None:
         self.all: dict[str, Execution] = {}
         self._hub = hub
         self._functions = functions
         self._changed = changed
         self._copied = copied
+        self._listen = listen
 
     def start(self, machine: str, name: str, given: str) -> Execution | None:
         """Start one. The same name and input, while it runs, is the same execution; ``None``: the
@@ -123,7 +128,7 @@ class Machines:
                 one.calls += 1
                 return self._functions.call(state, payload)
 
-            return run(asl, data, call, context, sleep, begin, told, self._copied)
+            return run(asl, data, call, context, sleep, begin, told, self._copied, self._listen)
 
         def ended(process: Process) -> None:
             if process is not one.process or one.status != "RUNNING":

@@ -27,7 +27,7 @@ from tests.crash.by_ecs import OwnDeployments
 from tests.crash.calls import Calls, FaultyProbe, FaultyRaft
 from tests.crash.cluster import JumpingCluster
 from tests.crash.engine import Engine
-from tests.crash.faults import APPROVE, BUILD, Fault, Schedule
+from tests.crash.faults import APPROVE, BUILD, EVENTS, Fault, Schedule
 from tests.crash.functions import Functions
 from tests.crash.hub import Hub
 from tests.crash.invariants import REPAIRED_SECONDS, Watcher
@@ -36,11 +36,12 @@ from tests.crash.recording import Invocation, Recording
 from tests.crash.service import LOST, Service, Task
 from tests.crash.source import PROJECT, SOURCE
 from tests.crash.verdict import judge
+from tests.crash.waits import Waits
 from tests.tasks.aws import DEFINITION, SETTINGS
 from tests.workflows.interpreter import through_json
 
 BEGAN = 1_800_000_000.0
-SERVICE = replace(SETTINGS, poll_seconds=30, project=PROJECT)
+SERVICE = replace(SETTINGS, poll_seconds=30, deadline_minutes=180, project=PROJECT)
 FIRST = "one"
 APPROVES_SECONDS = 5.0
 """Between two tries of the person who approves."""
@@ -121,13 +122,19 @@ class World:
         if engine != CODEDEPLOY:
             own = OwnDeployments(self.hub, self.service, self.functions.start, engine)
         self.engine = own or Engine(self.hub, self.service, self._ask)
+        self.engine.tell = self._wake
+        self._wakes = False
+        waits = Waits(self.hub, lambda: self.calls.out("sqs"))
         self.machines = Machines(
             self.hub,
             self.functions,
             self._execution_changed,
             through_json if strict else lambda data: data,
+            waits.listen,
         )
         self.aws = Aws(self.hub, self.service, self.engine, self.machines)
+        self.aws.operations["sqs"] = {"receive_message": waits.receive}
+        self.aws.operations["stepfunctions"]["send_task_success"] = waits.succeed
         if own is not None:
             self.aws.operations["ecs"] |= own.operations()
             self.aws.operations["elbv2"]["describe_rules"] = own.rules
@@ -191,6 +198,10 @@ class World:
     def _ask(self, stage: str, event: dict[str, str]) -> None:
         self.functions.send(stage, event, lambda record: self.functions.send("Watchdog", record))
 
+    def _wake(self) -> None:
+        if self._wakes:
+            self.functions.start("Wake", {})
+
     def _task_changed(self, task: Task, status: str) -> None:
         self.hub.after(1, lambda: self.functions.send("Reconcile", {"source": "aws.ecs"}))
 
@@ -212,6 +223,8 @@ class World:
             self.functions.send("Watchdog", event)
         if one.machine == DEPLOY or one.status == "SUCCEEDED":
             self.functions.send("Reconcile", event)
+        if one.machine != DEPLOY:
+            self._wake()
 
     def _step(self, operation: str, whom: str, do: Callable[[], Any], sent: int = 0) -> Any:
         """A change that a function of ours makes. ``sent``: how many voters were up when it left:
@@ -242,6 +255,8 @@ class World:
             self.begin(kind, {} if kind == "second" else {"whenBusy": kind})
         elif kind == APPROVE:
             self._approve()
+        elif kind == EVENTS:
+            self._wakes = True
         elif kind == "scaleIn":
             least = min(3, self.size)
             if "DynamicScalingInSuspended" not in self.aws.suspended:

@@ -56,7 +56,7 @@ def test_refused_packets_are_logged(template: Template) -> None:
 
 
 def undelivered(template: Template) -> str:
-    (queue,) = template.of("AWS::SQS::Queue")
+    (queue,) = (one for one in template.of("AWS::SQS::Queue") if one.startswith("DeadLetters"))
     return queue
 
 
@@ -67,7 +67,9 @@ def test_undelivered_events_are_kept(template: Template) -> None:
         "MessageRetentionPeriod": 14 * 86400,
         "SqsManagedSseEnabled": True,
     }
-    rules = template.of("AWS::Events::Rule")
+    every = template.of("AWS::Events::Rule")
+    # A lost event that would only have woken an execution is no reason to wake a person.
+    rules = {name: rule for name, rule in every.items() if "-wake-" not in rule["Name"]}
     assert len(rules) == 6
     for name, rule in rules.items():
         for target in rule["Targets"]:

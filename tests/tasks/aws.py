@@ -52,7 +52,7 @@ SETTINGS = Settings(
     policy=Policy(stabilisation_seconds=2, settle_deadline_seconds=20),
     deployment_config="CodeDeployDefault.ECSLinear10PercentEvery1Minutes",
     poll_seconds=15,
-    deadline_minutes=180,
+    deadline_minutes=100,
     listener="arn:production",
     trial_path="/health",
     host="play.example.com",

@@ -64,7 +64,7 @@ def test_a_request_becomes_the_data_of_the_execution(aws: MemoryAws) -> None:
     assert "source" not in state["request"]
     assert state["execution"] == EXECUTION
     assert state["timing"]["pollSeconds"] == 15
-    assert state["timing"]["deadlineSeconds"] == 180 * 60
+    assert state["timing"]["deadlineSeconds"] == 100 * 60
 
 
 def test_a_long_deadline_polls_slower_to_stay_within_the_history(
@@ -96,9 +96,9 @@ def test_a_deployment_that_would_pass_its_deadline_is_refused(
 ) -> None:
     """It would be rolled back after hours, when most users are on green."""
     monkeypatch.setenv("QUORUMSHIFT_ENGINE", "ecs")
-    asked = {"deploymentConfig": "linear:10%/19m"}
-    assert validated(asked)["request"]["deploymentConfig"] == "linear:10%/19m"
-    with pytest.raises(InvalidRequest, match=r"takes 180 minutes .* leaves 175"):
+    asked = {"deploymentConfig": "linear:10%/10m"}
+    assert validated(asked)["request"]["deploymentConfig"] == "linear:10%/10m"
+    with pytest.raises(InvalidRequest, match=r"takes 180 minutes .* leaves 95"):
         validated({"deploymentConfig": "linear:10%/20m"})
 
 
@@ -360,7 +360,7 @@ def test_a_snapshot_is_saved_only_for_a_service_that_has_a_bucket(
 def test_baking_and_the_analysis_use_up_the_deadline_too(aws: MemoryAws) -> None:
     checks = (OwnCheck("paid", holds="green.n > 0"),)
     wired().settings = replace(SETTINGS, engine="ecs", bake_minutes=30, checks=checks)
-    with pytest.raises(InvalidRequest, match=f"leaves {175 - 30 - analysis_minutes(checks)}"):
+    with pytest.raises(InvalidRequest, match=f"leaves {95 - 30 - analysis_minutes(checks)}"):
         validated({"deploymentConfig": "linear:10%/20m"})
 
 

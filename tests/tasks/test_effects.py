@@ -21,10 +21,10 @@ from tests.tasks.conftest import in_memory
 from tests.tasks.effects import EFFECTS, Handler, effects
 
 FOLDER = Path(tasks.__file__).parent
-ELSEWHERE = ("slack", "after_allow_test_traffic", "keep", "save_snapshot")
+ELSEWHERE = ("slack", "after_allow_test_traffic", "keep", "save_snapshot", "wake")
 """Held against a server that takes webhooks (test_slack.py), one that is green (hooks/), a
-service over hours (tests/workflows/test_kept.py), and an etcd (tests/adapters/test_snapshots.py).
-"""
+service over hours (tests/workflows/test_kept.py), an etcd (tests/adapters/test_snapshots.py), and
+executions that wait (tests/rehearsal/test_waking.py)."""
 
 
 def changed(

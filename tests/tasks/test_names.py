@@ -9,11 +9,12 @@ from pathlib import Path
 import pytest
 
 from quorumshift.function_specs import PACKAGES
-from quorumshift.names import EVENT_HANDLERS, HOOKS, RECOVER, SLACK, module
+from quorumshift.names import EVENT_HANDLERS, HOOKS, RECOVER, SLACK, WAKE, module
 from quorumshift.states import DEPLOY, HANDOVER, tasks
+from tests.workflows.interpreter import type_of
 
 ROOT = Path(__file__).parents[2]
-OWN = (*EVENT_HANDLERS, RECOVER, SLACK)
+OWN = (*EVENT_HANDLERS, RECOVER, SLACK, WAKE)
 """Functions that belong to no state and no hook."""
 
 
@@ -44,5 +45,5 @@ def test_every_file_has_a_handler_and_says_which_state_it_is(name: str) -> None:
 def test_the_task_states_are_the_files(machine: str, names: tuple[str, ...]) -> None:
     text = (ROOT / "workflows" / "golden" / f"{machine}.asl.json").read_text()
     states = json.loads(text)["States"]
-    resources = {k: one["Resource"] for k, one in states.items() if one["Type"] == "Task"}
+    resources = {k: one["Resource"] for k, one in states.items() if type_of(one) == "Task"}
     assert resources == {name: f"${{{name}}}" for name in names}

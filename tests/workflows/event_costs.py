@@ -9,13 +9,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from tests.workflows.interpreter import waits_for_token
+
 BOTH_ENDS = 2
 """ExecutionStarted, and how it ended."""
 
 
 def cost(state: dict[str, Any], tries: int = 1) -> int:
     """Events of one stay: entered, exited (except for Fail), and for each of a task's
-    ``tries``: scheduled, started, and succeeded, failed or timed out."""
+    ``tries``: scheduled, started, and succeeded, failed or timed out. One that waits for a token is
+    also submitted."""
+    if waits_for_token(state):
+        return 6
     return {"Fail": 1, "Task": 2 + 3 * tries}.get(state["Type"], 2)
 
 
@@ -38,10 +43,12 @@ def dearest_round(states: dict[str, Any], start: str) -> int:
 
     def ways(name: str, passed: frozenset[str]) -> Iterator[int]:
         for there in following(states[name]):
+            unsent = waits_for_token(states[name]) and states[there]["Type"] == "Wait"
+            events = worst(states[name]) - unsent
             if there == start:
-                yield worst(states[name])
+                yield events
             elif there not in passed:
                 for rest in ways(there, passed | {there}):
-                    yield worst(states[name]) + rest
+                    yield events + rest
 
     return max(ways(start, frozenset({start})))

@@ -17,6 +17,7 @@ Call = Callable[[str, dict[str, Any]], Any]
 Sleep = Callable[[float], None]
 Entered = Callable[[str, Any], None]
 Copied = Callable[[Any], Any]
+Listen = Callable[[int], Any]
 MOST_STATES = 20_000
 
 
@@ -52,13 +53,15 @@ def run(
     begin: str = "",
     told: Entered = lambda name, state: None,
     copied: Copied = through_json,
+    listen: Listen | None = None,
 ) -> Ended:
     """Run an execution to its end.
 
     ``call(name, payload)`` runs the function of a task. What it raises is retried and caught by the
     name of its class. ``sleep`` gets the seconds of each pause; with jitter, the average.
     ``begin``: the first state, for a redrive. ``told``: called with each state and its input.
-    ``copied``: turns data into what the next state gets.
+    ``copied``: turns data into what the next state gets. ``listen(seconds)``: waits for a task
+    token, and returns what came with it, or ``None``; by default nothing comes.
     """
     name, state, entered = begin or definition["StartAt"], given, []
     for _ in range(MOST_STATES):
@@ -84,6 +87,9 @@ def run(
             taken = read(state, here.get("InputPath", "$"))
             made = _fill(here["Parameters"], taken, context) if "Parameters" in here else taken
             state = place(state, here.get("ResultPath", "$"), made)
+        elif waits_for_token(here):
+            name, state = _task(name, here, state, _waiting(here, listen or sleep), sleep, copied)
+            continue
         elif kind == "Task":
             name, state = _task(name, here, state, call, sleep, copied)
             continue
@@ -91,6 +97,29 @@ def run(
             raise NotImplementedError(kind)
         name = here["Next"]
     raise AssertionError(f"no end after {MOST_STATES} states: {entered[-12:]}")
+
+
+def waits_for_token(state: dict[str, Any]) -> bool:
+    """Whether it is a Task that runs no function."""
+    return state.get("Resource") == "${SendToken}"
+
+
+def type_of(state: dict[str, Any]) -> str:
+    """As ``quorumshift/states.py`` has it."""
+    return "Wait" if waits_for_token(state) else str(state["Type"])
+
+
+class _TimedOut(Exception):
+    asl = "States.Timeout"
+
+
+def _waiting(here: dict[str, Any], listen: Listen) -> Call:
+    def wait(name: str, state: dict[str, Any]) -> Any:
+        if (output := listen(read(state, here["TimeoutSecondsPath"]))) is None:
+            raise _TimedOut
+        return output
+
+    return wait
 
 
 def _task(

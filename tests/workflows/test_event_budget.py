@@ -17,6 +17,7 @@ from quorumshift.domain.rollout.event_budget import (
     EVENTS_A_MISSED_LOOK,
     EVENTS_A_RETRIED_LOOK,
     EVENTS_A_TURN,
+    MOST_EARLY,
     MOST_EVENTS,
     OTHER_EVENTS,
     SLOW_SECONDS,
@@ -26,15 +27,16 @@ from quorumshift.domain.rollout.event_budget import (
 from quorumshift.domain.rollout.failed_polls import MOST_FAILED
 from quorumshift.domain.rollout.room import ROOM_SECONDS
 from tests.workflows.event_costs import BOTH_ENDS, cost, dearest_round, following, worst
+from tests.workflows.interpreter import type_of
 from workflows.rendered import machine
 
 DEPLOY = machine("deploy")
 STATES: dict[str, Any] = DEPLOY["States"]
-WAITS = sorted(name for name, state in STATES.items() if state["Type"] == "Wait")
+WAITS = sorted(name for name in STATES if name.startswith("WaitFor"))
 COUNTING = {"CountFailedPoll", "CountFailedRollbackPoll"}
 SEEING = STATES | {name: {"Type": "Fail"} for name in COUNTING}
 SEEN = {name: dearest_round(SEEING, name) for name in WAITS}
-MISSED = {name: dearest_round(STATES, name) for name in ("WaitForDeployment", "WaitForRollback")}
+MISSED = {name: dearest_round(STATES, name) for name in COUNTING}
 LONGEST_MINUTES = 7200
 
 
@@ -59,8 +61,8 @@ def most_events(poll: int, room: int, build: int, deadline: int) -> int:
     rounds = {
         "WaitForRoom": math.ceil(room / poll),
         "WaitForBuild": math.ceil(build / poll),
-        "WaitForDeployment": math.ceil(deadline / poll),
-        "WaitForRollback": math.ceil(deadline / poll) + ATTEMPTS,
+        "WaitForDeployment": math.ceil(deadline / poll) + MOST_EARLY,
+        "WaitForRollback": math.ceil(deadline / poll) + MOST_EARLY + ATTEMPTS,
     }
     assert sorted(rounds) == WAITS
     once = sum(worst(state) for name, state in STATES.items() if name not in looped())
@@ -79,7 +81,7 @@ def paced(asked: int, room: int, build: int, deadline: int) -> int:
 def test_no_state_is_passed_again_but_after_a_wait() -> None:
     for name in looped():
         assert any(wait == name or wait in _reached(name) for wait in WAITS)
-    assert {name for name in looped() if STATES[name]["Type"] == "Task"} == {
+    assert {name for name in looped() if type_of(STATES[name]) == "Task"} == {
         "MakeRoom",
         "PollBuild",
         "PollDeployment",
@@ -116,13 +118,13 @@ def test_the_worst_build_rollout_and_rollback_fit_into_one_history(
 
 
 def test_the_defaults_are_as_fast_as_asked() -> None:
-    assert paced(15, 0, BUILD_DEADLINE_SECONDS, 180 * 60) == 15
-    assert paced(15, ROOM_SECONDS, 0, 180 * 60) == 15
+    assert paced(30, ROOM_SECONDS, BUILD_DEADLINE_SECONDS, 180 * 60) == 30
 
 
 def test_if_one_more_poll_does_not_fit_the_pause_grows() -> None:
     """The last poll of each loop comes after its deadline, and counts too."""
-    seconds = 7 * (MOST_EVENTS - OTHER_EVENTS - MOST_FAILED * sum(MISSED.values()) - 2)
+    more = MOST_FAILED * sum(MISSED.values()) + 2 * MOST_EARLY * EVENTS_A_LOOK
+    seconds = 7 * (MOST_EVENTS - OTHER_EVENTS - more - 2)
     assert pace(5, ((seconds, 1), (0, 1))) == 7
     assert pace(5, ((seconds, 1), (1, 1))) == 8
     assert pace(9, ((seconds, 1), (1, 1))) == 9

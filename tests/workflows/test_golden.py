@@ -11,6 +11,7 @@ import pytest
 
 from quorumshift.domain.request.request import KEYS, parse_request
 from tests.workflows.event_costs import following
+from tests.workflows.interpreter import type_of
 from workflows.rendered import GOLDEN, NAMES, machine
 
 ROOT = Path(__file__).parents[2]
@@ -93,7 +94,7 @@ def test_every_state_can_still_reach_an_end(name: str) -> None:
 def test_every_task_retries_transient_errors_and_catches_the_rest(
     of: str, name: str, state: dict[str, Any]
 ) -> None:
-    if state["Type"] != "Task":
+    if type_of(state) != "Task":
         return
     *passes, catch = state["Catch"]
     assert catch["ErrorEquals"] == ["States.ALL"]
@@ -187,7 +188,7 @@ def test_a_message_delays_a_deployment_by_at_most_a_minute(name: str) -> None:
     retries = [each["MaxAttempts"] for each in state["Retry"]]
     waits = sum(2**n for most in retries for n in range(most))
     assert state["TimeoutSeconds"] * (1 + sum(retries)) + waits <= 60
-    assert states("deploy")[state["Next"]]["Type"] == "Wait"
+    assert type_of(states("deploy")[state["Next"]]) == "Wait"
     assert state["Next"] == state["Catch"][0]["Next"]
 
 

@@ -11,6 +11,7 @@ import pytest
 from infra.packaging.packages import needs
 from quorumshift.function_specs import PACKAGES
 from quorumshift.states import DEPLOY, HANDOVER, STATES, State, StateType
+from tests.workflows.interpreter import type_of
 from workflows.rendered import machine
 
 ROOT = Path(__file__).parents[2]
@@ -29,7 +30,7 @@ LONGEST_DESCRIPTION = 256
 
 @pytest.mark.parametrize(("name", "states"), [("deploy", DEPLOY), ("handover", HANDOVER)])
 def test_the_table_lists_the_states_of_the_machine(name: str, states: tuple[State, ...]) -> None:
-    found = {key: (one["Type"], one["Comment"]) for key, one in machine(name)["States"].items()}
+    found = {key: (type_of(one), one["Comment"]) for key, one in machine(name)["States"].items()}
     assert found == {state.name: (state.type, state.comment) for state in states}
 
 

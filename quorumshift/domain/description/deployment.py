@@ -30,7 +30,7 @@ class Deployment:
     """How long blue stays after the traffic has moved."""
     bake_minutes: int = key(0, least=0, most=1440)
     """With ECS: how long the old tasks stay after the votes have left them, too."""
-    poll_seconds: int = key(15, least=5, most=300)
+    poll_seconds: int = key(30, least=5, most=300)
     """The time between two looks at the deployment."""
     deadline_minutes: int = key(180, least=10, most=7200)
     """After this time the deployment is stopped and rolled back."""

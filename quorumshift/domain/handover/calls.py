@@ -48,6 +48,7 @@ _ASK = Change("asks your own functions", ("lambda:InvokeFunction",))
 _LOCKS = Change(
     "locks and releases tasks", ("ecs:UpdateTaskProtection", "ecs:TagResource", "ecs:UntagResource")
 )
+_WAKE = ("sqs:ReceiveMessage", "states:SendTaskSuccess")
 _TELL = Change(
     "keeps evidence and tells people", ("logs:CreateLogStream", "logs:PutLogEvents", "sns:Publish")
 )
@@ -69,5 +70,6 @@ def changes(
         *[_ASK] * asks,
         _LOCKS,
         Change("moves the votes", ("states:StartExecution", *raft)),
+        Change("wakes itself for news", _WAKE if by_ecs else ("lambda:InvokeFunction", *_WAKE)),
         _TELL,
     )

@@ -12,7 +12,7 @@ from typing import Any
 
 from quorumshift.domain.messages.execution import Place
 from quorumshift.domain.messages.findings import findings
-from quorumshift.states import DEPLOYMENT, STATES
+from quorumshift.states import DEPLOYMENT, STATES, WAITS
 
 
 class EventType(StrEnum):
@@ -120,6 +120,8 @@ class Chronicle:
 
     def take(self, event: Event) -> list[News]:
         """Add one event, and return its news."""
+        if event.type is EventType.FAILED and self.state in WAITS:
+            return []  # no event has come, or none could: the next look follows anyway
         self._visit(event)
         found = [
             News(event.at, kind, " ".join(text.split()), data, self.chapter)

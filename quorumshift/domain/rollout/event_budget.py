@@ -10,16 +10,21 @@ allows.
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from quorumshift.domain.rollout.failed_polls import MOST_FAILED
 
 MOST_EVENTS = 25_000
-EVENTS_A_LOOK = 9
-"""One turn of a loop: Wait, poll and Choice have an entry and an exit each, and the poll is also
-scheduled, started, and succeeded."""
-EVENTS_A_MISSED_LOOK = EVENTS_A_LOOK + 2
-"""And the entry and exit of the state that counts it."""
+EVENTS_A_LOOK = 14
+"""One turn of a loop at its worst: the wait for an event fails (5), a plain pause takes its place
+(2), then the poll (5) and a Choice (2)."""
+EVENTS_A_MISSED_LOOK = 11
+"""The poll, the state that counts it, a Choice and a plain pause."""
+MOST_EARLY = 60
+"""So many waits of a loop may count as shorter than the others, because an event ended them. The
+most steps that traffic can take cause some 45 events. After that each wait counts in full, so that
+a flood of events reaches the deadline before the end of the history."""
 EVENTS_A_RETRIED_LOOK = 15
 """At a build, or at a deployment that makes room. Failed polls are not counted there. Instead, each
 is tried three times at most."""
@@ -28,6 +33,8 @@ OTHER_EVENTS = 2_000
 after its deadline."""
 MISSED_EVENTS = 2 * MOST_FAILED * EVENTS_A_MISSED_LOOK
 """For the polls of the rollout and of the rollback that may fail."""
+EARLY_EVENTS = 2 * MOST_EARLY * EVENTS_A_LOOK
+"""For their polls that come early."""
 
 
 EVENTS_A_TURN = 19
@@ -38,6 +45,16 @@ more."""
 SLOW_SECONDS = 5
 """The shortest pause after that. It slows down a handover that acts without progress, so that its
 own deadline ends it, with a reason, and not the length of its history."""
+
+
+def woken_after(seconds: float) -> dict[str, int]:
+    """The result of a wait that an event has ended."""
+    return {"seconds": max(0, round(seconds))}
+
+
+def seconds_saved(state: Mapping[str, Any], poll_seconds: int) -> int:
+    """By how much an event has shortened the last wait. ``state``: the execution's data."""
+    return max(0, poll_seconds - int(state.get("woken", {}).get("seconds", poll_seconds)))
 
 
 def least_pause(turns: int) -> int:
@@ -52,5 +69,5 @@ def pace(asked: int, loops: Sequence[tuple[int, int]]) -> int:
     last poll of a loop is the first one after its deadline.
     """
     last = sum(events for _, events in loops)
-    room = MOST_EVENTS - OTHER_EVENTS - MISSED_EVENTS - last
+    room = MOST_EVENTS - OTHER_EVENTS - MISSED_EVENTS - EARLY_EVENTS - last
     return max(asked, math.ceil(sum(seconds * events for seconds, events in loops) / room))

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Any
 
 MOST_FAILED = 240
-"""How many polls of a loop may fail: an hour's, at 15 seconds each. Then the deployment is stopped,
+"""How many polls of a loop may fail: two hours', at 30 s each. Then the deployment is stopped,
 or its rollback is given up. In that time no function of ours has run, so nothing could have been
 done earlier."""
 

@@ -91,6 +91,7 @@ class RolloutObservation:
     ``unseen``: why AWS could not be asked this time. If it is not empty, everything except ``at``
     and ``waited`` is from the look before.
     ``missed``: how many looks have failed so far (``domain/rollout/failed_polls.py``).
+    ``early``: how many looks came before their time, because of an event.
     ``renewed``: ``waited`` when the vote locks were last renewed.
     ``analysis``: of the metrics, while the team's checks compare some.
     """
@@ -110,6 +111,7 @@ class RolloutObservation:
     missed: int = 0
     renewed: int = 0
     analysis: Analysis | None = None
+    early: int = 0
 
 
 def interpret(

@@ -33,7 +33,7 @@ from quorumshift.domain.messages.findings import (
 )
 from quorumshift.report.node_names import Nodes
 from quorumshift.report.plan.path_table import step_text
-from quorumshift.states import ACT, DEPLOY, OBSERVE, PLAN, STATES, StateType
+from quorumshift.states import ACT, OBSERVE, PLAN, STATES, WAITS
 
 STAGES_SAY = {
     "BeforeInstall": "The Raft cluster is checked, and its votes are locked",
@@ -47,8 +47,6 @@ STAGES_SAY = {
 }
 """What happens at each stage of a deployment."""
 _VOTES_MOVE = "AfterAllowTraffic"
-_WAITS = {state.name for state in DEPLOY if state.type is StateType.WAIT}
-"""They end with the look before them, which the handover may have overtaken."""
 
 
 class Film:
@@ -82,7 +80,8 @@ class Film:
         if event.type is EventType.ENTERED and event.state in STATES:
             if not STATES[event.state].quiet:
                 self._add(event.at, says=_first_sentence(STATES[event.state].comment))
-        elif event.type is EventType.LEFT and event.document and event.state not in _WAITS:
+        # A wait ends with the look before it, which the handover may have overtaken.
+        elif event.type is EventType.LEFT and event.document and event.state not in WAITS:
             self._add(event.at, **self._deployment(event.document))
 
     def take_handover(self, event: Event) -> None:

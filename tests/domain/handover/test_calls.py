@@ -17,14 +17,15 @@ from tests.crash.world import World
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
 def test_a_commit_is_deployed_to_a_service_that_scales(engine: str) -> None:
-    world = World(read("build@0"), engine=engine)
+    world = World(read("build@0 events@0"), engine=engine)
     world.run()
     seen = next(one.value for one in world.functions.invocations if one.state == "Observe")
     found = look_ahead(
         look_from(seen).cluster, Colour.GREEN, dialect("etcd"), world.settings.policy
     )
     listed = changes(found.plan.path, by_ecs=engine == "ecs", builds=True, saves=False, asks=False)
-    assert {call.lower() for one in listed for call in one.calls} == {
+    by_lambda = set() if engine == "ecs" else {"lambda:invokefunction"}  # the hooks' destination
+    assert {call.lower() for one in listed for call in one.calls} == by_lambda | {
         f"{call.api}:{call.operation}".replace("_", "").replace("stepfunctions", "states")
         for call in world.calls.made
         if not reads(call.operation)

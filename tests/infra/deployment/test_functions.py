@@ -23,10 +23,21 @@ from quorumshift.function_specs import (
     SPECS_BY_ECS,
     action_of,
 )
-from quorumshift.names import EVENT_HANDLERS, HOOKS, KEEP, RECOVER, WATCHDOG, Names, module, snake
+from quorumshift.names import (
+    EVENT_HANDLERS,
+    HOOKS,
+    KEEP,
+    RECOVER,
+    WAKE,
+    WATCHDOG,
+    Names,
+    module,
+    snake,
+)
 from quorumshift.settings import Settings, evidence_group
 from tests.infra.template import Template, as_list
 from tests.synthesized import ETCD, ROOT
+from tests.workflows.interpreter import type_of
 
 NAMES = Names("sample")
 
@@ -43,7 +54,7 @@ def role(template: Template, state: str) -> str:
 
 def test_every_state_has_a_function_and_every_function_a_state(template: Template) -> None:
     assert set(functions(template)) == {NAMES.function(state) for state in FUNCTIONS}
-    assert len(FUNCTIONS) == 32
+    assert len(FUNCTIONS) == 33
 
 
 def test_every_handler_is_a_file_and_every_file_a_handler() -> None:
@@ -74,7 +85,7 @@ def test_a_function_names_its_handler_and_owns_its_logs(template: Template, stat
 def test_a_function_times_out_before_its_state(template: Template, name: str) -> None:
     text = (ROOT / "workflows" / "golden" / f"{name}.asl.json").read_text(encoding="utf-8")
     tasks = {
-        state: body for state, body in json.loads(text)["States"].items() if body["Type"] == "Task"
+        state: body for state, body in json.loads(text)["States"].items() if type_of(body) == "Task"
     }
     for state, body in tasks.items():
         assert functions(template)[NAMES.function(state)]["Timeout"] < body["TimeoutSeconds"], state
@@ -99,7 +110,8 @@ def test_no_two_functions_share_a_role(template: Template) -> None:
 def test_all_functions_read_the_same_settings(template: Template) -> None:
     environments = {
         json.dumps(each["Environment"]["Variables"], sort_keys=True)
-        for each in functions(template).values()
+        for name, each in functions(template).items()
+        if name != NAMES.function(WAKE)  # it also knows its queue
     }
     (environment,) = environments
     variables = {name: template.text(value) for name, value in json.loads(environment).items()}
@@ -166,7 +178,7 @@ def called_by_adapters() -> set[str]:
         name: name
         for name in (
             *("cloudwatch", "codebuild", "codedeploy", "ecr", "ecs", "logs"),
-            *("secretsmanager", "sns"),
+            *("secretsmanager", "sns", "sqs"),
         )
     }
     calls = re.compile(rf"\b(?:self\._|(?=cloudwatch\.))({'|'.join(services)})\.([a-z_]+)\b(?!\.)")
@@ -261,7 +273,7 @@ def test_the_watchdog_is_called_after_a_hook_has_died_three_times(
     watched = set()
     for each in configurations:
         name = logical_ids[template.target(each["FunctionName"])]["FunctionName"]
-        if name in {NAMES.function(state) for state in EVENT_HANDLERS}:
+        if name in {NAMES.function(state) for state in (*EVENT_HANDLERS, WAKE)}:
             continue
         watched.add(name)
         assert each["MaximumRetryAttempts"] == 2
@@ -269,11 +281,14 @@ def test_the_watchdog_is_called_after_a_hook_has_died_three_times(
         assert each["MaximumEventAgeInSeconds"] == 3600
         destination = each["DestinationConfig"]["OnFailure"]["Destination"]
         assert logical_ids[template.target(destination)]["FunctionName"] == "sample-watchdog"
+        destination = each["DestinationConfig"]["OnSuccess"]["Destination"]
+        assert logical_ids[template.target(destination)]["FunctionName"] == "sample-wake"
     assert watched == {NAMES.function(hook) for hook in HOOKS}
     for hook in HOOKS:
         granted = template.granted(role(template, hook))
         assert granted["lambda:InvokeFunction"] == [
-            "arn:aws:lambda:us-east-1:123456789012:function:sample-watchdog"
+            "arn:aws:lambda:us-east-1:123456789012:function:sample-wake",
+            "arn:aws:lambda:us-east-1:123456789012:function:sample-watchdog",
         ]
 
 

@@ -12,6 +12,7 @@ from quorumshift.names import Names
 from quorumshift.states import DEPLOY, HANDOVER, tasks
 from tests.infra.template import Template
 from tests.synthesized import ROOT
+from tests.workflows.interpreter import type_of
 
 GOLDEN = ROOT / "workflows" / "golden"
 NAMES = Names("sample")
@@ -44,25 +45,29 @@ def test_every_task_is_given_the_function_of_its_own_name(template: Template, na
     substitutions = {
         state: function_of(template, value)
         for state, value in properties["DefinitionSubstitutions"].items()
+        if state not in ("Waits", "SendToken")
     }
     assert substitutions == {state: NAMES.function(state) for state in MACHINES[name][0]}
     states = json.loads(properties["DefinitionString"])["States"]
     resources = {
-        state: body["Resource"] for state, body in states.items() if body["Type"] == "Task"
+        state: body["Resource"] for state, body in states.items() if type_of(body) == "Task"
     }
     assert resources == {state: f"${{{state}}}" for state in MACHINES[name][0]}
-    assert set(re.findall(r"\$\{(\w+)\}", properties["DefinitionString"])) == set(substitutions)
+    used = re.findall(r"\$\{(\w+)\}", properties["DefinitionString"])
+    assert set(used) == set(properties["DefinitionSubstitutions"])
 
 
 @pytest.mark.parametrize("name", MACHINES)
 def test_a_machine_may_only_call_its_own_functions(template: Template, name: str) -> None:
     properties = machine(template, name)
     granted = template.granted(template.target(properties["RoleArn"]))
-    expected = {
-        f"<{template.target(value)}.Arn>"
-        for value in properties["DefinitionSubstitutions"].values()
+    arns = {
+        key: f"<{template.target(value)}.Arn>"
+        for key, value in properties["DefinitionSubstitutions"].items()
+        if key != "SendToken"
     }
-    assert set(granted["lambda:InvokeFunction"]) == expected
+    assert granted.get("sqs:SendMessage", []) == ([arns.pop("Waits")] if "Waits" in arns else [])
+    assert set(granted["lambda:InvokeFunction"]) == set(arns.values())
 
 
 @pytest.mark.parametrize("name", MACHINES)

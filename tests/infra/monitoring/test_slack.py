@@ -26,7 +26,7 @@ def slack(template: Template) -> tuple[str, dict[str, Any]]:
 
 
 def queue(template: Template) -> str:
-    (found,) = template.of("AWS::SQS::Queue")
+    (found,) = (one for one in template.of("AWS::SQS::Queue") if one.startswith("DeadLetters"))
     return found
 
 

@@ -216,12 +216,12 @@ def test_the_deployment_group_waits_before_blue_ends(template: Template) -> None
     }
 
 
-def test_no_rule_forwards_events_of_codedeploy(
+def test_no_rule_forwards_events_to_people(
     template: Template,
 ) -> None:
     rules = template.of("AWS::Events::Rule").values()
-    sources = {source for each in rules for source in each["EventPattern"]["source"]}
-    assert sources == {"aws.ecs", "aws.states"}
+    targets = {template.target(target["Arn"]) for each in rules for target in each["Targets"]}
+    assert targets < set(template.of("AWS::Lambda::Function"))
     (policy,) = template.of("AWS::SNS::TopicPolicy").values()
     allowed = [
         statement["Principal"]

@@ -102,6 +102,8 @@ class Deeds:
         elif fault.deed is Deed.LOSE_TASK_BEFORE:
             self._victims.kill(self._victims.follower(), "a follower")
             self._victims.wait_for_its_successor()
+        elif fault.deed is Deed.DROP_EVENTS:
+            self._aws.events.drop()
         elif fault.deed is Deed.CRASH_HOOK:
             self._break_hook()
         elif fault.deed is Deed.SILENCE_HOOK:

@@ -119,6 +119,7 @@ _ENDS = {
     "slow-learner": Outcome.ROLLED_BACK,
     "degraded": Outcome.FAILED,
     "lost-task": Outcome.DEPLOYED,
+    "no-events": Outcome.DEPLOYED,
     "unapproved": Outcome.ROLLED_BACK,
     "hook-crash": Outcome.ROLLED_BACK,
     "hook-silent": Outcome.ROLLED_BACK,

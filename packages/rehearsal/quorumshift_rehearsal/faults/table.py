@@ -35,6 +35,7 @@ class Deed(StrEnum):
     NOTHING = "nothing"
     CUT_FOLLOWER_BEFORE = "cut a follower off from its peers before the deployment starts"
     LOSE_TASK_BEFORE = "kill a follower's task, and wait until the votes have followed"
+    DROP_EVENTS = "have AWS deliver no event"
     CRASH_HOOK = "make the Lambda of one hook raise"
     SILENCE_HOOK = "make a hook ask for more time again and again"
     KILL_HOOK = "kill the process of a hook's Lambda while it runs"
@@ -128,6 +129,7 @@ FAULTS = {
             blue_behaviour="relayed",
         ),
         Fault("lost-task", "a blue voter dies, and its vote is replaced", Deed.LOSE_TASK_BEFORE),
+        Fault("no-events", "AWS delivers no event", Deed.DROP_EVENTS),
         Fault("unapproved", "nobody approves the deployment", approval=True),
         Fault("hook-crash", "a hook's Lambda raises", Deed.CRASH_HOOK),
         Fault("hook-silent", "a hook never says yes or no", Deed.SILENCE_HOOK, engine=ECS),

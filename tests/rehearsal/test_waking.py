@@ -1,0 +1,82 @@
+"""The wait of ``deploy`` as it is rendered, and the adapter that ends it, on the embedded AWS."""
+
+from __future__ import annotations
+
+import json
+import uuid
+from typing import Any
+
+import pytest
+
+from awsstage.core.world import World
+from awsstage.testing.machines import Machines, ended, kinds, start
+from quorumshift.adapters.aws.stepfunctions import waits
+from quorumshift.adapters.aws.stepfunctions.history import read_event
+from quorumshift.adapters.clock import SystemClock
+from quorumshift.domain.messages.chronicle import Chronicle
+from quorumshift.usecases.watching import Pace
+from tests.rehearsal.fleet import until
+from tests.workflows.event_costs import BOTH_ENDS, cost
+from workflows.rendered import machine as rendered
+
+STATES = rendered("deploy")["States"]
+A_DAY = 86_400
+
+
+class Waiting:
+    """A machine that waits once, and its queue."""
+
+    def __init__(self, world: World, machine: Machines) -> None:
+        self.world, self.sqs = world, world.client("sqs")
+        name, hidden = uuid.uuid4().hex, {"VisibilityTimeout": "3600"}
+        self.queue = self.sqs.create_queue(QueueName=name, Attributes=hidden)["QueueUrl"]
+        self.waits = waits.Waits(self.sqs, world.client("stepfunctions"), self.queue, SystemClock())
+        text = json.dumps({one: STATES[one] for one in ("WaitForDeployment", "PauseForDeployment")})
+        text = text.replace("${SendToken}", "arn:aws:states:::sqs:sendMessage.waitForTaskToken")
+        states = json.loads(text.replace("${Waits}", self.queue))
+        self.machine = machine({**states, "PollDeployment": {"Type": "Succeed"}})
+
+    def begin(self, seconds: int) -> str:
+        timing = {"pollSeconds": seconds, "deadlineSeconds": A_DAY}
+        return start(self.world, self.machine, {"timing": timing})
+
+    def saved(self, execution: str) -> int:
+        """Wait for its end; by how many seconds the wait was shorter."""
+        return Pace.of(json.loads(ended(self.world, execution)["output"])).saved
+
+    def news(self, execution: str) -> list[str]:
+        steps: Any = self.world.client("stepfunctions")
+        events = map(read_event, steps.get_execution_history(executionArn=execution)["events"])
+        chronicle = Chronicle()
+        return [one.text for event in events if event for one in chronicle.take(event) if one.text]
+
+
+@pytest.fixture
+def waiting(world: World, machine: Machines, monkeypatch: pytest.MonkeyPatch) -> Waiting:
+    monkeypatch.setattr(waits, "NEXT_WAIT_SECONDS", 0)
+    return Waiting(world, machine)
+
+
+def test_without_an_event_it_ends_in_time_and_nobody_is_told_of_an_error(waiting: Waiting) -> None:
+    execution = waiting.begin(15)
+    assert waiting.saved(execution) == 0
+    assert waiting.news(execution) == ["WaitForDeployment", "PollDeployment"]
+    assert len(kinds(waiting.world, execution)) == BOTH_ENDS + cost(STATES["WaitForDeployment"]) + 2
+    assert not waiting.waits.wake()
+
+
+def test_an_event_ends_the_wait_behind_the_tokens_of_earlier_ones(waiting: Waiting) -> None:
+    for over in [waiting.begin(15) for _ in range(11)]:
+        ended(waiting.world, over)
+    execution = waiting.begin(A_DAY)
+    until(lambda: "TaskSubmitted" in kinds(waiting.world, execution))
+    assert waiting.waits.wake()
+    assert waiting.saved(execution) > A_DAY / 2
+
+
+def test_without_its_queue_it_pauses(waiting: Waiting) -> None:
+    waiting.sqs.delete_queue(QueueUrl=waiting.queue)
+    execution = waiting.begin(15)
+    assert waiting.saved(execution) == 0
+    assert waiting.news(execution) == ["WaitForDeployment", "PauseForDeployment", "PollDeployment"]
+    assert len(kinds(waiting.world, execution)) == BOTH_ENDS + 5 + 2 + 2
