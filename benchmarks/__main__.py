@@ -20,6 +20,7 @@ from pathlib import Path
 from benchmarks import (
     between,
     browser,
+    calls,
     faults,
     gate,
     handover,
@@ -169,6 +170,11 @@ def gates(_options: argparse.Namespace) -> Section:
     return gate.measure("make bench ARGS='--only gate'")
 
 
+def calls_of_aws(_options: argparse.Namespace) -> Section:
+    """How often a deployment calls AWS, and how soon it notices news."""
+    return calls.measure("make bench ARGS='--only calls'")
+
+
 def handovers(options: argparse.Namespace) -> Section:
     """The product against the bare script and against killed leaders, in one run."""
     counts = {
@@ -273,6 +279,7 @@ SECTIONS = {
     "rehearse": rehearsals,
     "fresh": fresh,
     "gate": gates,
+    "calls": calls_of_aws,
     "planner": plans,
     "verify": observations,
     "browser": pages,

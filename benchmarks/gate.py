@@ -3,10 +3,12 @@ installed, one after the other."""
 
 from __future__ import annotations
 
+import contextlib
 import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from xml.etree import ElementTree
@@ -60,13 +62,21 @@ def measure(command: str) -> page.Section:
     return page.Section(text, tuple(said for said, wrong in missed.items() if wrong))
 
 
-def run(build: str) -> Gate:
-    """The gate of one build; its tests may fail."""
+@contextlib.contextmanager
+def checked_out(build: str) -> Iterator[Path]:
+    """A clone at this commit, with everything installed."""
     with tempfile.TemporaryDirectory(prefix="quorumshift-gate-") as folder:
-        clone, report = Path(folder) / "clone", Path(folder) / "report.xml"
+        clone = Path(folder) / "clone"
         subprocess.run(["git", "clone", "-q", str(page.ROOT), str(clone)], check=True)
         subprocess.run(["git", "checkout", "-q", build], cwd=clone, check=True)
         subprocess.run(["scripts/setup.sh", *GROUPS], cwd=clone, check=True)
+        yield clone
+
+
+def run(build: str) -> Gate:
+    """The gate of one build; its tests may fail."""
+    with checked_out(build) as clone:
+        report = clone.with_name("report.xml")
         print(f"make test at {build}", file=sys.stderr, flush=True)
         began = time.monotonic()
         subprocess.run(
