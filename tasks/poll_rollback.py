@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.data import from_json, to_json
@@ -18,5 +19,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     pace = Pace.of(event)
     last = from_json(Undone, event["rollback"]) if event.get("rollback") else None
+    if last is None:  # no wait comes before the first look
+        pace = replace(pace, saved=pace.poll_seconds)
     watch, missed = wiring().watch, failed_polls(event, OF_ROLLBACK)
     return dict(to_json(watch.look_at_rollback(event["deployment"]["id"], last, pace, missed)))

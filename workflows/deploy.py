@@ -155,7 +155,7 @@ def _follow_rollback(machine: sdk.Machine) -> None:
     machine.chain("StopDeployment", "DidItSucceed")
     machine.when("DidItSucceed", "$.stop.progress", "succeeded", "VerifyOutcome")
     machine.otherwise("DidItSucceed", "NotifyRollingBack")
-    machine.chain("NotifyRollingBack", "WaitForRollback")
+    machine.chain("NotifyRollingBack", "PollRollback")  # at once: votes may have to go home
     machine.wait_before("PollRollback", "WaitForRollback", "PauseForRollback")
     machine.chain("PollRollback", "IsItUndone")
     machine.when("IsItUndone", "$.rollback.decision", "done", "VerifyRollback")
@@ -183,6 +183,6 @@ def _catch_failures(machine: sdk.Machine) -> None:
     machine.catch(after, "NotifyFailed")
     machine.catch_quietly("NotifyStarted", "WaitForDeployment")
     machine.catch_quietly("NotifySucceeded", "Deployed")
-    machine.catch_quietly("NotifyRollingBack", "WaitForRollback")
+    machine.catch_quietly("NotifyRollingBack", "PollRollback")
     machine.catch_quietly("NotifyRolledBack", "RolledBack")
     machine.catch_quietly("NotifyFailed", "FailedUnheard")

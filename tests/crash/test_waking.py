@@ -36,10 +36,21 @@ def test_a_wait_that_was_ended_counts_as_long_as_it_lasted() -> None:
 def test_a_rollback_ends_sooner_with_events() -> None:
     woken, polled = (ran(f"{events} stop:deployment@66").first for events in ("events@0", ""))
     assert woken.state == polled.state == "RolledBack"
-    assert (woken.stopped or 0) + 20 < (polled.stopped or 0)
+    assert (woken.stopped or 0) + 15 < (polled.stopped or 0)
 
 
 def test_without_the_queue_the_execution_pauses_as_long() -> None:
     one = ran("events@0 outage:all@20+120").first
     assert one.state == "Deployed"
     assert 1 <= one.states.count("PauseForDeployment") <= 120 / 30
+
+
+def test_after_a_stop_the_votes_are_called_home_without_a_wait() -> None:
+    handed_over = next(
+        one for one in ran("events@0").machines.all.values() if one.state == "HandedOver"
+    )
+    stopped = (handed_over.stopped or 0) + 2
+    world = ran(f"events@0 stop:deployment@{stopped - World.began:.1f}")
+    back = min(one.started for one in world.machines.all.values() if one.started > stopped)
+    assert back - stopped < 3
+    assert world.first.data["rollback"]["waited"] < (world.first.stopped or 0) - stopped

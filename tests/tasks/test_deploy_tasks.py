@@ -268,7 +268,7 @@ def test_a_rollback_calls_green_votes_home_and_then_waits_for_its_end(aws: Memor
     for address in ("g1", "g2", "g3"):
         aws.service.kill(address)
     state["rollback"] = poll_rollback.handler(state, None)
-    assert (state["rollback"]["decision"], state["rollback"]["waited"]) == ("done", 30)
+    assert (state["rollback"]["decision"], state["rollback"]["waited"]) == ("done", 15)
     aws.description = MARKED
     state["observation"] = poll_deployment.handler(state, None)
     state["outcome"] = verify_rollback.handler(state, None)

@@ -176,7 +176,7 @@ def test_every_failure_leads_to_the_right_state() -> None:
     after = ("VerifyOutcome", "StopDeployment", "PollRollback", "VerifyRollback")
     assert {leads[name] for name in after} == {"NotifyFailed"}
     assert leads["NotifyStarted"] == "WaitForDeployment"
-    assert leads["NotifyRollingBack"] == "WaitForRollback"
+    assert leads["NotifyRollingBack"] == "PollRollback"
     assert leads["NotifySucceeded"] == "Deployed"
     assert leads["NotifyRolledBack"] == "RolledBack"
     assert leads["NotifyFailed"] == "FailedUnheard"
@@ -188,7 +188,7 @@ def test_a_message_delays_a_deployment_by_at_most_a_minute(name: str) -> None:
     retries = [each["MaxAttempts"] for each in state["Retry"]]
     waits = sum(2**n for most in retries for n in range(most))
     assert state["TimeoutSeconds"] * (1 + sum(retries)) + waits <= 60
-    assert type_of(states("deploy")[state["Next"]]) == "Wait"
+    assert state["Next"] in ("WaitForDeployment", "PollRollback")
     assert state["Next"] == state["Catch"][0]["Next"]
 
 

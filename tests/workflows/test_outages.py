@@ -111,7 +111,7 @@ def test_failed_polls_of_the_rollout_do_not_count_for_the_rollback(aws: MemoryAw
     ended = execute("deploy", {}, meddle)
     assert ended.at == "RolledBack"
     assert ended.states.count("PollDeployment") == MOST_FAILED
-    assert ended.state["rollback"]["waited"] == 20 * 15
+    assert ended.state["rollback"]["waited"] == 19 * 15
 
 
 @pytest.mark.parametrize("both", [False, True])
@@ -129,7 +129,7 @@ def test_the_cause_is_that_of_the_last_poll_that_failed(aws: MemoryAws, both: bo
     ended = execute("deploy", {}, meddle)
     assert ended.at == ("Failed" if both else "RolledBack")
     assert ("exit status 139" if both else "exit status 137") in ended.cause
-    assert ended.states.count("PollRollback") == (MOST_FAILED if both else 1)
+    assert ended.states.count("PollRollback") == (MOST_FAILED if both else 2)
 
 
 def test_a_rollback_is_followed_through_an_outage(aws: MemoryAws) -> None:
@@ -147,7 +147,7 @@ def test_a_rollback_is_followed_through_an_outage(aws: MemoryAws) -> None:
 
     ended = execute("deploy", {}, meddle)
     assert ended.at == "RolledBack"
-    assert ended.state["rollback"]["waited"] == 16 * 15
+    assert ended.state["rollback"]["waited"] == 15 * 15
 
 
 @pytest.mark.parametrize("state", ["StopDeployment", "VerifyRollback"])

@@ -12,6 +12,8 @@ from quorumshift.domain.cluster.reading import claimants
 from quorumshift.domain.handover.locks import unneeded_locks
 from quorumshift.domain.rollout.rollout import Progress, Rollout
 
+APPEARS = 10
+"""Seconds after which a rollback that the engine has started can be seen."""
 GRACE = 300
 """Seconds in which the engine must start the rollback, or remove green without one."""
 
@@ -146,7 +148,7 @@ def left_behind(cluster: ClusterObservation, policy: Policy) -> bool:
 def _after_the_stop(seen: RollbackObservation) -> RollbackAssessment:
     green = [node.address for node in seen.cluster.nodes if node.colour is Colour.GREEN]
     if seen.undo is None:
-        if not green:
+        if not green and seen.waited >= APPEARS:
             return RollbackAssessment(
                 RollbackDecision.DONE, "no green task is left, and nothing had to be rolled back"
             )
