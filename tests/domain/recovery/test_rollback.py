@@ -52,6 +52,8 @@ ALONE = replace(STOPPED, undone_by=None)
         ({"undo": replace(UNDONE, progress=Progress.FAILED)}, "failed", "d-2 ended failed"),
         ({"rollout": replace(STOPPED, progress=Progress.RUNNING)}, "wait", "being stopped"),
         ({"rollout": ALONE, "undo": None}, "done", "nothing had to be rolled back"),
+        ({"rollout": ALONE, "undo": None, "waited": 10}, "done", "nothing had to be rolled back"),
+        ({"rollout": ALONE, "undo": None, "waited": 9}, "wait", "not started the rollback yet"),
         (
             {"rollout": replace(ALONE, replaced_by="d-3"), "cluster": cluster(green=GREEN)},
             "done",
