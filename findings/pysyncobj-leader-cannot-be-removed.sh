@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # PySyncObj 0.3.17, with dynamicMembershipChange.
-# The leader of a cluster cannot be removed: each node denies it, the leader too, and there is no call
-# that moves the leadership first. So a cluster whose nodes are replaced one by one has to end its
-# leader, and to wait for an election. A follower can be removed, and is never told: it goes on naming
+# The leader of a cluster cannot be removed: each node denies it, the leader too. So a cluster whose
+# nodes are replaced one by one has to move leadership first (transferLeadership), or to end its
+# leader and wait for an election. A follower can be removed, and is never told: it goes on naming
 # the leader, and counts as many partners as before.
 # Seen: REQUEST_DENIED from all three for the leader, SUCCESS for a follower, which then still counts
 # two partners while the others count one.
