@@ -5,7 +5,7 @@ info:
   summary: What quorumshift asks of the nodes of a service with `raft.dialect = "http"`.
   description: |
     Every node serves these five calls on `raft.port`. `docs/your-own-raft.md` explains how to write them, and
-    `quorumshift raft check` tests them.
+    `quorumshift raft check` tests them. Two may be missing, if `raft.without` says so: `promote` and `transfer`.
 
     Any voter may be asked for a change. A node that cannot make it says 421, and another one is asked.
     Every change may be repeated: what is already so is a success. Answer within 0.9 seconds. If a change takes longer,
@@ -35,6 +35,7 @@ paths:
       summary: Make the node at this address a learner.
       description: |
         A learner gets the log and has no vote. The id in the member list must be the one that the node itself tells.
+        A Raft without learners makes the node a voter at once.
       requestBody:
         required: true
         content:
@@ -66,7 +67,8 @@ paths:
       operationId: remove
       summary: Remove a member.
       description: |
-        A member that is not there any more counts as removed. The leader is never removed: leadership moves first.
+        A member that is not there any more counts as removed. The leader is never removed: leadership moves first,
+        or its task is ended.
       responses: *changes
   /raft/leader:
     post:

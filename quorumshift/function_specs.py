@@ -409,6 +409,8 @@ COMPARE_METRICS = {"PollDeployment": _ANALYSE, HOOKS[-1]: _READ_EVIDENCE}
 last hook waits for its yes."""
 COMPARE_METRICS_BY_ECS = {name: _translated(more) for name, more in COMPARE_METRICS.items()}
 """The same for a service that ECS itself deploys."""
+END_THE_LEADER = {"Act": ("ecs:StopTask",)}
+"""Function → its further actions if the Raft cannot move leadership."""
 SLACK_SPEC = FunctionSpec(
     # It runs outside the VPC, because it must reach the internet. Its secret is not the one that
     # READ_SECRET is for, so infra/deployment/functions.py grants it.

@@ -82,6 +82,8 @@ class Settings:
     """Accepts WebSockets; empty: the service has none."""
     dialect: str = _described("raft.dialect")
     """The Raft that the service speaks."""
+    raft_without: tuple[str, ...] = _described("raft.without", ())
+    """What it lacks; written with spaces between them."""
     raft_port: int = _described("raft.port")
     """Where a node is asked."""
     raft_peer_port: int = _described("raft.peer_port", ETCD_PEER_PORT)

@@ -155,7 +155,7 @@ class Wiring:
         """What the service's kind of Raft can do."""
         from quorumshift.adapters.raft.dialects import dialect
 
-        return dialect(self.settings.dialect)
+        return dialect(self.settings.dialect, self.settings.raft_without)
 
     @functools.cached_property
     def registry(self) -> NodeRegistry | None:
@@ -349,10 +349,17 @@ class Wiring:
     @functools.cached_property
     def handover(self) -> Handover:
         """The turns of the handover."""
+        from quorumshift.adapters.aws.ecs.service_size import EcsServiceSize
         from quorumshift.usecases.handover import Handover
 
         return Handover(
-            self.observer, self.raft, self.locks, self.deployments, self.clock, self.policy
+            self.observer,
+            self.raft,
+            self.locks,
+            self.deployments,
+            self.clock,
+            self.policy,
+            end_task=EcsServiceSize(*self._which).stop,
         )
 
     @functools.cached_property

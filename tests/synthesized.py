@@ -34,6 +34,7 @@ SECURED = {
     "raft.secret": "sample/etcd",
     "service.health_path": "/health?serializable=true&exclude=NOSPACE",
 }
+WITHOUT_TRANSFER = {"raft.dialect": "http", "raft.without": ["transfer"]}
 BY_ECS = {"deployment.engine": "ecs"}
 MOVED = {**BY_ECS, "deployment.moved_from_codedeploy": True}
 SLOWLY = {
@@ -83,6 +84,7 @@ def _described() -> list[Described]:
         (ETCD, {**MOVED, **ADOPTS_EVERYTHING}),
         *((ETCD, {**BY_ECS, **more}) for more in (SCALING, OWN, SLOWLY)),
         (ETCD, OWN),
+        (ETCD, WITHOUT_TRANSFER),
     ]
 
 

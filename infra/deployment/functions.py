@@ -25,13 +25,14 @@ from infra.permissions.roles import exact_role
 from infra.shared_resources import NetworkResources
 from quorumshift import bundle
 from quorumshift.config import Configuration
-from quorumshift.domain.description.choices import CODEDEPLOY
+from quorumshift.domain.description.choices import CODEDEPLOY, TRANSFER
 from quorumshift.domain.recovery.keeper import EVERY_SECONDS
 from quorumshift.function_specs import (
     ASK_OWN_CHECKS,
     ASK_OWN_CHECKS_BY_ECS,
     COMPARE_METRICS,
     COMPARE_METRICS_BY_ECS,
+    END_THE_LEADER,
     FIND_DEFAULT_RULES,
     READ_SECRET,
     SLACK_SPEC,
@@ -109,7 +110,7 @@ class _Shared:
     ``answered_later``: whether the hooks are answered by a call, and not by what they return.
     ``checking``: the functions that ask the team's own checks.
     ``checks``: the functions that those checks name.
-    ``comparing``: function → more actions, for checks that compare metrics.
+    ``further``: function → more actions, which only some services need.
     """
 
     names: Names
@@ -129,7 +130,7 @@ class _Shared:
     answered_later: bool
     checking: tuple[str, ...]
     checks: tuple[str, ...]
-    comparing: Mapping[str, tuple[str, ...]]
+    further: Mapping[str, tuple[str, ...]]
 
 
 class Functions(Construct):
@@ -159,6 +160,7 @@ class Functions(Construct):
         by_codedeploy = configuration.deployment.engine == CODEDEPLOY
         asking = ASK_OWN_CHECKS if by_codedeploy else ASK_OWN_CHECKS_BY_ECS
         comparing = COMPARE_METRICS if by_codedeploy else COMPARE_METRICS_BY_ECS
+        ending = END_THE_LEADER if TRANSFER in configuration.raft.without else {}
         common = _Shared(
             names,
             grants,
@@ -180,7 +182,7 @@ class Functions(Construct):
             by_codedeploy,
             asking if configuration.checks else (),
             configuration.functions_of_checks,
-            comparing if configuration.compares_metrics else {},
+            {**(comparing if configuration.compares_metrics else {}), **ending},
         )
         specs = SPECS if common.answered_later else SPECS_BY_ECS
         specs = (*specs, SLACK_SPEC) if common.webhook else specs
@@ -263,7 +265,7 @@ class Functions(Construct):
 
     def _role(self, spec: FunctionSpec, group: str, common: _Shared) -> iam.IRole:
         arns = common.grants.arns
-        actions = [*spec.actions, *TRACING, *common.comparing.get(spec.name, ())]
+        actions = [*spec.actions, *TRACING, *common.further.get(spec.name, ())]
         if spec.reaches_nodes:
             actions += (*NETWORK_INTERFACES, *common.of_nodes)
         if spec.name in common.checking:

@@ -22,7 +22,7 @@ class Cluster:
         raft = service.configuration.raft
         self._function = service.observe
         self.policy = raft.policy
-        self.dialect = dialect(raft.dialect)
+        self.dialect = dialect(raft.dialect, raft.without)
 
     def look(self, deployment: str | None) -> Look:
         """One look. Raises ``ObservationFailed``."""

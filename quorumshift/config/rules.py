@@ -196,6 +196,8 @@ def _check_access(configuration: Configuration, origin: Origin) -> None:
         origin.refuse("raft.snapshot_days", f'needs raft.dialect = "etcd": {why}')
     if raft.grpc and raft.dialect != "etcd":
         origin.refuse("raft.grpc", 'needs raft.dialect = "etcd": the others have no choice')
+    if raft.without and raft.dialect != "http":
+        origin.refuse("raft.without", 'needs raft.dialect = "http": what the others can is known')
     if raft.dialect == "snaketron":
         for name, given in (("tls", raft.tls != TLS_OFF), ("secret", raft.secret)):
             if given:

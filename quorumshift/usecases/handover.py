@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.health import Decision
@@ -12,7 +13,7 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.guard import termination_guard
 from quorumshift.domain.handover.planned import Planned, StepResult
-from quorumshift.domain.handover.steps import Step, StepKind
+from quorumshift.domain.handover.steps import OF_ECS, Step, StepKind
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
 from quorumshift.domain.rollout.rollout import WAS_STOPPED, HookResult, Progress
 from quorumshift.domain.wording import comma_list
@@ -28,6 +29,8 @@ TRY_EVERY_SECONDS = 0.25
 """The pause between two tries."""
 _MAY_BE_EARLY = (StepKind.ADMIT, StepKind.PROMOTE, StepKind.REMOVE)
 """The steps that Raft may refuse only because they come too early."""
+_WHY_ENDED = "quorumshift: it leads a Raft that cannot move leadership, and has to leave"
+"""What ECS shows as the reason."""
 FRESH_SECONDS = 1.0
 """How old the look may be on which blue is told that it may end."""
 
@@ -47,7 +50,7 @@ class LastLook:
 
 
 class Handover:
-    """One instance for a service."""
+    """One instance for a service. ``end_task``: see ``ports.ServiceSize.stop``."""
 
     def __init__(
         self,
@@ -57,7 +60,10 @@ class Handover:
         deployments: DeploymentReader,
         clock: Clock,
         policy: Policy,
+        *,
+        end_task: Callable[[str, str], None],
     ) -> None:
+        self._end_task = end_task
         self._observer = observer
         self._raft = raft
         self._locks = locks
@@ -93,14 +99,14 @@ class Handover:
             return StepResult(changed)
         deadline = self._clock.now() + (PATIENCE_SECONDS if step.kind in _MAY_BE_EARLY else 0)
         while True:
-            if silent := self._silent(step, seen):
+            if silent := self._silent(step, seen, admits_voter=planned.plan.admits_voter):
                 return StepResult(f"{comma_list(silent)} answered before, and does not answer now")
             try:
                 self._do(step, _via(seen, planned.asked_before))
             except ChangeRefused as error:
                 return StepResult(str(error))
             except Transient as error:
-                if step.kind in (StepKind.LOCK, StepKind.RELEASE):
+                if step.kind in OF_ECS:
                     raise
                 if self._clock.now() >= deadline:
                     return StepResult(str(error))
@@ -123,12 +129,12 @@ class Handover:
             return f"since the look {deployment} has ended: {rollout.progress.value}"
         return None
 
-    def _silent(self, step: Step, seen: ClusterObservation) -> list[str]:
-        """If the step gives up a vote or a lock: the voters that answered when it was planned, and
-        do not answer now. Without them it might be one vote too many."""
-        given_up = (
-            seen.node(step.address) if step.kind in (StepKind.REMOVE, StepKind.RELEASE) else None
-        )
+    def _silent(self, step: Step, seen: ClusterObservation, *, admits_voter: bool) -> list[str]:
+        """If the step gives up a vote or a lock, or adds a vote that does not count yet: the voters
+        that answered when it was planned, and do not answer now. Without them it might be one vote
+        too many."""
+        weakens = admits_voter or step.kind in (StepKind.REMOVE, StepKind.RELEASE, StepKind.END)
+        given_up = seen.node(step.address) if weakens else None
         if given_up is None or (step.kind is StepKind.REMOVE and given_up.report is None):
             return []
         others = [
@@ -166,6 +172,8 @@ class Handover:
     def _do(self, step: Step, via: list[str]) -> None:
         if step.kind in (StepKind.LOCK, StepKind.RELEASE):
             self._locks.apply(step)
+        elif step.kind is StepKind.END:
+            self._end_task(str(step.task).rpartition("/")[2], _WHY_ENDED)
         elif step.kind is StepKind.ADMIT:
             self._raft.admit(step.address, via)
         elif step.raft_id is None:

@@ -215,3 +215,11 @@ def test_urls_that_cannot_be_used(
 ) -> None:
     assert main(["raft", "check", *nodes]) == 2
     assert said in capsys.readouterr().err
+
+
+def test_three_voters_are_too_few_without_learners(
+    capsys: pytest.CaptureFixture[str], cluster: Ticking
+) -> None:
+    code, found = checked(capsys, cluster, "--without", "learners")
+    assert code == 4
+    assert "Run at least 4 tasks" in found["handover"][1]

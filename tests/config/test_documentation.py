@@ -113,6 +113,7 @@ EXAMPLES = {
     r".*secret": (["orders/db", SECRET], [FUNCTION, "db#password"]),
     r"raft\.tls_name|.*\.host|.*dns_name": (["orders.example.com"], ["https://example.com"]),
     r"raft\.voters": (["odd", "1", "9"], ["even", "0", "10"]),
+    r"raft\.without": (["learners", "transfer"], ["removal"]),
     r"database\.region": (["eu-west-1"], ["a" * 51]),
     r"database\.environment": (["host", "port", "username", "password", "dbname"], ["user"]),
     r"adopt\.vpc": ([f"vpc-0{ID}", "vpc-1a2b3c4d"], [f"sg-0{ID}"]),

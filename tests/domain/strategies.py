@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from hypothesis import strategies as st
 
 from quorumshift.domain.cluster.observation import (
@@ -16,6 +18,10 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.policy import Dialect, Policy
 
 ETCD = Dialect("etcd", 1, leadership_transfer=True, removal=True, joins_need_every_voter=True)
+NO_LEARNERS = replace(ETCD, name="http", learners_at_a_time=0)
+NO_TRANSFER = replace(ETCD, name="http", leadership_transfer=False)
+NEITHER = replace(NO_LEARNERS, leadership_transfer=False)
+LACKING = {"no learners": NO_LEARNERS, "no transfer": NO_TRANSFER, "neither": NEITHER}
 NOW = 1_000_000.0
 LATER = NOW + 7200
 TERM, LAST = 7, 1000

@@ -20,7 +20,7 @@ from quorumshift.report.node_names import Nodes
 from quorumshift.report.plan.loss_grid import MEANINGS, WORDS, cell
 from quorumshift.report.plan.page import as_json, as_text
 from tests.domain import cases
-from tests.domain.strategies import ETCD, fleet
+from tests.domain.strategies import ETCD, NEITHER, fleet
 
 PAGES = Path(__file__).parent.parent / "testdata" / "plan"
 
@@ -161,3 +161,11 @@ def test_the_page_names_the_step_after_which_a_deployment_cannot_be_undone() -> 
     over = replace(found, plan=rest, forecast=found.forecast[last:])
     assert "this deployment cannot be undone any more" in " ".join(as_text(over).split())
     assert "cannot be undone" not in as_text(replace(found, goal=Colour.BLUE))
+
+
+def test_the_page_says_what_it_costs_that_a_raft_lacks_calls() -> None:
+    found = look_ahead(fleet(4, 4), Colour.GREEN, NEITHER, Policy())
+    page, ends = " ".join(as_text(found).split()), len(found.plan.path) - 2
+    assert f"step {ends} ends the leader's task, and writes wait for one election" in page
+    assert "a new voter counts as failed until it has caught up" in page
+    assert "No single death loses the quorum" in page

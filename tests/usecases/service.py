@@ -123,6 +123,10 @@ class MemoryService:
         del self.tasks[address]
         self.stopping.add(address)
 
+    def end_task(self, task: str, reason: str) -> None:
+        """StopTask."""
+        self.interrupt(task.removeprefix("arn:"))
+
     def scale_in(self) -> None:
         """End the tasks that the service does not want any more, as ECS does: at once, and none
         that is protected."""

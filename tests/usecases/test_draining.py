@@ -224,7 +224,9 @@ def test_the_wait_for_users_only_delays_the_answer(
 def handover(service: MemoryService) -> Handover:
     observer = Observer(service, service.raft, service.clock, POLICY)
     locks = VoteLocks(observer, service, POLICY)
-    return Handover(observer, service.raft, locks, service, service.clock, POLICY)
+    return Handover(
+        observer, service.raft, locks, service, service.clock, POLICY, end_task=service.end_task
+    )
 
 
 def run(

@@ -93,7 +93,8 @@ class Refusing:
 
 def over(service: MemoryService, raft: object) -> Handover:
     real = machine(service)
-    return Handover(real._observer, raft, real._locks, service, service.clock, POLICY)  # ty: ignore[invalid-argument-type] # only its changes are asked for
+    real._raft = raft  # ty: ignore[invalid-assignment] # only its changes are asked for
+    return real
 
 
 @pytest.mark.parametrize(

@@ -16,6 +16,7 @@ from quorumshift.domain.errors import Transient
 from quorumshift.usecases.probes.raft_check import NOBODY, RaftCheck
 from tests.adapters.raft.memory_cluster import SETTLED, MemoryCluster, MemoryNode
 from tests.adapters.raft.memory_raft import MemoryRaft
+from tests.domain.strategies import NEITHER
 from tests.usecases.service import MemoryClock
 
 POLICY = Policy(settle_deadline_seconds=2)
@@ -352,3 +353,30 @@ def test_after_an_interrupt_it_only_puts_back_what_it_changed(after: str, first:
     nodes = Nodes()
     found = nodes.check(stopped=lambda: after in nodes.asked).changes("d")
     assert (amiss(found)[0], nodes.as_before()) == (first, True)
+
+
+class VoteAtOnce(Nodes):
+    """An admission is answered when the node votes."""
+
+    def admit(self, address: str, via: Sequence[str]) -> None:
+        super().admit(address, via)
+        self.sleep(SETTLED)
+        self.promote("4", via)
+
+
+def test_a_raft_is_not_asked_for_what_it_lacks() -> None:
+    nodes = VoteAtOnce()
+    nodes.dialect = NEITHER
+    assert told(nodes.check().changes("d")) == [
+        f"ok {UNKNOWN}: their removal is done already",
+        *skipped("it cannot be moved: a handover ends the leader's task", "leadership"),
+        "ok admission: d is a voter",
+        "ok repetition: d is a voter",
+        *skipped("this Raft has no learners", "promotion"),
+        "ok removal: d is no member any more",
+    ]
+    assert nodes.as_before()
+
+
+def test_a_raft_that_was_said_to_have_learners_is_found_out() -> None:
+    assert amiss(VoteAtOnce().check().changes("d"))[0].startswith("ng admission")

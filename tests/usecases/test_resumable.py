@@ -44,7 +44,13 @@ class Driver:
         observer = Observer(self.service, self.service.raft, self.service.clock, POLICY)
         locks = VoteLocks(observer, self.service, POLICY)
         self.handover = Handover(
-            observer, self.service.raft, locks, self.service, self.service.clock, POLICY
+            observer,
+            self.service.raft,
+            locks,
+            self.service,
+            self.service.clock,
+            POLICY,
+            end_task=self.service.end_task,
         )
 
     @property

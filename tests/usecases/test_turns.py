@@ -10,7 +10,7 @@ import pytest
 
 from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Colour, Task, quorum
-from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.policy import Dialect, Policy
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
 from quorumshift.domain.handover.steps import StepKind
@@ -20,6 +20,7 @@ from quorumshift.domain.rollout.rollout import Progress
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
+from tests.domain.strategies import NO_LEARNERS, NO_TRANSFER
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
 POLICY = Policy(stabilisation_seconds=2, settle_deadline_seconds=20)
@@ -29,7 +30,9 @@ Meddle = Callable[[int], None]
 def machine(service: MemoryService, policy: Policy = POLICY) -> Handover:
     observer = Observer(service, service.raft, service.clock, policy)
     locks = VoteLocks(observer, service, policy)
-    return Handover(observer, service.raft, locks, service, service.clock, policy)
+    return Handover(
+        observer, service.raft, locks, service, service.clock, policy, end_task=service.end_task
+    )
 
 
 def run(
@@ -373,3 +376,44 @@ def test_after_the_point_of_no_return_another_node_leads_if_one_refuses(
     service.raft.refusing.add(f"move leadership to {green}")
     planned = run(service)
     assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.GREEN)
+
+
+def test_a_leader_that_cannot_hand_over_is_ended_and_waited_for_past_the_deadline() -> None:
+    """ECS may drain a task for minutes before it sends SIGTERM."""
+    service = MemoryService(5)
+    service.raft.dialect = NO_TRANSFER
+    draining: list[float] = []
+
+    def ecs(turn: int) -> None:
+        if service.stopping:
+            assert service.stopping == {"b1"}
+            assert service.voters() == {"b1", "g1", "g2", "g3", "g4", "g5"}
+            draining.append(service.clock.now())
+            if draining[-1] - draining[0] > 3 * POLICY.settle_deadline_seconds:
+                service.kill("b1")
+
+    planned = run(service, meddle=ecs)
+    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.GREEN)
+    assert draining
+    assert machine(service).last_look(DEPLOYMENT).found.passed
+
+
+@pytest.mark.parametrize(
+    ("dialect", "kind"), [(NO_TRANSFER, StepKind.END), (NO_LEARNERS, StepKind.ADMIT)]
+)
+def test_no_tolerance_is_spent_that_a_voter_has_used_up_since_the_look(
+    dialect: Dialect, kind: StepKind
+) -> None:
+    service = MemoryService(5)
+    handover = machine(service)
+    for _ in range(100):
+        look = handover.look(DEPLOYMENT)
+        planned = next_turn(look, Colour.GREEN, None, None, dialect, POLICY)
+        if planned.plan.step and planned.plan.step.kind is kind:
+            break
+        handover.act(planned, look, DEPLOYMENT)
+        service.clock.sleep(1)
+    service.kill(dead := max(service.voters()))
+    refused = handover.act(planned, look, DEPLOYMENT).refused
+    assert refused == f"{dead} answered before, and does not answer now"
+    assert not service.stopping

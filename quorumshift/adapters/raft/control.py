@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
-from quorumshift.adapters.raft.dialects import named
+from quorumshift.adapters.raft.dialects import dialect, named
 from quorumshift.ports import NodeRegistry, RaftControl
 from quorumshift.settings import Settings
 
@@ -24,7 +24,8 @@ def _etcd(settings: Settings, _registry: NodeRegistry | None, access: Access | N
 def _http(settings: Settings, _registry: NodeRegistry | None, access: Access | None) -> RaftControl:
     from quorumshift.adapters.raft.http.control import HttpRaft
 
-    return HttpRaft(settings.raft_port, access)
+    can = dialect(settings.dialect, settings.raft_without)
+    return HttpRaft(settings.raft_port, access, dialect=can)
 
 
 def _snaketron(

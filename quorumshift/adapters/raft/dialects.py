@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from dataclasses import replace
 from typing import TypeVar
 
 from quorumshift.adapters.raft.snaketron.dialect import DIALECT as SNAKETRON
 from quorumshift.adapters.raft.snaketron.dialect import ENVIRONMENT
 from quorumshift.domain.cluster.policy import Dialect
+from quorumshift.domain.description.choices import LEARNERS, TRANSFER
 from quorumshift.domain.errors import InvalidConfiguration
 
 T = TypeVar("T")
@@ -33,9 +35,13 @@ _CAN: Mapping[str, Dialect] = {"etcd": ETCD, "http": HTTP, "snaketron": SNAKETRO
 _NEEDS: Mapping[str, Mapping[str, str]] = {"snaketron": ENVIRONMENT}
 
 
-def dialect(name: str) -> Dialect:
-    """What the adapter of that name can do. Raises ``InvalidConfiguration``."""
-    return named(name, _CAN)
+def dialect(name: str, without: Collection[str] = ()) -> Dialect:
+    """What the adapter of that name can do with a Raft that lacks these (``raft.without``). Raises
+    ``InvalidConfiguration``."""
+    can = named(name, _CAN)
+    if LEARNERS in without:
+        can = replace(can, learners_at_a_time=0)
+    return replace(can, leadership_transfer=False) if TRANSFER in without else can
 
 
 def environment(name: str) -> Mapping[str, str]:

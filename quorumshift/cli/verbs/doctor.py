@@ -42,7 +42,8 @@ def _run(service: Service, options: argparse.Namespace) -> int:
 
     name = service.configuration.raft.dialect
     file = str(options.config)
-    expected = Expected(service.configuration, file, dialect(name), environment(name))
+    can = dialect(name, service.configuration.raft.without)
+    expected = Expected(service.configuration, file, can, environment(name))
     groups = diagnose(expected, _facts(service, expected))
     put(options.output, as_json(groups), lambda: as_text(groups, coloured()))
     bad = any(group.state is CheckState.NG for group in groups)

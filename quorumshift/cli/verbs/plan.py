@@ -96,7 +96,7 @@ def _prospect(options: argparse.Namespace, service: Service) -> Prospect:
         if deployment:
             irreversible = service.deployments.describe(deployment).irreversible
     goal = Colour(options.goal) if options.goal else look.goal
-    found = look_ahead(look.cluster, goal, dialect(raft.dialect), raft.policy)
+    found = look_ahead(look.cluster, goal, dialect(raft.dialect, raft.without), raft.policy)
     is_next = found.imagined and found.safe and not (deployment or look.busy)
     return replace(
         found,

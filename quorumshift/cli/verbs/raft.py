@@ -13,6 +13,7 @@ from quorumshift.cli.errors import add_debug, ended, say
 from quorumshift.cli.exit_codes import ExitCode
 from quorumshift.cli.signals import answer_with
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.description.choices import OPTIONAL
 from quorumshift.domain.errors import InvalidRequest
 
 FIT = 0
@@ -41,6 +42,13 @@ def add_to(verb: Any) -> None:
         choices=_DIALECTS,
         default=_DIALECTS[0],
         help="what the nodes speak (default: http, the calls in docs/raft-over-http.yaml)",
+    )
+    verb.add_argument(
+        "--without",
+        action="append",
+        choices=OPTIONAL,
+        default=[],
+        help="what this Raft lacks, as in raft.without; once for each",
     )
     verb.add_argument(
         "--change",
@@ -85,9 +93,11 @@ def _run(options: argparse.Namespace) -> int:
 
     if options.spare and not options.change:
         raise InvalidRequest("--spare needs --change, because the node is admitted and removed")
+    if options.without and options.dialect != "http":
+        raise InvalidRequest("--without needs --dialect http: what etcd can is known")
     spare = _address(options.spare, options.spare) if options.spare else ""
     secure, port, addresses = _read(options.nodes)
-    raft = _raft(options.dialect, port, secure=secure)
+    raft = _raft(options.dialect, options.without, port, secure=secure)
     policy = Policy(settle_deadline_seconds=options.patience)
     stopped = threading.Event()
     check = RaftCheck(raft, SystemClock(), policy, addresses, stopped.is_set)
@@ -102,7 +112,7 @@ def _run(options: argparse.Namespace) -> int:
     return ExitCode.REFUSED if bad else FIT
 
 
-def _raft(dialect: str, port: int, *, secure: bool) -> Any:
+def _raft(dialect: str, without: list[str], port: int, *, secure: bool) -> Any:
     from quorumshift.adapters.raft.security import Access, NodeCredentials
 
     known = NodeCredentials(token=os.environ.get(TOKEN, ""))
@@ -112,9 +122,10 @@ def _raft(dialect: str, port: int, *, secure: bool) -> Any:
         from quorumshift.adapters.raft.etcd.control import EtcdRaft
 
         return EtcdRaft(EtcdClient(port, access))
+    from quorumshift.adapters.raft import dialects
     from quorumshift.adapters.raft.http.control import HttpRaft
 
-    return HttpRaft(port, access)
+    return HttpRaft(port, access, dialect=dialects.dialect(dialect, without))
 
 
 def _address(host: str, text: str) -> str:

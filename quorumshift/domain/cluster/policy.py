@@ -71,7 +71,7 @@ class Dialect:
     name: str
     """The dialect's name in ``quorumshift.toml``."""
     learners_at_a_time: int
-    """How many learners the cluster takes at once."""
+    """How many learners the cluster takes at once; 0: a node votes as soon as it is admitted."""
     leadership_transfer: bool
     """Whether leadership can be moved to a chosen voter."""
     removal: bool

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 DIALECTS = ("etcd", "http", "snaketron")
+LEARNERS, TRANSFER = OPTIONAL = ("learners", "transfer")
+"""What a Raft of one's own may lack; by default it has both."""
 CODEDEPLOY, ECS = ENGINES = ("codedeploy", "ecs")
 """Who replaces the tasks: AWS CodeDeploy, or Amazon ECS itself."""
 DISCOVERIES = ("ecs", "postgres")

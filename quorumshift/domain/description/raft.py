@@ -11,6 +11,7 @@ from quorumshift.domain.description.choices import (
     DISCOVERIES,
     ETCD_PEER_PORT,
     ETCD_PORT,
+    OPTIONAL,
     TLS,
     TLS_OFF,
 )
@@ -26,6 +27,12 @@ class Raft:
 
     dialect: str = key(DIALECTS[0], **one_of(DIALECTS))
     """The Raft that the service speaks."""
+    without: tuple[str, ...] = key(
+        (),
+        pattern="|".join(OPTIONAL),
+        says="learners or transfer (without removal the old votes would stay for ever)",
+    )
+    """What this Raft lacks."""
     port: int = key(ETCD_PORT, **PORT)
     """Where a node is asked."""
     peer_port: int = key(ETCD_PEER_PORT, **PORT)

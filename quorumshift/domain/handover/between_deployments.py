@@ -101,7 +101,7 @@ def votes_in_place(seen: ClusterObservation) -> bool:
 
 
 def _promotes(found: Plan) -> bool:
-    return found.step is not None and found.step.kind is StepKind.PROMOTE
+    return found.admits_voter or (found.step is not None and found.step.kind is StepKind.PROMOTE)
 
 
 def _in_place_text(seen: ClusterObservation) -> str:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from quorumshift.domain.handover.steps import PathRow, StepKind
+from quorumshift.domain.handover.steps import OF_ECS, PathRow, StepKind
 
 COMMIT, NEW_IMAGE, SCALES = "a commit is deployed", "the image is new", "the service scales"
 """What ``plan`` does not know."""
@@ -48,6 +48,7 @@ _ASK = Change("asks your own functions", ("lambda:InvokeFunction",))
 _LOCKS = Change(
     "locks and releases tasks", ("ecs:UpdateTaskProtection", "ecs:TagResource", "ecs:UntagResource")
 )
+_END = Change("ends the task of the old leader", ("ecs:StopTask",))
 _WAKE = ("sqs:ReceiveMessage", "states:SendTaskSuccess")
 _TELL = Change(
     "keeps evidence and tells people", ("logs:CreateLogStream", "logs:PutLogEvents", "sns:Publish")
@@ -60,7 +61,7 @@ def changes(
     """Of a whole deployment whose votes take this path. The flags: whether the service is deployed
     by ECS itself, has a build project, saves snapshots, and has checks that are functions."""
     kinds = dict.fromkeys(row.step.kind for row in path if row.step)
-    raft = (f"raft:{kind}" for kind in kinds if kind not in (StepKind.LOCK, StepKind.RELEASE))
+    raft = (f"raft:{kind}" for kind in kinds if kind not in OF_ECS)
     return (
         *[_BUILD] * builds,
         _REGISTER,
@@ -70,6 +71,7 @@ def changes(
         *[_ASK] * asks,
         _LOCKS,
         Change("moves the votes", ("states:StartExecution", *raft)),
+        *[_END] * (StepKind.END in kinds),
         Change("wakes itself for news", _WAKE if by_ecs else ("lambda:InvokeFunction", *_WAKE)),
         _TELL,
     )

@@ -2,7 +2,7 @@
 
 A row says who votes, leads and is locked. Here it becomes what would be observed then, with one
 task gone, and the planner is asked what it would do. The rows after the present assume that all
-went well until then: tasks are ready, and learners have caught up.
+went well until then: tasks are ready, and new members have caught up.
 """
 
 from __future__ import annotations
@@ -101,7 +101,16 @@ def forecast(
     observation: ClusterObservation, path: Sequence[PathRow], objective: Objective
 ) -> tuple[TaskLosses, ...]:
     """For each row of ``path``: what the end of each task would do, in the observation's order."""
-    return tuple(_losses(reached(observation, row, objective), row, objective) for row in path)
+    return tuple(
+        _losses(reached(observation, caught_up(row), objective), row, objective) for row in path
+    )
+
+
+def caught_up(row: PathRow) -> PathRow:
+    """The row for :func:`reached`, once the voter that its step has admitted is healthy."""
+    if row.step is None or row.step.kind is not StepKind.ADMIT:
+        return row
+    return replace(row, unhealthy=tuple(at for at in row.unhealthy if at != row.step.address))
 
 
 def reached(
@@ -120,8 +129,10 @@ def reached(
     capable = fully_capable(observation)
     wanted = objective.voters(observation).voters
     until = observation.at + objective.policy.lock_minutes * 60
+    ended = row.step.address if row.step.kind is StepKind.END else None
 
     def then(node: Node) -> Node:
+        node = replace(node, report=None) if node.address == ended else node
         standing = _standing(node.address, row)
         member = standing is not Standing.OUTSIDE
         unhealthy = node.address in row.unhealthy
@@ -171,7 +182,7 @@ def _losses(seen: ClusterObservation, row: PathRow, objective: Objective) -> Tas
         left = row.without(frozenset({node.address}))
         leads = node.address == row.leader
         # Nodes that the planner cannot tell apart have the same outlook.
-        alike = (_what_a_plan_sees(node, seen.at), leads, node.address in wanted)
+        alike = (_what_a_plan_sees(node, seen.at), leads, node.address in wanted, left)
         if alike not in known:
             known[alike] = (
                 Outlook.QUORUM_LOST if left < 0 else _outlook_without(seen, node, leads, objective)

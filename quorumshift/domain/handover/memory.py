@@ -172,6 +172,8 @@ def is_done(step: Step, seen: ClusterObservation, policy: Policy) -> bool | None
         return {node.task for node in our_locks(seen)}.isdisjoint(step.tasks)
     if step.kind is StepKind.LOCK:
         return _are_locked(step.tasks, seen, policy)
+    if step.kind is StepKind.END:
+        return all(node.task != step.task for node in seen.nodes)
     if membership_doubts(seen, policy):
         return None
     node = seen.node(step.address)

@@ -18,6 +18,7 @@ from quorumshift.domain.handover.locks import protected_by_others, quorum_lock_s
 from quorumshift.domain.handover.path import Rows, find_path, present_row
 from quorumshift.domain.handover.situation import (
     Situation,
+    awaits_election,
     awaits_tasks,
     is_forward,
     missing_voters,
@@ -157,6 +158,8 @@ def plan_beside_goal(situation: Situation, path: Rows) -> Plan:
 
 def _what_may_come(situation: Situation) -> str:
     """What could open a path without our help; empty: nothing."""
+    if awaits_election(situation):
+        return f"{situation.leader.address} leads until its task has ended. An election follows."
     recovered = replace(situation, assume_recovery=True)
     if any(find_path(recovered, cover) is not None for cover in lock_covers(situation)):
         return f"No path keeps what the policy requires{voter_complaints(situation)}."
@@ -167,7 +170,10 @@ def _what_may_come(situation: Situation) -> str:
 
 def _blocked(situation: Situation) -> Obstacle:
     """What is missing for a path, found by asking for one without it."""
-    able = replace(situation.dialect, removal=True, leadership_transfer=True)
+    learners = situation.dialect.learners_at_a_time or 1
+    able = replace(
+        situation.dialect, removal=True, leadership_transfer=True, learners_at_a_time=learners
+    )
     least = lock_covers(situation)[-1]
     if limited_nodes(situation.observation) and _only_capabilities_lack(situation):
         return (
@@ -175,11 +181,7 @@ def _blocked(situation: Situation) -> Obstacle:
             "Deploy a version of the service that can remove a member and move leadership.",
         )
     if situation.dialect != able and find_path(replace(situation, dialect=able), least) is not None:
-        missing = "move leadership" if situation.dialect.removal else "remove a member"
-        return (
-            f"The Raft of {situation.dialect.name} cannot {missing}, and every path needs that.",
-            "Deploy a version of the service that can.",
-        )
+        return _what_the_raft_lacks(situation)
     if find_path(situation, LockCover.NONE) is not None:
         others = protected_by_others(situation.observation)
         return (
@@ -192,6 +194,32 @@ def _blocked(situation: Situation) -> Obstacle:
         f"No path keeps a tolerance of {floor}{voter_complaints(situation)}.",
         "Bring the unhealthy voters back, or lower the tolerance in the policy.",
     )
+
+
+def _what_the_raft_lacks(situation: Situation) -> Obstacle:
+    """Why there is no path, though a Raft with all calls would have one."""
+    dialect, policy = situation.dialect, situation.policy
+    if not dialect.removal:
+        return (
+            f"The Raft of {dialect.name} cannot remove a member, and every path needs that.",
+            "Deploy a version of the service that can.",
+        )
+    lacks = []
+    if not dialect.learners_at_a_time:
+        lacks.append("has no learners (a new voter counts as failed until it has caught up)")
+    if not dialect.leadership_transfer:
+        lacks.append("cannot move leadership (the leader's task has to end while it votes)")
+    why = f"The Raft of {dialect.name} {and_list(lacks)}"
+    if others := protected_by_others(situation.observation):
+        return f"{why}{others}.", "End that protection, or wait until it expires."
+    # With one vote that does not count; and fewer than four tasks leave no lock to spare.
+    enough = max(4, 2 * policy.tolerance + 2)
+    advice = f"Run at least {enough} tasks with a healthy vote each"
+    lower = replace(situation, policy=replace(policy, tolerance=max(0, policy.tolerance - 1)))
+    if find_path(lower, lock_covers(situation)[-1]) is not None:
+        advice += f", or lower the tolerance in the policy to {lower.policy.tolerance}"
+    kept = f"a tolerance of {policy.tolerance} and a locked quorum"
+    return f"{why}. So no path keeps {kept}{voter_complaints(situation)}.", f"{advice}."
 
 
 def _missing_calls(situation: Situation) -> str:

@@ -39,6 +39,7 @@ class _PathWriter:
         self.learners = {node.address for node in nodes if node.standing is Standing.LEARNER}
         self.locked = set(situation.locked)
         self.leader = situation.leader.address
+        self.healthy = situation.healthy
         self.rows: list[PathRow] = []
         self._emptied: set[str] = set()
 
@@ -87,6 +88,13 @@ class _PathWriter:
             self.learners.discard(node.address)
             self.voters.add(node.address)
             self._step(StepKind.PROMOTE, node.address, f"It will vote. {self._arithmetic()}")
+        elif operation.move is Move.JOIN:
+            node = self._pick(operation.group, voting=False, locked=operation.locked)
+            self.voters.add(node.address)
+            why = "It votes at once, and counts as unhealthy until it has caught up."
+            self._step_without(StepKind.ADMIT, node.address, why)
+        elif operation.move is Move.ELECT:
+            self._elect(operation.group)
         elif operation.move is Move.REMOVE:
             node = self._pick(operation.group, voting=True, locked=operation.locked)
             self.voters.discard(node.address)
@@ -97,6 +105,19 @@ class _PathWriter:
             why = "is leaving" if capable else "can only admit and promote members"
             self.leader = self._next_leader(operation.group)
             self._step(StepKind.TRANSFER, self.leader, f"The present leader {why}.")
+
+    def _elect(self, group: int) -> None:
+        """End the leader, and remove it. Any of the others may win; the rows show one of them."""
+        ended, self.leader = self.leader, self._next_leader(group)
+        self._step_without(StepKind.END, ended, _WHY_END)
+        self.voters.discard(ended)
+        self._step(StepKind.REMOVE, ended, f"Its task is gone. {self._arithmetic()}")
+
+    def _step_without(self, kind: StepKind, address: str, reason: str) -> None:
+        """A step after which the vote of its node does not count, until the next step."""
+        self.healthy -= {address}
+        self._step(kind, address, f"{reason} {self._arithmetic()}")
+        self.healthy = self.situation.healthy
 
     def _admit(self, first: str) -> None:
         """Admit ``first`` if it is no member yet, then others while the Raft takes learners: they
@@ -159,7 +180,7 @@ class _PathWriter:
 
     def _arithmetic(self) -> str:
         total = len(self.voters)
-        spare = len(self.voters & self.situation.healthy) - quorum(total)
+        spare = len(self.voters & self.healthy) - quorum(total)
         return f"Then {quorum(total)} of {total} voters are the quorum, and {spare} may fail."
 
     def _step(self, kind: StepKind, address: str, reason: str) -> None:
@@ -173,14 +194,15 @@ class _PathWriter:
         """How the cluster stands after ``step``."""
         locked = tuple(sorted(self.locked))
         learners = tuple(sorted(self.learners))
-        if step is not None and step.kind not in _CHANGES:
+        learns = self.situation.dialect.learners_at_a_time  # else new voters catch up between rows
+        if step is not None and step.kind not in _CHANGES and learns:
             last = self.rows[-1]
             return replace(
                 last, step=step, learners=learners, locked=locked, point_of_no_return=False
             )
         nodes = self.situation.nodes
         voting = [nodes[address].colour for address in self.voters]
-        healthy = self.voters & self.situation.healthy
+        healthy = self.voters & self.healthy
         fit = [nodes[address].colour for address in healthy]
         needed = quorum(len(self.voters))
         green = len(fit) - fit.count(Colour.GREEN) >= needed
@@ -211,5 +233,9 @@ _WHY_RELEASE = {
     LockCover.EITHER: "A quorum is left without it, whichever colour's unlocked tasks end.",
     LockCover.NONE: "Another vote needs the lock, or this one no longer does.",
 }
-_CHANGES = (StepKind.PROMOTE, StepKind.REMOVE, StepKind.TRANSFER)
+_WHY_END = (
+    "It leads, and this Raft cannot move leadership. Ending its task costs one election, during "
+    "which writes wait; any of the other voters may win."
+)
+_CHANGES = (StepKind.PROMOTE, StepKind.REMOVE, StepKind.TRANSFER, StepKind.END)
 """Steps after which others vote or lead."""

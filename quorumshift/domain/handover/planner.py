@@ -43,6 +43,7 @@ from quorumshift.domain.handover.obstacles import (
 from quorumshift.domain.handover.path import Rows, find_path, present_row
 from quorumshift.domain.handover.situation import (
     Situation,
+    awaits_election,
     awaits_tasks,
     is_forward,
     keeper_choices,
@@ -164,7 +165,7 @@ def fallback_goal(
         return goal
     if here.green_may_vanish:
         return blue
-    goes_on = onward in (PlanDecision.STEP, PlanDecision.DONE)
+    goes_on = onward in (PlanDecision.STEP, PlanDecision.DONE) or awaits_election(situation)
     if here.blue_may_vanish and (goes_on or (onward is PlanDecision.WAIT and not stuck)):
         return goal
     home = plan(observation, blue, dialect, policy).decision

@@ -13,6 +13,7 @@ from quorumshift.domain.handover.forecast import (
     Objective,
     Outlook,
     TaskLosses,
+    caught_up,
     forecast,
     lacks_tasks,
     outlook,
@@ -80,7 +81,7 @@ def look_ahead(
         plan=found,
         outlook=outlook(seen, objective),
         forecast=forecast(seen, rows, objective),
-        ending=termination_guard(reached(seen, rows[-1], objective), other, policy)
+        ending=termination_guard(reached(seen, caught_up(rows[-1]), objective), other, policy)
         if arrives
         else None,
         observation=seen,

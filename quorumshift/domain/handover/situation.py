@@ -184,6 +184,11 @@ def is_forward(situation: Situation) -> bool:
     return any(situation.nodes[at].colour is Colour.GREEN for at in situation.goal.voters)
 
 
+def awaits_election(situation: Situation) -> bool:
+    """Whether the leader's task is ending, and leadership cannot be moved before."""
+    return situation.leader.task is None and not situation.dialect.leadership_transfer
+
+
 def awaits_tasks(observation: ClusterObservation, goal: Goal) -> bool:
     """Whether the goal has fewer tasks than the service wants, so that ECS will start more."""
     return len(goal.voters) < observation.seats

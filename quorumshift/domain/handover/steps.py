@@ -16,17 +16,23 @@ class Goal:
 class StepKind(StrEnum):
     """What one step does.
 
-    ``ADMIT``: adds a learner. ``PROMOTE``: makes a learner a voter. ``TRANSFER``: moves leadership
-    to a voter. ``REMOVE``: takes a member out of the cluster. ``LOCK``, ``RELEASE``: of ECS task
-    protection.
+    ``ADMIT``: adds a learner; a voter, if the Raft has no learners. ``PROMOTE``: makes a learner a
+    voter. ``TRANSFER``: moves leadership to a voter. ``END``: ends the leader's task, if the Raft
+    cannot move leadership. ``REMOVE``: takes a member out of the cluster. ``LOCK``, ``RELEASE``: of
+    ECS task protection.
     """
 
     ADMIT = "admit"
     PROMOTE = "promote"
     TRANSFER = "transfer"
+    END = "end"
     REMOVE = "remove"
     LOCK = "lock"
     RELEASE = "release"
+
+
+OF_ECS = (StepKind.LOCK, StepKind.RELEASE, StepKind.END)
+"""The steps that ECS is asked for; the others are the Raft's."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,6 +142,13 @@ class Plan:
     ``bake_before_majority``."""
     cover: LockCover = LockCover.QUORUM
     """What the locks protect at every moment of the path."""
+
+    @property
+    def admits_voter(self) -> bool:
+        """Whether the step admits a node that votes at once."""
+        step = self.step
+        admits = step is not None and step.kind is StepKind.ADMIT
+        return admits and any(row.step == step and step.address in row.voters for row in self.path)
 
     @property
     def sentence(self) -> str:

@@ -13,7 +13,7 @@ from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.data import to_json
 from quorumshift.domain.handover.forecast import Outlook
 from quorumshift.domain.handover.prospect import Prospect
-from quorumshift.domain.handover.steps import LockCover, PlanDecision
+from quorumshift.domain.handover.steps import LockCover, PlanDecision, StepKind
 from quorumshift.report.node_names import Nodes
 from quorumshift.report.nodes import NodeRow, count_line, lock_remarks, node_rows, node_table
 from quorumshift.report.plan.loss_grid import grid
@@ -26,6 +26,7 @@ _HEADS = {
     PlanDecision.DONE: "Done",
     PlanDecision.BLOCKED: "Blocked",
 }
+_NO_LEARNERS = ", without learners: a new voter counts as failed until it has caught up"
 _COVERS = {
     LockCover.QUORUM: "at every moment a quorum of the voters is locked",
     LockCover.EITHER: "whichever colour's unlocked tasks end, a quorum is left",
@@ -134,6 +135,7 @@ def _facts(prospect: Prospect, nodes: Nodes) -> list[tuple[str, str]]:
             "policy",
             f"tolerance {policy.tolerance}, at least {_count(policy.minimum_voters, 'voter')}"
             f"; Raft as {prospect.dialect.name} does it"
+            + ("" if prospect.dialect.learners_at_a_time else _NO_LEARNERS)
             + ("; rest before the point of no return" if policy.bake_before_majority else ""),
         ),
         ("locks", _COVERS[found.cover] if len(found.path) > 1 else ""),
@@ -168,10 +170,14 @@ def _goal(prospect: Prospect, nodes: Nodes) -> str:
     moves = sum(a.leader != b.leader for a, b in pairwise(rows))
     lowest = min(row.tolerance for row in rows)
     moved = {0: "the leader stays", 1: "leadership moves once"}
-    return (
-        f"{text}, in {_count(len(rows) - 1, 'step')}; tolerance never below {lowest}; "
-        + moved.get(moves, f"leadership moves {moves} times")
-    )
+    leader = moved.get(moves, f"leadership moves {moves} times")
+    for at, row in enumerate(rows):
+        if row.step and row.step.kind is StepKind.END:
+            leader = (
+                f"leadership cannot be moved, so step {at} ends the leader's task, and writes wait "
+                "for one election"
+            )
+    return f"{text}, in {_count(len(rows) - 1, 'step')}; tolerance never below {lowest}; {leader}"
 
 
 def _changes(prospect: Prospect, width: int) -> list[str]:

@@ -109,19 +109,25 @@ class RaftCheck:
                 self._raft.remove(NOBODY, [address])
             except QuorumshiftError as error:
                 wrong["a removal must succeed (204), for there is nothing left to do"] = error
+        well = "their removal is done already"
         try:
-            self._raft.promote(NOBODY, self._addresses)
-            wrong["a promotion must be refused (409), and succeeded"] = None
+            if self._raft.dialect.learners_at_a_time:
+                well = f"their promotion is refused, and {well}"
+                self._raft.promote(NOBODY, self._addresses)
+                wrong["a promotion must be refused (409), and succeeded"] = None
         except ChangeRefused:
             pass
         except Transient as error:
             wrong["a promotion must be refused for good (409)"] = error
         said = [f"{what}: {error}" if error else what for what, error in wrong.items()]
-        seen = "; ".join(said) or "their promotion is refused, and their removal is done already"
+        seen = "; ".join(said) or well
         checks.require(not wrong, _UNKNOWN, seen, _PAGE)
 
     def _move_leadership(self, checks: Checklist, view: RaftView) -> None:
         """To another voter, and back."""
+        if not self._raft.dialect.leadership_transfer:
+            checks.skip(because("it cannot be moved: a handover ends the leader's task"), _LEADER)
+            return
         leader = _leader(view)
         others = [one for one in view.members if one.standing is Standing.VOTER]
         other = next((one for one in others if one.raft_id != leader), None)
@@ -143,7 +149,7 @@ class RaftCheck:
         checks.ok(_LEADER, f"moved to {other.address} and back")
 
     def _admit(self, checks: Checklist, spare: str) -> None:
-        """Make the node a learner, twice, and a voter."""
+        """Make the node a learner, twice, and a voter. Without learners: a voter, twice."""
 
         def admit() -> None:
             self._raft.admit(spare, self._via())
@@ -156,16 +162,19 @@ class RaftCheck:
             (_AGAIN, admit, Standing.LEARNER),
             (_PROMOTE, promote, Standing.VOTER),
         )
+        if not self._raft.dialect.learners_at_a_time:
+            steps = ((_ADMIT, admit, Standing.VOTER), (_AGAIN, admit, Standing.VOTER))
         for at, (name, step, standing) in enumerate(steps):
             why = self._until(step, _stands(spare, standing), spare, at_once=True)
-            if not why and name == _PROMOTE:
+            if not why and standing is Standing.VOTER:
                 why = self._until(lambda: None, lambda now: not self._amiss(now, spare), spare)
                 why = why and self._amiss(self._raft.observe([*self._addresses, spare]), spare)
             if why:
                 checks.ng(name, why, _PAGE)
-                checks.skip(because(f"{name} failed"), *(one for one, _, _ in steps[at + 1 :]))
+                checks.skip(because(f"{name} failed"), *_OF_A_SPARE[at + 1 :])
                 return
             checks.ok(name, f"{spare} is a {standing.value}")
+        checks.skip(because("this Raft has no learners"), *_OF_A_SPARE[len(steps) :])
 
     def _amiss(self, view: RaftView, spare: str) -> str:
         """What is wrong with a node that has just become a voter; empty: nothing."""
@@ -203,6 +212,8 @@ class RaftCheck:
             member = _at(view, spare)
             voters = [one.raft_id for one in view.members if one.standing is Standing.VOTER]
             if member and _leader(view) == member.raft_id:
+                if not self._raft.dialect.leadership_transfer:
+                    raise ChangeRefused(f"{spare} has been elected; end its process first")
                 other = next(one for one in voters if one != member.raft_id)
                 self._raft.transfer(other, [spare, *self._addresses])
             self._raft.remove(self._id_of(spare), self._via())

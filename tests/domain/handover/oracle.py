@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import count, pairwise
 from typing import NamedTuple
 
@@ -53,6 +53,10 @@ class Puzzle:
     """The lowest tolerance that is allowed on the path."""
     ending: bool = False
     """Whether a task that should leave ends as soon as its lock is given back."""
+    has_learners: bool = True
+    """Whether a node gets the log before its vote."""
+    has_transfer: bool = True
+    """Whether leadership can be moved."""
 
     def need(self, state: State) -> int:
         """A majority of the voters."""
@@ -103,19 +107,46 @@ class Puzzle:
             fewer = fit < min(self.minimum, fit_before)
             looser = self.missing(after) > self.missing(state)
             short = self.unlockable(after) > self.unlockable(state)
-            if not (lower or fewer or looser or short):
+            if not (lower or fewer or looser or short) and self.may_pass(state, after):
                 yield after
         for node in state.voters & self.fit - {state.leader}:
             possible = node in self.fully_capable or state.leader in self.fully_capable
             useful = node in self.goal and state.leader not in self.goal
-            if possible and (useful or state.leader not in self.fully_capable):
+            if (
+                self.has_transfer
+                and possible
+                and (useful or state.leader not in self.fully_capable)
+            ):
                 yield state._replace(leader=node)
+
+    def middle(self, state: State, after: State) -> tuple[Puzzle, State] | None:
+        """The moment between two states at which a node votes and is of no use, if there is one."""
+        useless = frozenset({state.leader}) - after.voters
+        if not self.has_learners:
+            useless |= after.voters - state.voters
+        if not useless:
+            return None
+        return replace(self, fit=self.fit - useless), state._replace(voters=state.voters | useless)
+
+    def may_pass(self, state: State, after: State) -> bool:
+        """Whether tolerance and locks hold at that moment too."""
+        if (middle := self.middle(state, after)) is None:
+            return True
+        weaker, then = middle
+        kept = weaker.spare(then) >= min(self.tolerance, self.spare(state))
+        excused = self.ending and state.voters <= self.fit
+        locked = weaker.missing(then) <= self.missing(state)
+        return weaker.spare(then) >= self.weakest and (kept or excused) and locked
 
     def changes(self, state: State) -> Iterator[State]:
         """One voter more or fewer."""
         joining = (self.goal & self.fit) - state.voters
         for node in joining if state.voters <= self.fit else joining & self.learners:
             yield state._replace(voters=state.voters | {node})
+        last = state.voters ^ self.goal == {state.leader}
+        if not self.has_transfer and last and state.leader in self.fit - state.locked:
+            for node in self.goal & self.fit & self.fully_capable:
+                yield State(self.goal, state.locked, node)
         if state.leader not in self.fully_capable:
             return
         leaving = state.voters - self.goal - {state.leader}
@@ -135,6 +166,9 @@ class Puzzle:
             price[3 + LEVELS] = int(any(node.startswith("n") for node in state.voters))
             price[5 + LEVELS] = int(self.may_vanish(state, state.leader[0]))
             price[6 + LEVELS] = int(state.leader in self.goal)
+        if middle := self.middle(state, after):
+            weaker, then = middle
+            price[3 + min(LEVELS - 1, weaker.spare(then) - self.weakest)] += 1
         if state.leader != after.leader:
             price[4 + LEVELS] = 1
             price[7 + LEVELS] = LEVELS - self.spare(state)
@@ -153,7 +187,7 @@ def solve(puzzle: Puzzle, start: State) -> tuple[int, Cost] | None:
     """The lowest tolerance on the best path, and the path's cost; ``None``: there is no path."""
     whole = State(puzzle.goal, frozenset(), "")
     for weakest in range(puzzle.spare(whole), -1, -1):
-        cost = _cheapest(_at(puzzle, weakest), start)
+        cost = _cheapest(replace(puzzle, weakest=weakest), start)
         if cost is not None:
             return weakest, cost
     return None
@@ -161,7 +195,7 @@ def solve(puzzle: Puzzle, start: State) -> tuple[int, Cost] | None:
 
 def cost_of(puzzle: Puzzle, weakest: int, rows: tuple[PathRow, ...]) -> Cost:
     """What a planned path costs. Raises ``AssertionError`` if one of its steps is not allowed."""
-    puzzle = _at(puzzle, weakest)
+    puzzle = replace(puzzle, weakest=weakest)
     total: Cost = (0,) * (11 + LEVELS)
     states = list(_states(rows))
     assert puzzle.solved(states[-1]), "the path does not end at the goal"
@@ -180,7 +214,7 @@ def _states(rows: tuple[PathRow, ...]) -> Iterator[State]:
             last = state
             yield state
             continue
-        if row.step.kind is StepKind.ADMIT:
+        if row.step.kind in (StepKind.ADMIT, StepKind.END) and state.voters == last.voters:
             continue
         keys = sorted(last.locked ^ state.locked, key=lambda node: node not in last.voters)
         if row.step.kind in (StepKind.LOCK, StepKind.RELEASE):
@@ -214,18 +248,3 @@ def _cheapest(puzzle: Puzzle, start: State) -> Cost | None:
 
 def _add(one: Cost, other: Cost) -> Cost:
     return tuple(a + b for a, b in zip(one, other, strict=True))
-
-
-def _at(puzzle: Puzzle, weakest: int) -> Puzzle:
-    return Puzzle(
-        puzzle.nodes,
-        puzzle.goal,
-        puzzle.fit,
-        puzzle.learners,
-        puzzle.fully_capable,
-        puzzle.budget,
-        puzzle.tolerance,
-        puzzle.minimum,
-        weakest,
-        puzzle.ending,
-    )

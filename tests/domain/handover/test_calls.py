@@ -8,11 +8,15 @@ import pytest
 from quorumshift.adapters.raft.dialects import dialect
 from quorumshift.domain.cluster.look import look_from
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.calls import changes
+from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.prospect import look_ahead
+from quorumshift.function_specs import END_THE_LEADER
 from tests.crash.faults import read
 from tests.crash.recording import reads
 from tests.crash.world import World
+from tests.domain.strategies import fleet
 
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
@@ -39,4 +43,14 @@ def test_what_only_some_services_do() -> None:
         (("codebuild:StartBuild",), True),
         (("s3:PutObject",), False),
         (("lambda:InvokeFunction",), False),
+    ]
+
+
+def test_a_raft_that_lacks_calls_is_not_asked_for_them() -> None:
+    seen, raft = fleet(4, 4), dialect("http", ("learners", "transfer"))
+    path = plan(seen, goal_for(seen, Colour.GREEN), raft, Policy()).path
+    listed = changes(path, by_ecs=True, builds=False, saves=False, asks=False)
+    assert [one.calls for one in listed[-4:-2]] == [
+        ("states:StartExecution", "raft:admit", "raft:remove"),
+        END_THE_LEADER["Act"],
     ]

@@ -18,7 +18,7 @@ from quorumshift.domain.cluster.observation import (
     NodeCapabilities,
     Standing,
 )
-from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.policy import Dialect, Policy
 from quorumshift.domain.cluster.reading import read
 from quorumshift.domain.handover.path import find_path
 from quorumshift.domain.handover.planner import goal_for, plan
@@ -27,7 +27,7 @@ from quorumshift.domain.handover.situation import Situation, healthy_others
 from quorumshift.domain.handover.steps import Goal, PathRow, Plan, PlanDecision
 from tests.domain.handover import lessons
 from tests.domain.handover.oracle import Puzzle, State, cost_of, solve
-from tests.domain.strategies import ETCD, fleet, under_way
+from tests.domain.strategies import ETCD, LACKING, fleet, under_way
 
 SMALL = Policy(tolerance=0, minimum_voters=1)
 
@@ -157,7 +157,11 @@ def can_remove(node: Node, observation: ClusterObservation) -> bool:
 
 
 def compare(
-    observation: ClusterObservation, policy: Policy, keep: bool = False, back: bool = False
+    observation: ClusterObservation,
+    policy: Policy,
+    keep: bool = False,
+    back: bool = False,
+    dialect: Dialect = ETCD,
 ) -> None:
     """The path that the search finds must cost as little as the best one by brute force.
 
@@ -168,12 +172,16 @@ def compare(
     reading = read(observation, policy)
     if reading.leader is None:
         return
-    situation = Situation(observation, reading, goal, ETCD, policy)
+    situation = Situation(observation, reading, goal, dialect, policy)
     if keep:
         others = [at for at in healthy_others(situation) if at in situation.fully_capable]
         situation = replace(situation, keepers=frozenset(others[:1]))
     path = find_path(situation)
-    puzzle = puzzle_of(observation, situation.wanted, policy, back=back)
+    puzzle = replace(
+        puzzle_of(observation, situation.wanted, policy, back=back),
+        has_learners=bool(dialect.learners_at_a_time),
+        has_transfer=dialect.leadership_transfer,
+    )
     start = State(
         frozenset(node.address for node in observation.voters),
         frozenset(node.address for node in observation.nodes if node.locked_until),
@@ -209,6 +217,34 @@ def test_no_path_from_anywhere_is_better_than_ours(
     observation: ClusterObservation, tolerance: int, keep: bool, back: bool
 ) -> None:
     compare(observation, Policy(tolerance=tolerance), keep, back)
+
+
+@settings(max_examples=150, deadline=None)
+@given(under_way(), st.integers(0, 1), st.booleans(), st.sampled_from(list(LACKING.values())))
+def test_no_path_of_a_raft_that_lacks_calls_is_better_than_ours(
+    observation: ClusterObservation, tolerance: int, back: bool, dialect: Dialect
+) -> None:
+    compare(observation, Policy(tolerance=tolerance), back=back, dialect=dialect)
+
+
+@pytest.mark.parametrize("lacks", LACKING)
+@pytest.mark.parametrize(("size", "tolerance"), [(3, 0), (3, 1), (4, 1)])
+def test_nor_is_a_whole_handover_of_such_a_raft(lacks: str, size: int, tolerance: int) -> None:
+    compare(fleet(size, size), Policy(tolerance=tolerance), dialect=LACKING[lacks])
+
+
+@pytest.mark.parametrize("lacks", LACKING)
+@pytest.mark.parametrize("tolerance", [1, 2, 3])
+def test_as_many_tasks_as_a_refusal_asks_for_are_enough(lacks: str, tolerance: int) -> None:
+    def of(size: int) -> Plan:
+        seen = fleet(size, size)
+        return plan(seen, goal_for(seen, Colour.GREEN), LACKING[lacks], Policy(tolerance=tolerance))
+
+    enough = 2 * tolerance + 2
+    assert of(enough - 1).decision is PlanDecision.BLOCKED
+    assert f"Run at least {enough} tasks" in of(enough - 1).advice
+    assert of(enough).decision is PlanDecision.STEP
+    assert min(row.tolerance for row in of(enough).path) == tolerance
 
 
 @pytest.mark.parametrize("rule", lessons.rules("path"))

@@ -18,6 +18,7 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Dialect, Policy
 from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.handover.forecast import caught_up
 from quorumshift.domain.handover.planner import fallback_goal, goal_for, last_resort_policy, plan
 from quorumshift.domain.handover.situation import last_removal_impossible
 from quorumshift.domain.handover.steps import (
@@ -99,7 +100,7 @@ def test_every_plan_is_sound(
             assert not found.resting
         if found.path and found.path[-1].step:
             check_end(found, goal, observation)
-            check_path(found, policy, observation.desired)
+            check_path(found, policy, observation.desired, back=colour is Colour.BLUE)
 
 
 def check_end(found: Plan, goal: Goal, observation: ClusterObservation) -> None:
@@ -119,19 +120,22 @@ def check_end(found: Plan, goal: Goal, observation: ClusterObservation) -> None:
         assert last_removal_impossible(observation, goal)
 
 
-def check_path(found: Plan, policy: Policy, desired: int) -> None:
+def check_path(found: Plan, policy: Policy, desired: int, *, back: bool = False) -> None:
     """No row of a path is without a quorum, below the promised tolerance, or without locks."""
     for before, after in pairwise(found.path):
         fit = set(after.voters) - set(after.unhealthy)
         floor = min(policy.tolerance, before.tolerance)
+        assert after.step is not None
+        well = not caught_up(before).unhealthy
+        if back and well and after.unhealthy == (after.step.address,):
+            floor = 0  # while a voter joins without the log, or the leader has been ended
         for dead in combinations(sorted(fit), max(0, floor)):
             assert 2 * len(fit - set(dead)) > len(after.voters)
         assert len(after.locked) <= max(desired, len(before.locked))
         changed = set(before.voters) ^ set(after.voters)
-        assert after.step is not None
         assert len(changed) <= 1
         if changed and found.cover is LockCover.QUORUM:
-            check_locks(before, after, desired)
+            check_locks(caught_up(before), after, desired)
 
 
 def check_locks(before: PathRow, after: PathRow, desired: int) -> None:

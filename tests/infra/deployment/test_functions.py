@@ -35,8 +35,8 @@ from quorumshift.names import (
     snake,
 )
 from quorumshift.settings import Settings, evidence_group
-from tests.infra.template import Template, as_list
-from tests.synthesized import ETCD, ROOT
+from tests.infra.template import Template, as_list, merged
+from tests.synthesized import ETCD, ROOT, WITHOUT_TRANSFER, synthesized
 from tests.workflows.interpreter import type_of
 
 NAMES = Names("sample")
@@ -315,3 +315,9 @@ def test_only_the_build_is_privileged(template: Template) -> None:
     definition = template.one("AWS::ECS::TaskDefinition")
     assert all("Privileged" not in each for each in definition["ContainerDefinitions"])
     assert "exported-variables" in project["Source"]["BuildSpec"]
+
+
+def test_a_handover_may_end_tasks_only_if_leadership_cannot_be_moved(template: Template) -> None:
+    lacking = Template(merged(synthesized(ETCD, WITHOUT_TRANSFER)))
+    assert "ecs:StopTask" in lacking.granted(role(lacking, "Act"))
+    assert "ecs:StopTask" not in template.granted(role(template, "Act"))

@@ -56,11 +56,18 @@ class HttpRaft(Changes):
     ``access``: how the nodes let us in; ``None``: they let everybody in, over plain HTTP.
     ``timeout``: seconds for one call to one node; :meth:`observe` takes at most two of them,
     however many nodes are silent.
+    ``dialect``: what the service's Raft can do.
     """
 
-    dialect: Dialect = HTTP
-
-    def __init__(self, port: int, access: Access | None = None, timeout: float = 1.0) -> None:
+    def __init__(
+        self,
+        port: int,
+        access: Access | None = None,
+        timeout: float = 1.0,
+        *,
+        dialect: Dialect = HTTP,
+    ) -> None:
+        self.dialect = dialect
         self._port = port
         self._access = access or Access()
         self._timeout = timeout
@@ -91,9 +98,10 @@ class HttpRaft(Changes):
         return replace(unconfirmed(statuses, why, limits), other_cluster=apart)
 
     def admit(self, address: str, via: Sequence[str]) -> None:
-        """Make the node at ``address`` a learner. Its process need not run yet."""
+        """Make the node at ``address`` a learner; a voter, if the Raft has no learners."""
+        role = "learner" if self.dialect.learners_at_a_time else "voter"
         change = Change(
-            what=f"admit {address} as a learner",
+            what=f"admit {address} as a {role}",
             path=MEMBERS,
             body={"address": address},
             done=shows(lambda members: address in {one.address for one in members}),

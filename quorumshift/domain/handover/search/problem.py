@@ -64,7 +64,7 @@ class Problem:
     minimum_voters: int
     """How many healthy voters the policy requires."""
     learners: int
-    """How many learners the Raft takes at a time."""
+    """How many learners the Raft takes at a time; 0: a node votes as soon as it is admitted."""
     leftover: int
     """How many learners there are that should not vote. They stay until a fully capable node
     leads."""
@@ -85,11 +85,17 @@ class Problem:
 
 
 class Move(StrEnum):
-    """What one operation of the search does. An admission is part of the promotion after it."""
+    """What one operation of the search does. An admission is part of the promotion after it.
+
+    ``JOIN``: a node votes at once, and catches up afterwards. ``ELECT``: the leader's task is
+    ended, a node of the group is elected, and the old leader is removed.
+    """
 
     LOCK = "lock"
     RELEASE = "release"
     PROMOTE = "promote"
+    JOIN = "join"
+    ELECT = "elect"
     TRANSFER = "transfer"
     REMOVE = "remove"
 

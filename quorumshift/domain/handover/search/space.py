@@ -16,6 +16,13 @@ edge is one operation that leads to another state. There is no edge for what may
 - The leader is removed, or a healthy voter while an unhealthy one may leave instead.
 - A member is removed under a leader of limited capabilities, or leadership moves to such a node,
   where it would be of no use.
+- The leader's task is ended while it is locked, or while another voter has to leave: that one might
+  win the election.
+
+A voter that joins without the log, and a leader whose task was ended, count as unhealthy for a
+moment. The rules hold for that moment too, with one exception: unless the votes go to green, a
+cluster whose voters are all healthy may give up its tolerance for it. Else three voters could never
+become more.
 
 Leadership moves only from nodes that should leave to nodes that stay, and from nodes of limited
 capabilities to fully capable ones. None of this depends on where the search began, and every edge
@@ -47,7 +54,7 @@ from quorumshift.domain.handover.search.problem import (
     Operation,
     Problem,
 )
-from quorumshift.domain.handover.search.votes import Votes, count
+from quorumshift.domain.handover.search.votes import Tally, Votes, count
 from quorumshift.domain.handover.steps import LockCover, StepKind
 
 Edge = tuple[Operation, int, int]
@@ -97,9 +104,14 @@ class Space(Layout):
         """How many locks are missing until they protect what they must."""
         if self.problem.cover is LockCover.QUORUM:
             return self.missing(state)
+        return self._uncovered_of(state, self.votes(state & self.voters_mask))
+
+    def _uncovered_of(self, state: int, votes: Votes | Tally) -> int:
+        """The same for the locks of the state, if these were the votes."""
         if self.problem.cover is LockCover.NONE:
             return 0
-        votes = self.votes(state & self.voters_mask)
+        if self.problem.cover is LockCover.QUORUM:
+            return max(0, votes.quorum - self.locked_votes(state))
         loose_blue = votes.blue - (state >> self.blue_at & TOTAL)
         loose_green = votes.green - (state >> self.green_at & TOTAL)
         return max(0, votes.quorum - votes.healthy + max(loose_blue, loose_green))
@@ -136,9 +148,21 @@ class Space(Layout):
         leader_locks = state >> self.locked_at[self.leader(state)] & COUNTER
         price += 0 if leader_locks else UNLOCKED_LEADER
         for operation, after, extra in self._change_edges(state, weakest):
-            if self.uncovered(after) > uncovered:
+            if self.uncovered(after) > uncovered or (operation.move is Move.ELECT and leader_locks):
+                continue
+            meanwhile = self._meanwhile(operation.move, state)
+            if meanwhile and self._uncovered_of(state, meanwhile) > uncovered:
                 continue
             yield operation, after, price + extra
+
+    def _meanwhile(self, move: Move, state: int) -> Tally | None:
+        """The votes in the middle of the move; ``None``: it has no middle."""
+        if move not in (Move.JOIN, Move.ELECT):
+            return None
+        votes = self.votes(state & self.voters_mask)
+        if move is Move.JOIN:
+            return votes.while_joining()
+        return votes.while_electing(self.groups[self.leader(state)].colour)
 
     def _lock_edges(self, state: int, uncovered: int, price: int) -> Iterator[Edge]:
         """The locks and releases."""
@@ -182,7 +206,7 @@ class Space(Layout):
             locked = state >> self.locked_at[at] & COUNTER
             others = state >> self.others_at[at] & COUNTER
             locked_node_votes = self.lock_voter[at] - self.lock_other[at]
-            if move is Move.PROMOTE:
+            if move in (Move.PROMOTE, Move.JOIN):
                 if others:
                     yield Operation(move, at, locked=True), after + locked_node_votes, price
                 if voters + others < self.groups[at].size:
@@ -199,8 +223,41 @@ class Space(Layout):
         key = (plain, weakest)
         known = self._edges.get(key)
         if known is None:
-            known = self._edges[key] = list(self._plain_edges(plain, weakest))
+            edges = (*self._plain_edges(plain, weakest), *self._elections(plain, weakest))
+            known = self._edges[key] = [
+                (move, at, after, price + middle)
+                for move, at, after, price in edges
+                if (middle := self._pass_through(move, plain, weakest)) is not None
+            ]
         return known
+
+    def _pass_through(self, move: Move, plain: int, weakest: int) -> int | None:
+        """What the middle of the move costs; ``None``: it is not allowed."""
+        meanwhile = self._meanwhile(move, plain)
+        if meanwhile is None:
+            return 0
+        before = self.votes(plain & self.voters_mask)
+        excused = self.problem.ending and before.healthy == before.total
+        required = 0 if excused else min(self.problem.tolerance, before.tolerance)
+        tolerance = meanwhile.healthy - meanwhile.quorum
+        if tolerance < max(weakest, required):
+            return None
+        return AT_TOLERANCE[min(tolerance - weakest, LEVELS - 1)]
+
+    def _elections(self, plain: int, weakest: int) -> Iterator[PlainEdge]:
+        """The end of a leader that cannot hand over, and is the last that has to leave."""
+        if self.problem.transfer or not self.problem.removal:
+            return
+        voters, leading = plain & self.voters_mask, self.leader(plain)
+        leader, votes = self.groups[leading], self.votes(voters)
+        last = voters == self.goal_voters + (1 << self.voters_at[leading])
+        entry = self._enter(self.goal_voters, votes, weakest) if last and leader.healthy else None
+        if entry is None:
+            return
+        price = entry + self._price_of_change(leader, votes) + _price_of_transfer(votes)
+        for at, group in enumerate(self.groups):
+            if group.goal and group.healthy and group.fully_capable:
+                yield Move.ELECT, at, self.goal_voters + (at << self.leader_at), price
 
     def _plain_edges(self, plain: int, weakest: int) -> Iterator[PlainEdge]:
         """The changes of members and leader, without regard to the locks."""
@@ -220,7 +277,8 @@ class Space(Layout):
             if group.goal and here < group.size and may_promote:
                 entry = self._enter(voters + one, votes, weakest)
                 if entry is not None:
-                    yield Move.PROMOTE, at, plain + one, price + entry
+                    learns = group.learner or self.problem.learners
+                    yield Move.PROMOTE if learns else Move.JOIN, at, plain + one, price + entry
             if here and StepKind.TRANSFER not in refused and self._may_lead(group, leader):
                 yield (
                     Move.TRANSFER,
@@ -240,7 +298,7 @@ class Space(Layout):
     def _may_admit(self, leader: NodeGroup, votes: Votes) -> bool:
         closed = self.problem.strict and votes.healthy < votes.total
         learners = votes.learners + (0 if leader.fully_capable else self.problem.leftover)
-        return not closed and learners < self.problem.learners
+        return not closed and (not self.problem.learners or learners < self.problem.learners)
 
     def _may_lead(self, group: NodeGroup, leader: NodeGroup) -> bool:
         wanted = (group.goal and not leader.goal) or not leader.fully_capable

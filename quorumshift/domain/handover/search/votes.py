@@ -4,10 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from quorumshift.domain.cluster.observation import Colour, quorum
 from quorumshift.domain.handover.search.problem import NodeGroup
 from quorumshift.domain.handover.steps import LockCover
+
+
+class Tally(NamedTuple):
+    """The votes at a moment in the middle of an operation."""
+
+    quorum: int
+    """How many must agree."""
+    healthy: int
+    """How many voters are healthy."""
+    blue: int
+    """How many of these are blue."""
+    green: int
+    """How many are green."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +65,15 @@ class Votes:
     def mixed(self) -> bool:
         """Whether the loss of either colour would cost the quorum."""
         return not self.blue_may_vanish and not self.green_may_vanish
+
+    def while_joining(self) -> Tally:
+        """With one voter more, which has not got the log yet (dissertation, section 4.2.1)."""
+        return Tally(quorum(self.total + 1), self.healthy, self.blue, self.green)
+
+    def while_electing(self, ended: Colour) -> Tally:
+        """After a healthy leader of this colour has ended, until it is removed."""
+        blue, green = self.blue - (ended is Colour.BLUE), self.green - (ended is Colour.GREEN)
+        return Tally(self.quorum, self.healthy - 1, blue, green)
 
     def may_vanish(self, colour: Colour) -> bool:
         """Whether the other voters are a quorum without this colour."""

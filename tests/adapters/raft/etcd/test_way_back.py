@@ -54,6 +54,7 @@ class Service:
             self,  # ty: ignore[invalid-argument-type] # it is only looked at
             SystemClock(),
             POLICY,
+            end_task=lambda task, _: pytest.fail(f"{task} was ended, and etcd can move leadership"),
         )
 
     def roster(self, deployment: str | None) -> Roster:

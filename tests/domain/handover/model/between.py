@@ -26,7 +26,6 @@ from tests.domain.handover.model.worlds import (
     BLUE,
     ETCD,
     FREE,
-    LEARNER,
     LOCKED,
     NONE,
     OUTSIDE,
@@ -123,7 +122,7 @@ class Between:
         return self.calm[here]
 
     def _step(self, here: Moment, step: Step) -> Moment:
-        before, after = here.nodes, apply(here.nodes, step)
+        before, after = here.nodes, apply(here.nodes, step, self.dialect)
         self._require(spare(after) >= min(0, spare(before)), "the quorum is lost", here, step)
         least = min(self.policy.minimum_voters, fit(before))
         self._require(fit(after) >= least, "fewer voters are left than the minimum", here, step)
@@ -137,7 +136,8 @@ class Between:
 
     def _check_locks(self, here: Moment, step: Step, after: Nodes) -> None:
         """A task is locked before it votes, and as long as it does."""
-        voter = after[int(step.address)] if step.kind is StepKind.PROMOTE else None
+        gives_vote = StepKind.PROMOTE if self.dialect.learners_at_a_time else StepKind.ADMIT
+        voter = after[int(step.address)] if step.kind is gives_vote else None
         bare = voter is not None and not voter.lock and locks(after) < here.desired
         self._require(not bare, "a task votes before it is locked", here, step)
         both = zip(here.nodes, after, strict=True)
@@ -149,7 +149,9 @@ class Between:
         if not any(node.leads for node in nodes) and spare(nodes) >= 0:
             yield from self._led(here)
         for at, node in enumerate(nodes):
-            if node.standing == LEARNER and node.alive and not node.caught:
+            if node.colour == NONE and node.leads and not self.dialect.leadership_transfer:
+                yield _with(here, at, _gone(node, answers=False))  # this is waited for
+            if node.standing != OUTSIDE and node.alive and not node.caught:
                 yield _with(here, at, node._replace(caught=True))
         tasks = [at for at, node in enumerate(nodes) if node.colour == BLUE]
         if len(tasks) < here.desired:

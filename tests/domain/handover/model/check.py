@@ -40,7 +40,6 @@ from tests.domain.handover.model.worlds import (
     BLUE,
     FREE,
     GREEN,
-    LEARNER,
     LOCKED,
     LOCKING,
     NONE,
@@ -174,9 +173,9 @@ class Check(Properties):
             yield world._replace(nodes=tidy(refuse(world.nodes, step)))
             if any(node.standing == VOTER and node.colour == NONE for node in world.nodes):
                 return
-        after = apply(world.nodes, step)
+        after = apply(world.nodes, step, self.rules.dialect)
         self.check_step(world, step, after, now.cover)
-        if apply(after, step) != after:
+        if apply(after, step, self.rules.dialect) != after:
             raise Flaw(f"running {step} twice is not the same as once, in {world}")
         yield world._replace(nodes=tidy(after))
         for most in range(1, len(step.tasks)):
@@ -193,12 +192,14 @@ class Check(Properties):
         return world._replace(nodes=nodes, faults=world.faults - 1)
 
     def environment(self, world: World) -> Iterator[World]:
-        """What happens without us: elections, learners that catch up, tasks that ECS starts."""
+        """What happens without us: elections, members that catch up, tasks that ECS starts."""
         nodes = world.nodes
         if not any(node.leads for node in nodes) and spare(nodes) >= 0:
             yield from self.led(world)
         for at, node in enumerate(nodes):
-            if node.standing == LEARNER and node.alive and not node.caught:
+            if node.colour == NONE and node.alive:  # its task was told to end
+                yield _with(world, at, node._replace(alive=False, leads=False))
+            if node.standing != OUTSIDE and node.alive and not node.caught:
                 yield _with(world, at, node._replace(caught=True))
             if node.taken:  # the new task says that it is no member
                 gone = node._replace(colour=NONE, lock=FREE, taken=False)

@@ -1,4 +1,5 @@
-"""Bugs that only show where ECS starts no task, a voter is cut off, or no writes are taken."""
+"""Bugs that only show where ECS starts no task, a voter is cut off, no writes are taken, or the
+Raft lacks calls."""
 
 from __future__ import annotations
 
@@ -7,17 +8,20 @@ from dataclasses import replace
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Dialect, Policy
 from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.search.votes import Tally, Votes
 from quorumshift.domain.handover.steps import Goal, Plan, RefusedSteps
 from tests.domain.handover.model import check as model_check
 from tests.domain.handover.model.planting import (
     ALARM,
     CUT,
+    LACKS,
     LATE,
     Patch,
     believing,
     bug,
     each,
     instead,
+    searching,
 )
 from tests.domain.handover.model.worlds import TERM, Planner
 
@@ -86,3 +90,9 @@ def forgets_voters_that_name_no_leader(_: Patch) -> Planner:
 @bug("blocked without advice|stuck without a reason", world=LATE)
 def does_not_say_what_it_waits_for(_: Patch) -> Planner:
     return instead(lambda found, seen, goal: replace(found, reason="", advice=""))
+
+
+@bug("fewer than a quorum of the voters are locked|would lose the quorum", world=LACKS)
+def forgets_that_a_new_voter_raises_the_quorum_at_once(patch: Patch) -> Planner:
+    patch.setattr(Votes, "while_joining", lambda v: Tally(v.quorum, v.healthy, v.blue, v.green))
+    return searching(patch)

@@ -42,6 +42,7 @@ WORLDS: dict[str, str] = {}
 """The bugs that do harm only in one set of worlds, and that set."""
 LATE = "three, ECS starts no task of one that is missing"
 CUT = "three, a voter is cut off"
+LACKS = "three, no learners, a fault"
 ALARM = "three, an alarm"
 
 

@@ -67,6 +67,13 @@ class Properties:
         requires, or that there were before."""
         before, policy = world.nodes, self.rules.policy
         tolerance = 0 if world.last_resort and silent_votes(before) else policy.tolerance
+        well = all(node.votes for node in before if node.standing == VOTER)
+        if world.goal == BLUE and well and step.kind in (StepKind.ADMIT, StepKind.END):
+            tolerance = 0  # for a Raft that lacks calls there may be no other way back
+        if step.kind is StepKind.END:
+            leaving = [n for n in before if n.standing == VOTER and n.colour != world.goal]
+            needed = leaving == [before[int(step.address)]] and leaving[0].leads
+            self.require(needed, "a task was ended that is not the last leader", world, step)
         self.require(spare(after) >= 0, "the quorum is lost", world, step)
         floor = min(tolerance, spare(before))
         self.require(spare(after) >= floor, "the promised tolerance is broken", world, step)

@@ -15,6 +15,7 @@ from quorumshift.domain.handover.steps import Goal, Plan, PlanDecision, RefusedS
 from tests.domain.handover.model.between import Between
 from tests.domain.handover.model.planting import do, instead, is_step
 from tests.domain.handover.model.worlds import Flaw, Planner
+from tests.domain.strategies import LACKING
 
 Sizes = tuple[int, ...]
 SETS: dict[str, tuple[int, Sizes, int, int]] = {
@@ -89,7 +90,9 @@ def gives_back_every_lock_of_the_idle(found: Plan, seen: ClusterObservation, goa
 def takes_those_who_were_told_to_stop_for_healthy(seen: ClusterObservation) -> ClusterObservation:
     """Their task is still there, it thinks."""
     nodes = (
-        replace(node, task=f"task/{node.address}") if node.task is None and node.report else node
+        replace(node, task=f"task/{node.address}", stopping=False)
+        if node.task is None and node.report
+        else node
         for node in seen.nodes
     )
     return replace(seen, nodes=tuple(nodes))
@@ -125,3 +128,10 @@ def test_without_locks_ecs_ends_the_quorum() -> None:
     """Seven voters, and somebody wants three tasks: what this is all about."""
     with pytest.raises(Flaw, match="ECS has ended the quorum"):
         without_locks().run(7, wishes=1, faults=0)
+
+
+@pytest.mark.parametrize("lacks", LACKING)
+def test_the_votes_of_a_raft_that_lacks_calls_follow_the_tasks(lacks: str) -> None:
+    check = Between((3, 4, 5), dialect=LACKING[lacks])
+    check.run(4, wishes=1, faults=1)
+    assert check.ends

@@ -16,6 +16,7 @@ from tests.domain.handover.model.check import Check, report
 from tests.domain.handover.model.planted_bugs import BUGS, LIMITED, WORLDS
 from tests.domain.handover.model.starts import alarmed, every, limited, ordinary, sample
 from tests.domain.handover.model.worlds import BLUE, GREEN, Flaw, Nodes, Rules
+from tests.domain.strategies import LACKING, NEITHER, NO_LEARNERS, NO_TRANSFER
 
 STRICT = Policy()
 INFERRED = Policy(allow_inferred=True)
@@ -87,6 +88,20 @@ SETS |= {
         ordinary(3, 3),
     ),
 }
+SETS |= {
+    "three, no learners, a fault": (
+        Rules((3, 3), 3, Policy(tolerance=0), NO_LEARNERS, faults=1),
+        ordinary(3, 3),
+    ),
+    "three, no transfer, a fault": (
+        Rules((3, 3), 3, Policy(tolerance=0), NO_TRANSFER, faults=1),
+        ordinary(3, 3),
+    ),
+    "four, neither, some faults": (
+        Rules((4, 4), 4, STRICT, NEITHER, faults=1, one_in=8),
+        ordinary(4, 4),
+    ),
+}
 LARGE: dict[str, tuple[Rules, list[Nodes]]] = {
     "four, every start": (Rules((4, 4), 4, STRICT, adversary=False), FOUR),
     "five, every start": (Rules((5, 5), 5, STRICT, adversary=False), FIVE),
@@ -112,6 +127,14 @@ LARGE: dict[str, tuple[Rules, list[Nodes]]] = {
         Rules((5, 5), 5, INFERRED, faults=1, limited=OLD_BLUE),
         limited(ordinary(5, 5), BLUE),
     ),
+}
+LARGE |= {
+    f"{word}, {lacks}, a fault": (
+        Rules((size, size), size, STRICT, dialect, faults=1, last=True),
+        ordinary(size, size),
+    )
+    for word, size in (("four", 4), ("five", 5))
+    for lacks, dialect in LACKING.items()
 }
 if os.environ.get("QUORUMSHIFT_MODEL_CHECK") == "full":
     SETS |= LARGE

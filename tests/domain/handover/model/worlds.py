@@ -65,7 +65,8 @@ class N(NamedTuple):
     @property
     def votes(self) -> bool:
         """A voter that can take part in a majority."""
-        return self.standing == VOTER and self.alive and not self.cut and self.colour != NONE
+        works = self.alive and self.caught and not self.cut
+        return self.standing == VOTER and works and self.colour != NONE
 
 
 Nodes = tuple[N, ...]
@@ -185,6 +186,7 @@ def observe(nodes: Nodes, desired: int) -> ClusterObservation:
                 locked_until=(None, SOON, LATER)[node.lock],
                 raft_id=str(at) if member else None,
                 report=_report(node, at, leader) if member and node.alive else None,
+                stopping=node.colour == NONE and node.alive,
             )
         )
     told = all(node.fully_capable for node in nodes if node.leads)
@@ -205,14 +207,25 @@ def _report(node: N, at: int, leader: str | None) -> Report:
     )
 
 
-def apply(nodes: Nodes, step: Step) -> Nodes:
+def apply(nodes: Nodes, step: Step, dialect: Dialect = ETCD) -> Nodes:
     """The nodes after one step of the plan. Raises :class:`Flaw` if Raft would refuse the step or
     come to harm."""
     if step.kind in (StepKind.LOCK, StepKind.RELEASE):
         lock = LOCKED if step.kind is StepKind.LOCK else FREE
         chosen = {int(task.removeprefix("task/")) for task in step.tasks}
         return tuple(n._replace(lock=lock) if at in chosen else n for at, n in enumerate(nodes))
-    if spare(nodes) < 0 or not any(node.leads for node in nodes):
+    if step.kind is StepKind.END:  # it goes on answering, and leading, for a while
+        at = int(step.address)
+        return (*nodes[:at], nodes[at]._replace(colour=NONE, lock=FREE), *nodes[at + 1 :])
+    if step.kind is StepKind.TRANSFER and not dialect.leadership_transfer:
+        raise Flaw("a transfer was asked of a Raft that has none")
+    return _change(nodes, step, LEARNER if dialect.learners_at_a_time else VOTER)
+
+
+def _change(nodes: Nodes, step: Step, admitted_as: int) -> Nodes:
+    """The nodes after a step that the Raft does."""
+    ending = sum(n.standing == VOTER and n.colour == NONE and n.alive for n in nodes)
+    if spare(nodes) + ending < 0 or not any(node.leads for node in nodes):
         raise Flaw("a change was asked of a cluster without leader or quorum")
     changed = list(nodes)
     (leader,) = (node for node in nodes if node.leads)
@@ -220,7 +233,7 @@ def apply(nodes: Nodes, step: Step) -> Nodes:
     node = nodes[at]
     if step.kind is StepKind.ADMIT:
         if node.standing == OUTSIDE:
-            changed[at] = node._replace(standing=LEARNER, caught=False)
+            changed[at] = node._replace(standing=admitted_as, caught=False)
     elif step.kind is StepKind.PROMOTE:
         if node.standing == LEARNER and not (node.caught and node.alive and not node.cut):
             raise Flaw("a learner was promoted that lags or is dead")
@@ -240,7 +253,8 @@ def apply(nodes: Nodes, step: Step) -> Nodes:
         changed[at] = node._replace(standing=OUTSIDE, caught=True, alive=alive, taken=False)
     else:
         raise Flaw(f"{step.kind} is not part of this world")
-    if step.kind in (StepKind.PROMOTE, StepKind.REMOVE):
+    joined = step.kind is StepKind.ADMIT and admitted_as == VOTER
+    if joined or step.kind in (StepKind.PROMOTE, StepKind.REMOVE):
         changed = [n._replace(refused=0) for n in changed]
     return tuple(changed)
 
