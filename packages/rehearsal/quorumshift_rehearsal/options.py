@@ -31,6 +31,7 @@ from quorumshift_rehearsal.samples import (
 )
 from quorumshift_rehearsal.service.node import EXTENDED, LEGACY
 
+_NEED_ETCD = (Deed.MOVE_LEADER, Deed.LOSE_QUORUM)
 _FOUNDERS = "CLUSTER_SIZE"
 _DATA = "/kv"
 """The path of every sample's data."""
@@ -172,6 +173,12 @@ class Options:
             wrong = f"--contract {self.contract.name}: the sample {sample.name} has one only"
         elif self.players and not sample.players:
             wrong = f"--players {self.players}: the sample {sample.name} has none"
+        elif not sample.etcd and self.way.self_joining:
+            wrong = f"the baseline: the nodes of the sample {sample.name} never join by themselves"
+        elif not sample.etcd and self.fault and self.fault.deed in _NEED_ETCD:
+            wrong = (
+                f"--fault {self.fault.name} needs an etcd, and the sample {sample.name} has none"
+            )
         elif self.fault and self.nodes < self.fault.nodes:
             least = self.fault.nodes
             raise CannotStart(f"--fault {self.fault.name}: use --nodes {least} or more")

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from quorumshift import bundle
+from quorumshift.domain.description.choices import LEARNERS
 from quorumshift_rehearsal.service.node import EXTENDED, LEGACY
 
 if TYPE_CHECKING:
@@ -61,7 +63,8 @@ class Sample:
     ``ports``: of a task, besides those in its configuration. ``database``: it registers its nodes
     in one. ``players``: how many keep a WebSocket open by default. ``joins_itself``:
     the behaviour of an image, in the first contract, whose nodes join and vote by themselves.
-    ``contracts``: its nodes speak one of :data:`CONTRACTS`."""
+    ``contracts``: its nodes speak one of :data:`CONTRACTS`. ``etcd``: its Raft is an etcd inside.
+    ``nodes``, ``rate``: its defaults. ``speed``: the highest default that suits it."""
 
     name: str
     about: str
@@ -72,6 +75,10 @@ class Sample:
     players: int
     joins_itself: str
     contracts: bool
+    etcd: bool = True
+    nodes: int = 3
+    rate: int = 200
+    speed: float = math.inf
 
 
 SNAKETRON = Sample(
@@ -102,10 +109,22 @@ HTTP = replace(
     about="a service that answers five calls over HTTP about its Raft, as yours may",
     configuration=ROOT / "examples" / "http" / "quorumshift.toml",
 )
-SAMPLES = {sample.name: sample for sample in (SNAKETRON, ETCD, HTTP)}
-"""By the Raft dialect that each of them speaks."""
+PYSYNCOBJ = replace(
+    ETCD,
+    name="pysyncobj",
+    about="the Raft library PySyncObj, without learners and without a transfer of leadership",
+    configuration=ROOT / "examples" / "pysyncobj" / "quorumshift.toml",
+    module="quorumshift_rehearsal.syncobj",
+    etcd=False,
+    nodes=5,
+    rate=50,  # its leader is one thread of Python
+    speed=20.0,  # the handover takes real time, and must fit into CodeDeploy's hour
+)
+SAMPLES = {sample.name: sample for sample in (SNAKETRON, ETCD, HTTP, PYSYNCOBJ)}
+"""By name. Each Raft dialect has a sample of its name."""
 
 
 def sample_of(configuration: Configuration) -> Sample:
     """What stands for the configured service in a rehearsal: who speaks its dialect."""
-    return SAMPLES[configuration.raft.dialect]
+    raft = configuration.raft
+    return PYSYNCOBJ if LEARNERS in raft.without else SAMPLES[raft.dialect]

@@ -136,7 +136,7 @@ def _run_one(options: argparse.Namespace) -> int:
     fault = options.fault
     if scenario := options.between:
         what = Options(
-            **scale_of(options, scenario.tasks, scenario.speed),
+            **scale_of(options, speed=scenario.speed) | {"nodes": scenario.tasks},
             fault=None,
             way=without_deployment(scenario),
         )

@@ -30,14 +30,14 @@ def add_scale_to(verb: Any) -> None:
         "--nodes",
         type=nodes,
         metavar="N",
-        help="tasks of the service: 3, 5, 7 or 9 (default 3, with --fault scale-in 5)",
+        help="tasks of the service: 3, 5, 7 or 9 (default 3; 5 with --fault scale-in or "
+        "--service pysyncobj)",
     )
     verb.add_argument(
         "--rate",
         type=rate,
-        default=200,
         metavar="N",
-        help=f"requests a second, {RATE[0]} to {RATE[1]} (default 200)",
+        help=f"requests a second, {RATE[0]} to {RATE[1]} (default {SNAKETRON.rate})",
     )
     verb.add_argument(
         "--writes",
@@ -57,6 +57,7 @@ def add_scale_to(verb: Any) -> None:
     what.add_argument(
         "--service",
         choices=SAMPLES,
+        metavar="NAME",
         help="deploy a sample service: "
         + "; ".join(f"{sample.name}, {sample.about}" for sample in SAMPLES.values()),
     )
@@ -199,11 +200,12 @@ def scale_of(
 ) -> dict[str, Any]:
     """What :func:`add_scale_to` added, as arguments of ``Options``. ``nodes``, ``speed``: unless
     the command says otherwise."""
+    sample = SAMPLES.get(options.service, SNAKETRON)
     return {
-        "nodes": options.nodes or nodes,
-        "rate": options.rate,
+        "nodes": options.nodes or max(nodes, sample.nodes),
+        "rate": options.rate or sample.rate,
         "writes": options.writes,
-        "speed": options.speed or speed,
+        "speed": options.speed or min(speed, sample.speed),
         "configuration": configuration_of(options),
         "contract": options.contract,
         "players": options.players,

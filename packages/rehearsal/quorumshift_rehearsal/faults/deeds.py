@@ -323,7 +323,7 @@ class Deeds:
         self._world.events.say("fault", f"the function {function} will raise", function=function)
 
     def _move_leader(self) -> None:
-        raft = EtcdRaft(EtcdClient(CLIENT_PORT))  # every sample has an etcd inside
+        raft = EtcdRaft(EtcdClient(CLIENT_PORT))  # samples without an etcd refuse this fault
         deadline = time.monotonic() + DEADLINE_SECONDS
         while True:
             old, new = self._victims.leader(), self._victims.follower()

@@ -28,7 +28,7 @@ STEP_KINDS = (
 MIDDLE = 50
 """Percent of the traffic on green from which on the shift is at its middle."""
 _SHARE = re.compile(r"([1-9]\d?|100)%")
-_STEP = re.compile(rf"({'|'.join(STEP_KINDS)})-([1-9]\d?)")
+_STEP = re.compile(rf"({'|'.join(StepKind)})-([1-9]\d?)")
 
 
 class Phase(StrEnum):

@@ -31,13 +31,14 @@ _FINISH_SECONDS = 20.0
 
 
 class Observer:
-    """Watches the etcd of every task listed in the file ``instances``, which may not exist yet."""
+    """Watches the member of every task listed in the file ``instances``, which may not exist yet.
+    ``etcd``: whether the members are etcd's."""
 
-    def __init__(self, world: World, instances: Path) -> None:
+    def __init__(self, world: World, instances: Path, *, etcd: bool = True) -> None:
         self._child = Reporter(
             world,
             "quorumshift_rehearsal.observer",
-            ("--instances", str(instances)),
+            ("--instances", str(instances), *(() if etcd else ("--no-etcd",))),
             ObserverSnapshot,
             ObserverResult,
         )

@@ -16,10 +16,11 @@ def main() -> int:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C: the rehearsal ends us in its own order
     parser = argparse.ArgumentParser(prog="quorumshift_rehearsal.observer")
     parser.add_argument("--instances", type=Path, required=True, help="the service's tasks")
+    parser.add_argument("--no-etcd", action="store_true", help="ask GET /raft/status instead")
     options = parser.parse_args()
     from quorumshift_rehearsal.observer.watch import run
 
-    return run(options.instances)
+    return run(options.instances, etcd=not options.no_etcd)
 
 
 if __name__ == "__main__":

@@ -22,6 +22,7 @@ from quorumshift_rehearsal.observer.record import (
 from quorumshift_rehearsal.reporting import standard_input, write_report
 from quorumshift_rehearsal.service.gateway import Gateway, Member, NoAnswer, Silent, Status
 from quorumshift_rehearsal.service.node import read_instances
+from quorumshift_rehearsal.syncobj.client import ContractGateway
 
 INTERVAL_SECONDS = 0.1
 TROUBLED_INTERVAL_SECONDS = 0.02
@@ -32,14 +33,14 @@ _BEAT_SECONDS = 0.05
 _BLIND_SECONDS = 0.25
 
 
-def run(instances: Path) -> int:
+def run(instances: Path, *, etcd: bool) -> int:
     """Watch until told to finish. Returns the exit code."""
-    return asyncio.run(_run(instances))
+    return asyncio.run(_run(instances, Gateway if etcd else ContractGateway))
 
 
-async def _run(instances: Path) -> int:
+async def _run(instances: Path, client: type[Gateway]) -> int:
     commands = await standard_input()
-    gateway = Gateway()
+    gateway = client()
     watch = Watch(gateway, instances)
     told = asyncio.create_task(commands.readline())
     endless = [asyncio.create_task(watch.beat()), asyncio.create_task(watch.follow())]

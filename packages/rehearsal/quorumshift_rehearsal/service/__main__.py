@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import importlib
 import sys
 
 from awsstage.core.processes import die_with_parent
 
 
-def main() -> int:
-    """Run until SIGTERM. Returns the exit code of the task."""
+def main(module: str = "quorumshift_rehearsal.service.task") -> int:
+    """Call ``run`` of the module, until SIGTERM. Returns the exit code of the task."""
     die_with_parent()
     # Imported only now: should the parent be gone already, nothing more is loaded.
     from quorumshift_rehearsal.service.node import InvalidNode, read_node
@@ -21,9 +22,7 @@ def main() -> int:
     if node.behaviour == "exit":
         print(f"version {node.version} was made to exit at start", file=sys.stderr, flush=True)
         return 1
-    from quorumshift_rehearsal.service.task import run
-
-    return run(node)
+    return importlib.import_module(module).run(node)
 
 
 if __name__ == "__main__":

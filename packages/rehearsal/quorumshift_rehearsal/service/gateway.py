@@ -81,6 +81,8 @@ class Status:
 class Gateway:
     """A client of any member. To be made inside a running event loop."""
 
+    port = CLIENT_PORT
+
     def __init__(self) -> None:
         self._session = aiohttp.ClientSession(
             connector=aiohttp.TCPConnector(limit=0, limit_per_host=_CONNECTIONS),
@@ -92,16 +94,16 @@ class Gateway:
         """Close all connections."""
         await self._session.close()
 
-    async def post(self, address: str, path: str, body: bytes) -> Any:
-        """POST ``body`` to the member at ``address`` and return its JSON answer, however long it
+    async def post(self, address: str, path: str, body: bytes, method: str = "POST") -> Any:
+        """Send ``body`` to the member at ``address`` and return its JSON answer, however long it
         takes.
 
         Raises :class:`Refused` or :class:`Declined`, and :class:`Invalid` when no member would
         take this request.
         """
-        url = f"http://{address}:{CLIENT_PORT}{path}"
+        url = f"http://{address}:{self.port}{path}"
         try:
-            async with self._session.post(url, data=body) as response:
+            async with self._session.request(method, url, data=body) as response:
                 answer = await response.read()
         except (aiohttp.ClientError, ConnectionError) as error:
             raise Refused(f"{address} cannot be reached: {error}") from None
@@ -112,11 +114,13 @@ class Gateway:
             raise Invalid(said["error"])
         raise Declined(f"{address} answered {response.status}: {said.get('error', 'no reason')}")
 
-    async def call(self, address: str, path: str, body: bytes, seconds: float) -> Any:
+    async def call(
+        self, address: str, path: str, body: bytes, seconds: float, method: str = "POST"
+    ) -> Any:
         """:meth:`post` that also raises :class:`Silent`, after ``seconds``."""
         try:
             async with asyncio.timeout(seconds):
-                return await self.post(address, path, body)
+                return await self.post(address, path, body, method)
         except TimeoutError:
             raise Silent(f"{address} did not answer {path} within {seconds:.2f} s") from None
 

@@ -1,0 +1,1 @@
+"""A sample service over PySyncObj, a Raft library without learners, behind the dialect http."""

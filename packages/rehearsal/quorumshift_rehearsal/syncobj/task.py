@@ -1,0 +1,108 @@
+"""One task: the front of the other samples, and a member of PySyncObj while the leader lists it."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+
+from aiohttp import web
+
+from quorumshift_rehearsal.service.front import Front
+from quorumshift_rehearsal.service.health import Health
+from quorumshift_rehearsal.service.node import PEER_PORT, RELAYED_PEER_PORT, Node, read_instances
+from quorumshift_rehearsal.service.peer_files import PeerFiles
+from quorumshift_rehearsal.service.peer_relay import PeerRelay
+from quorumshift_rehearsal.service.sockets import Echo
+from quorumshift_rehearsal.service.view import View
+from quorumshift_rehearsal.syncobj.api import application
+from quorumshift_rehearsal.syncobj.client import MEMBERS_PORT, ContractGateway, ForwardingStore
+from quorumshift_rehearsal.syncobj.member import TICK_SECONDS, RaftMember
+
+_IDLE_SECONDS = 0.1
+
+
+class Membership:
+    """Starts the node's member when it was admitted, and ends it when it was removed, which
+    PySyncObj itself never learns.
+
+    The library knows members only by address. So a node joins only after it has seen a list without
+    itself: at the address of a lost voter it must not vote in its place, with an empty log.
+    """
+
+    def __init__(self, node: Node, view: View) -> None:
+        self.member: RaftMember | None = None
+        self._node = node
+        self._view = view
+        self._was_outside = False
+
+    async def live(self) -> None:
+        """For ever."""
+        while True:
+            self._follow([one.address for one in self._view.members])
+            self._view.watchful = self.member is None
+            if self.member:
+                self.member.tick()
+            await asyncio.sleep(TICK_SECONDS if self.member else _IDLE_SECONDS)
+
+    def _follow(self, listed: list[str]) -> None:
+        node = self._node
+        if listed and node.address not in listed:
+            if self.member:
+                self.member.close()
+            self.member, self._was_outside = None, True
+        elif self.member is None:
+            members = listed if self._was_outside else self._founders()
+            if node.address in members:
+                port = RELAYED_PEER_PORT if node.relayed else PEER_PORT
+                self.member = RaftMember(node.address, members, port)
+
+    def _founders(self) -> list[str]:
+        """The service's very first tasks, if all are there (see ``service/entry.py``)."""
+        size = self._node.cluster_size
+        first = [one for one in read_instances(self._node.instances) if one.sequence <= size]
+        return [one.address for one in first] if len(first) == size else []
+
+    async def outlast(self) -> None:
+        """After SIGTERM a follower waits for its removal. Nobody can remove a leader."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(self._node.last_seconds):
+                while self.member and not self.member.leads:
+                    await asyncio.sleep(TICK_SECONDS)
+
+
+def run(node: Node) -> int:
+    """Serve until SIGTERM."""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C: the rehearsal ends us in its own order
+    asyncio.run(_serve(node))
+    return 0
+
+
+async def _serve(node: Node) -> None:
+    told_to_end = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, told_to_end.set)
+    gateway = ContractGateway()
+    view = View(gateway, lambda: read_instances(node.instances))
+    membership = Membership(node, view)
+    front = Front(node, ForwardingStore(gateway, view), Health(node, view), Echo(node))
+    api = web.AppRunner(application(lambda: membership.member), access_log=None)
+    await api.setup()
+    await web.TCPSite(api, node.address, MEMBERS_PORT).start()
+    await front.start()
+    endless = [view.follow, membership.live]
+    if node.relayed:
+        PeerFiles(node.instances).etcd_file(node.address).write_text(str(os.getpid()))
+        relay = PeerRelay(node)
+        await relay.start()
+        endless.append(relay.follow)
+    print(f"version {node.version} listens on {node.address}", flush=True)
+    async with asyncio.TaskGroup() as group:
+        parts = [group.create_task(part()) for part in endless]
+        await told_to_end.wait()
+        await front.drain()
+        await membership.outlast()
+        await api.cleanup()
+        for part in parts:
+            part.cancel()
+    await gateway.close()
