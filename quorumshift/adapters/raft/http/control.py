@@ -92,7 +92,7 @@ class HttpRaft(Changes):
             no = self._why_not(leader, statuses, ends)
             if not no:
                 listed, doubts = with_addresses(leader.members or (), statuses)
-                told = reports(statuses)
+                told = reports([one for one in statuses if not _runs_ahead(one, leader)])
                 return RaftView(listed, Membership.CONFIRMED, told, doubts, limits, apart)
             why.append(no)
         return replace(unconfirmed(statuses, why, limits), other_cluster=apart)
@@ -221,6 +221,15 @@ class HttpRaft(Changes):
         self._access.refresh()
         security = self._access.security
         return post(address, self._port, path, body, seconds, security, method, strict=False)
+
+
+def _runs_ahead(one: HttpStatus, confirmed: HttpStatus) -> bool:
+    """Whether this voter stands for election while a quorum stays with its leader. Without a
+    pre-vote, one that is cut off raises its term for ever (dissertation, section 9.6). That would
+    look like an election that never ends, so it counts as silent."""
+    report = one.report
+    votes = report.raft_id in voters_of(confirmed.members or ())
+    return votes and report.leader is None and report.term > confirmed.report.term
 
 
 def _left(ends: float) -> float:

@@ -106,3 +106,15 @@ def test_a_list_that_is_not_committed_may_never_be(monkeypatch: pytest.MonkeyPat
     monkeypatch.setattr(Told, "is_committed", lambda self, member: True)
     with pytest.raises(AssertionError):
         sum(map(confirmed, range(RUNS)))
+
+
+@pytest.mark.parametrize(("ahead", "heard"), [("c", "ab"), ("bc", "abc")])
+def test_a_voter_that_stands_for_election_alone_counts_as_silent(ahead: str, heard: str) -> None:
+    """It was cut off, and has no pre-vote. If a quorum is ahead, there really is an election."""
+    history = History(0)
+    for name in "abc":
+        history.members[name].term = 9 if name in ahead else 1
+    leader = history.members["a"]
+    leader.leads, leader.log, leader.committed = True, [*leader.log, (1, None)], 2
+    seen = Told(history, passes=False).observe([WHERE[one] for one in "abc"])
+    assert {one.raft_id for one in seen.reports.values()} == set(heard)
