@@ -58,9 +58,16 @@ class Reign:
 
 
 class View:
-    """``members``: the newest list that a leader told. ``watchful``: look more often."""
+    """``members``: the newest list that a leader told. ``watchful``: look more often.
+    ``hasty``: the seconds between two looks while no leader answers."""
 
-    def __init__(self, gateway: Gateway, instances: Callable[[], tuple[Instance, ...]]) -> None:
+    def __init__(
+        self,
+        gateway: Gateway,
+        instances: Callable[[], tuple[Instance, ...]],
+        hasty: float = HASTY_SECONDS,
+    ) -> None:
+        self._hasty = hasty
         self.members: tuple[Member, ...] = ()
         self.watchful = False
         self._reign: Reign | None = None
@@ -103,7 +110,7 @@ class View:
 
     def _pause(self, answered: bool) -> float:
         if not answered:
-            return HASTY_SECONDS
+            return self._hasty
         return WATCHFUL_SECONDS if self.watchful else CALM_SECONDS
 
     async def _look(self) -> bool:

@@ -21,6 +21,8 @@ from quorumshift_rehearsal.syncobj.client import MEMBERS_PORT, ContractGateway, 
 from quorumshift_rehearsal.syncobj.member import TICK_SECONDS, RaftMember
 
 _IDLE_SECONDS = 0.1
+_SEARCH_SECONDS = 0.4
+"""Every node asks every other one for the leader, and the thread that answers also runs Raft."""
 
 
 class Membership:
@@ -83,7 +85,7 @@ async def _serve(node: Node) -> None:
     told_to_end = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, told_to_end.set)
     gateway = ContractGateway()
-    view = View(gateway, lambda: read_instances(node.instances))
+    view = View(gateway, lambda: read_instances(node.instances), _SEARCH_SECONDS)
     membership = Membership(node, view)
     front = Front(node, ForwardingStore(gateway, view), Health(node, view), Echo(node))
     api = web.AppRunner(application(lambda: membership.member), access_log=None)
