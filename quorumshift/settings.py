@@ -98,6 +98,8 @@ class Settings:
     """What the certificates of the nodes must name; empty: the node's address."""
     raft_secret: str = _described("raft.secret", "")
     """Name or ARN of the secret with what etcd wants to know of its clients; empty: nothing."""
+    raft_http: Mapping[str, str] | None = _described("raft.admin_api", None)
+    """The table ``[raft.http]``; written as JSON."""
     policy: Policy = _described("raft.policy")  # noqa: RUF009 # it makes a field
     """Written as JSON."""
     engine: str = _described("deployment.engine", CODEDEPLOY)
@@ -221,7 +223,7 @@ def _written(value: Any) -> str:
     if isinstance(value, tuple):  # of checks, each of which uses few of its keys
         used = [{key: one for key, one in check.items() if one} for check in to_json(value)]
         return json.dumps(used, separators=(",", ":"))
-    if isinstance(value, (Policy, MovedService)):
+    if isinstance(value, (Policy, MovedService, Mapping)):
         return json.dumps(to_json(value), separators=(",", ":"))
     return str(value)
 
@@ -237,6 +239,8 @@ def _read(name: str, kind: str, text: str) -> Any:
         )
     if kind == "Policy":
         return from_json(Policy, json.loads(text))
+    if kind.startswith("Mapping"):
+        return from_json(dict[str, str], json.loads(text))
     if "MovedService" in kind:
         return from_json(MovedService, json.loads(text))
     if "OwnCheck" in kind:

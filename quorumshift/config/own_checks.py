@@ -37,12 +37,13 @@ def check_own_checks(checks: tuple[OwnCheck, ...], origin: Origin) -> None:
     if together > _MOST_SECONDS:
         said = f"must be at most {_MOST_SECONDS} for all checks together, not {together}"
         origin.refuse(f"checks[{len(checks)}].seconds", f"{said}: they are asked one by one")
-    if (length := sum(map(_length, checks))) > MOST_CHARACTERS:
+    if (length := sum(map(length_of, checks))) > MOST_CHARACTERS:
         said = f"may have {MOST_CHARACTERS:,} characters in all, not {length:,}"
         origin.refuse("checks", f"{said}: they must fit into a function's environment")
 
 
-def _length(check: OwnCheck) -> int:
+def length_of(check: OwnCheck) -> int:
+    """How many of ``MOST_CHARACTERS`` it takes."""
     return len(json.dumps([check.path + check.function + check.holds, dict(check.metrics)]))
 
 

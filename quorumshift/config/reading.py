@@ -9,9 +9,11 @@ from dataclasses import fields, replace
 from pathlib import Path
 from typing import Any
 
+from quorumshift.config.admin_api import check_readable
 from quorumshift.config.rules import check
-from quorumshift.config.schema import Origin, read_tables, sections
+from quorumshift.config.schema import Origin, read_section, read_tables, sections
 from quorumshift.domain.description.configuration import Configuration
+from quorumshift.domain.description.raft import Raft
 from quorumshift.domain.errors import InvalidConfiguration
 
 
@@ -21,6 +23,25 @@ def load(path: Path | str, overrides: Mapping[str, Any] | None = None) -> Config
     Raises ``InvalidConfiguration`` with file, line, key and what is allowed.
     """
     path = Path(path)
+    text, tables = _parsed(path)
+    origin = Origin(str(path), text, frozenset(overrides or ()))
+    override(tables, overrides or {})
+    configuration = _placed(read_tables(Configuration, tables, origin), path.parent)
+    check(configuration, origin)
+    return configuration
+
+
+def load_raft(path: Path) -> Raft:
+    """Only ``[raft]``, to ask nodes: it need not be enough for a deployment. Raises like
+    :func:`load`."""
+    text, tables = _parsed(path)
+    origin = Origin(str(path), text, frozenset())
+    raft: Raft = read_section(Raft, "raft", tables, origin)
+    check_readable(raft, origin)
+    return raft
+
+
+def _parsed(path: Path) -> tuple[str, dict[str, Any]]:
     try:
         text = path.read_text(encoding="utf-8")
     except FileNotFoundError:
@@ -35,11 +56,7 @@ def load(path: Path | str, overrides: Mapping[str, Any] | None = None) -> Config
         line = re.search(r"at line (\d+)", str(error))
         place = f"{path}:{line[1]}" if line else f"{path}"
         raise InvalidConfiguration(f"{place}: not valid TOML: {error}") from None
-    origin = Origin(str(path), text, frozenset(overrides or ()))
-    override(tables, overrides or {})
-    configuration = _placed(read_tables(Configuration, tables, origin), path.parent)
-    check(configuration, origin)
-    return configuration
+    return text, tables
 
 
 def override(tables: dict[str, Any], overrides: Mapping[str, Any]) -> None:

@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from quorumshift.config.admin_api import check_admin_api
 from quorumshift.config.adopt_rules import check_adopt
 from quorumshift.config.listeners import check_listeners
 from quorumshift.config.own_checks import check_own_checks
@@ -47,6 +48,7 @@ def check(configuration: Configuration, origin: Origin) -> None:
     _check_ports(configuration, origin)
     check_variables(configuration, origin)
     _check_access(configuration, origin)
+    check_admin_api(configuration, origin)
     _check_database(configuration, origin)
     check_secret("notifications.slack_secret", configuration.notifications.slack_secret, origin)
     _check_times(configuration, origin)

@@ -101,13 +101,14 @@ def read_tables(kind: type[T], tables: Mapping[str, Any], origin: Origin) -> T:
             origin.refuse(name, f"is not known; the tables are {', '.join(known)}")
     return kind(
         **{
-            field: _read_section(section, name, tables, origin)
+            field: read_section(section, name, tables, origin)
             for name, (field, section) in known.items()
         }
     )
 
 
-def _read_section(kind: Any, name: str, tables: Mapping[str, Any], origin: Origin) -> Any:
+def read_section(kind: Any, name: str, tables: Mapping[str, Any], origin: Origin) -> Any:
+    """Build ``kind`` from the table of this name."""
     if typing.get_origin(kind) is not tuple:
         values = tables.get(name, {})
         if not isinstance(values, dict):

@@ -182,5 +182,6 @@ def test_a_table_takes_only_names_of_its_kind() -> None:
         "database.environment": variables,
         "adopt.secrets": variables,
         "service.capacity_providers": providers,
+        "raft.http": [],
         "checks.metrics": ["time"],
     }

@@ -25,6 +25,11 @@ def _http(settings: Settings, _registry: NodeRegistry | None, access: Access | N
     from quorumshift.adapters.raft.http.control import HttpRaft
 
     can = dialect(settings.dialect, settings.raft_without)
+    if settings.raft_http:
+        from quorumshift.adapters.raft.http.mapped import MappedRaft
+        from quorumshift.domain.description.admin_api import AdminApi
+
+        return MappedRaft(AdminApi(settings.raft_http), settings.raft_port, access, dialect=can)
     return HttpRaft(settings.raft_port, access, dialect=can)
 
 

@@ -6,6 +6,7 @@ import argparse
 import os
 import threading
 from ipaddress import ip_address
+from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -13,6 +14,7 @@ from quorumshift.cli.errors import add_debug, ended, say
 from quorumshift.cli.exit_codes import ExitCode
 from quorumshift.cli.signals import answer_with
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.description.admin_api import PAGE, AdminApi
 from quorumshift.domain.description.choices import OPTIONAL
 from quorumshift.domain.errors import InvalidRequest
 
@@ -49,6 +51,12 @@ def add_to(verb: Any) -> None:
         choices=OPTIONAL,
         default=[],
         help="what this Raft lacks, as in raft.without; once for each",
+    )
+    verb.add_argument(
+        "--api",
+        type=Path,
+        metavar="FILE",
+        help="ask the nodes as the table [raft.http] in this file says (docs/admin-apis.md)",
     )
     verb.add_argument(
         "--change",
@@ -97,10 +105,11 @@ def _run(options: argparse.Namespace) -> int:
         raise InvalidRequest("--without needs --dialect http: what etcd can is known")
     spare = _address(options.spare, options.spare) if options.spare else ""
     secure, port, addresses = _read(options.nodes)
-    raft = _raft(options.dialect, options.without, port, secure=secure)
+    api = _api(options) if options.api else None
+    raft = _raft(options.dialect, options.without, port, api, secure=secure)
     policy = Policy(settle_deadline_seconds=options.patience)
     stopped = threading.Event()
-    check = RaftCheck(raft, SystemClock(), policy, addresses, stopped.is_set)
+    check = RaftCheck(raft, SystemClock(), policy, addresses, stopped.is_set, api)
     groups = [check.reads()]
     if options.change:
         answer_with(lambda *_: stopped.set())  # the spare node must not stay in the cluster
@@ -112,7 +121,16 @@ def _run(options: argparse.Namespace) -> int:
     return ExitCode.REFUSED if bad else FIT
 
 
-def _raft(dialect: str, without: list[str], port: int, *, secure: bool) -> Any:
+def _api(options: argparse.Namespace) -> AdminApi:
+    from quorumshift.config.reading import load_raft
+
+    raft = load_raft(options.api)
+    if not raft.http or options.dialect != raft.dialect:
+        raise InvalidRequest(f"--api needs the dialect http, and a file with [raft.http]: {PAGE}")
+    return AdminApi(raft.http)
+
+
+def _raft(dialect: str, without: list[str], port: int, api: AdminApi | None, *, secure: bool) -> Any:
     from quorumshift.adapters.raft.security import Access, NodeCredentials
 
     known = NodeCredentials(token=os.environ.get(TOKEN, ""))
@@ -124,8 +142,12 @@ def _raft(dialect: str, without: list[str], port: int, *, secure: bool) -> Any:
         return EtcdRaft(EtcdClient(port, access))
     from quorumshift.adapters.raft import dialects
     from quorumshift.adapters.raft.http.control import HttpRaft
+    from quorumshift.adapters.raft.http.mapped import MappedRaft
 
-    return HttpRaft(port, access, dialect=dialects.dialect(dialect, without))
+    can = dialects.dialect(dialect, without)
+    if api:
+        return MappedRaft(api, port, access, dialect=can)
+    return HttpRaft(port, access, dialect=can)
 
 
 def _address(host: str, text: str) -> str:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, fields
 
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.description.admin_api import KEYS
 from quorumshift.domain.description.choices import (
     DIALECTS,
     DISCOVERIES,
@@ -47,6 +48,8 @@ class Raft:
     """What the nodes' certificates must name; empty: the node's address."""
     secret: str = key("", **OPTIONAL_SECRET)
     """JSON in Secrets Manager, with what etcd wants to know of its clients."""
+    http: Mapping[str, str] = key({}, names="|".join(KEYS))
+    """Where an admin API that exists already has what the dialect ``http`` needs."""
     tolerance: int = key(_POLICY.tolerance, least=0, most=4)
     minimum_voters: int = key(_POLICY.minimum_voters, least=1, most=9)
     voters: str = key(
@@ -69,6 +72,11 @@ class Raft:
     def recovery_ports(self) -> tuple[int, ...]:
         """``recovery_port``, if there is one."""
         return (self.recovery_port,) if self.recovery_port else ()
+
+    @property
+    def admin_api(self) -> Mapping[str, str] | None:
+        """``http``, if there is such a table."""
+        return dict(self.http) or None
 
     @property
     def policy(self) -> Policy:

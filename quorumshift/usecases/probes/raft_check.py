@@ -14,6 +14,7 @@ from quorumshift.domain.cluster.observation import (
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.description import admin_api
 from quorumshift.domain.doctor.checks import Checklist, Group, because, listed
 from quorumshift.domain.doctor.raft import check_health, check_nodes
 from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
@@ -44,8 +45,12 @@ class RaftCheck:
         policy: Policy,
         addresses: Sequence[str],
         stopped: Callable[[], bool] = lambda: False,
+        api: admin_api.AdminApi | None = None,
     ) -> None:
-        """``stopped``: whether a person has stopped it. Then it only puts back what it changed."""
+        """``stopped``: whether a person has stopped it. Then it only puts back what it changed.
+        ``api``: through which ``raft`` asks, if not through the calls of the contract."""
+        self._gaps = api.gaps() if api else ()
+        self._fields = admin_api.PAGE if api else "docs/raft-over-http.yaml"
         self._stopped = stopped
         self._raft = raft
         self._clock = clock
@@ -58,7 +63,7 @@ class RaftCheck:
         silent = self._silent()
         view = self._raft.observe(self._addresses)
         if silent:
-            known = " ".join(view.unworkable) or "docs/raft-over-http.yaml has every field"
+            known = " ".join(view.unworkable) or f"{self._fields} has every field"
             here = " (Here: write https:// in the URL.)" if "raft.tls" in known else ""
             checks.ng(_STATUS, "; ".join(silent), known + here)
             checks.skip(because("a node does not answer as agreed"), _MEMBERS, *_OF_A_CLUSTER)
@@ -69,6 +74,9 @@ class RaftCheck:
             checks.skip(because("the members are not the nodes that were named"), *_OF_A_CLUSTER)
             return checks.group()
         checks.ok(_MEMBERS, listed(one.address for one in view.members))
+        if self._gaps:
+            self._unconfirmed(checks, view)
+            return checks.group()
         tasks = [Task(one, one, Colour.BLUE, ready=True) for one in self._addresses]
         found = combine(at=self._clock.now(), tasks=tasks, desired=len(tasks), view=view)
         check_nodes(checks, found)
@@ -83,6 +91,7 @@ class RaftCheck:
         confirmed = view.membership is Membership.CONFIRMED
         if self._silent() or not confirmed or _odd_members(view, self._addresses):
             why = because("the cluster is not well, and may not stand a change")
+            why = because("no change through this API is safe") if self._gaps else why
             checks.skip(why, _UNKNOWN, _LEADER, *_OF_A_SPARE, _REMOVE)
             return checks.group()
         self._ask_for_nobody(checks)
@@ -96,6 +105,20 @@ class RaftCheck:
             self._admit(checks, spare)
             self._remove(checks, spare)
         return checks.group()
+
+    def _unconfirmed(self, checks: Checklist, view: RaftView) -> None:
+        """What can be said through an API that is not enough for a handover."""
+        where = {one.raft_id: one.address for one in view.members}
+        named = {where.get(one.leader or "", "nobody") for one in view.reports.values()}
+        fix = "wait for the election to end; if it does not, read the nodes' logs"
+        agreed = len(named) == 1 and "nobody" not in named
+        checks.require(agreed, "leader", f"the nodes name {listed(named)}", fix)
+        voters = listed(one.address for one in view.members if one.standing is Standing.VOTER)
+        seen = f"{voters}, which no quorum can confirm" if voters else " ".join(view.unknown)
+        checks.require(bool(voters), "voters", seen, "name the voters of one cluster")
+        checks.skip(because("this API tells too little"), "member list", "health")
+        fix = f"map these in [raft.http] if the API has them; if not, read {admin_api.PAGE}"
+        checks.ng("handover", "; ".join(self._gaps), fix)
 
     def _silent(self) -> list[str]:
         """Why each node that does not answer as agreed does not."""

@@ -10,6 +10,7 @@ import pytest
 
 from tests.adapters.raft.bench import RaftBench
 from tests.adapters.raft.etcd.cluster import EtcdBench
+from tests.adapters.raft.http.admin_api import MappedBench
 from tests.adapters.raft.http.cluster import HttpBench
 from tests.adapters.raft.memory_raft import MemoryBench
 from tests.adapters.raft.snaketron.cluster import RelayBench
@@ -90,6 +91,13 @@ def confirming_http_nodes() -> Iterator[HttpBench]:
         yield bench
 
 
+@pytest.fixture
+def mapped_nodes() -> Iterator[HttpBench]:
+    """The same, behind an admin API that ``[raft.http]`` maps."""
+    with ready(MappedBench()) as bench:
+        yield bench
+
+
 @contextlib.contextmanager
 def ready(bench: HttpBench) -> Iterator[HttpBench]:
     with contextlib.closing(bench):
@@ -107,6 +115,7 @@ def ready(bench: HttpBench) -> Iterator[HttpBench]:
         "snaketron",
         "http_nodes",
         "confirming_http_nodes",
+        "mapped_nodes",
     ]
 )
 def bench(request: pytest.FixtureRequest) -> RaftBench:

@@ -151,7 +151,7 @@ class HttpRaft(Changes):
             and (listed := _addresses(one).get(one.report.leader or ""))
         }
         clusters = {one.cluster for one in statuses}
-        for one in self._ask_all(sorted(named), _left(ends)):
+        for one in self._ask_all(sorted(named), left(ends)):
             ours = isinstance(one, HttpStatus) and one.cluster in clusters
             if ours and one.report.leader == one.report.raft_id:
                 yield one
@@ -169,7 +169,7 @@ class HttpRaft(Changes):
         where = _addresses(leader) | {one.report.raft_id: one.address for one in statuses}
         follow = {
             one.report.raft_id
-            for one in self._ask_all([where[one] for one in sorted(voters)], _left(ends))
+            for one in self._ask_all([where[one] for one in sorted(voters)], left(ends))
             if isinstance(one, HttpStatus)
             and (one.cluster, one.report.term) == (leader.cluster, leader.report.term)
         }
@@ -185,21 +185,25 @@ class HttpRaft(Changes):
         """What the node says of itself, or why it counts as silent."""
         ends = time.monotonic() + seconds
         try:
-            response = self._call("GET", address, STATUS, {}, seconds)
-            if not response.ok:
-                refuses = response.status in (*STRANGERS, *UNKNOWN_CALLS)
-                return NoStatus(
-                    f"{address} answered {response}", refused=response.status if refuses else 0
-                )
-            return read_status(address, response.body)
+            return self._read(address, seconds)
         except Untrusted as error:
             return NoStatus(f"{address}: {error}", untrusted=address)
         except Closed as error:
             plain = not self._access.speaks_tls
-            tls = plain and speaks_tls(address, self._port, _left(ends))
+            tls = plain and speaks_tls(address, self._port, left(ends))
             return NoStatus(f"{address}: {error}", tls_at=address if tls else "")
         except (NotSent, NoReply, ValueError) as error:
             return NoStatus(f"{address}: {error}")
+
+    def _read(self, address: str, seconds: float) -> HttpStatus | NoStatus:
+        """The same. Raises ``NotSent``, ``NoReply`` and ``ValueError``."""
+        response = self._call("GET", address, STATUS, {}, seconds)
+        if not response.ok:
+            refuses = response.status in (*STRANGERS, *UNKNOWN_CALLS)
+            return NoStatus(
+                f"{address} answered {response}", refused=response.status if refuses else 0
+            )
+        return read_status(address, response.body)
 
     def _whom(self, via: Sequence[str]) -> Iterator[str]:
         """Those, and in the end the leader that they name."""
@@ -232,7 +236,7 @@ def _runs_ahead(one: HttpStatus, confirmed: HttpStatus) -> bool:
     return votes and report.leader is None and report.term > confirmed.report.term
 
 
-def _left(ends: float) -> float:
+def left(ends: float) -> float:
     """The seconds until then, and never none."""
     return max(ends - time.monotonic(), 0.01)
 

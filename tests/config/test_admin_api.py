@@ -1,0 +1,50 @@
+"""``[raft.http]``, from the file to the functions' adapter."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from quorumshift.adapters.raft.control import raft_control
+from quorumshift.adapters.raft.http.mapped import MappedRaft
+from quorumshift.config import checked, load
+from quorumshift.settings import RESOURCES, Settings
+from tests.adapters.raft.http.admin_api import COMPLETE, EXAMPLES
+from tests.config.files import SMALLEST, refusal
+from tests.tasks.aws import SETTINGS
+
+
+def described(name: str) -> str:
+    return SMALLEST + (EXAMPLES / f"{name}.toml").read_text()
+
+
+def test_the_table_reaches_the_functions(write: Any) -> None:
+    resources = {name: getattr(SETTINGS, name) for name in RESOURCES}
+    written = Settings.of(checked(load(write(described("complete")))), **resources)
+    settings = Settings.read(written.environment())
+    assert settings.raft_http == COMPLETE
+    assert isinstance(raft_control(settings), MappedRaft)
+    assert not isinstance(raft_control(replace(settings, raft_http=None)), MappedRaft)
+
+
+@pytest.mark.parametrize("name", ["consul", "vault", "rqlite"])
+def test_what_cannot_be_handed_over_is_never_deployed(write: Any, name: str) -> None:
+    said = refusal(write(described(name)))
+    assert "quorumshift.toml:8: raft.http is not enough for a safe handover" in said
+    assert "no `committed`" in said
+    assert "no `promote`" in said
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "said"),
+    [
+        ('"http"', '"etcd"', ':8: raft.http needs raft.dialect = "http"'),
+        ("#/raft/term", "term", ":12: raft.http.term must be like"),
+        ("never", "newer", "raft.http.newer is not a name that is allowed"),
+        ("/admin/state", "/a" * 400, "raft.http may have 1300 characters"),
+    ],
+)
+def test_mistakes_are_placed(write: Any, old: str, new: str, said: str) -> None:
+    assert said in refusal(write(described("complete").replace(old, new)))

@@ -1,0 +1,82 @@
+"""What ``[raft.http]`` may say, and what is enough for a handover."""
+
+from __future__ import annotations
+
+import tomllib
+
+import pytest
+
+from quorumshift.domain.description.admin_api import KEYS, PAGE, AdminApi
+from tests.config.files import ROOT
+
+EXAMPLE = (ROOT / "examples" / "admin-apis" / "complete.toml").read_text()
+COMPLETE: dict[str, str] = tomllib.loads(EXAMPLE)["raft"]["http"]
+ONLY_TO_HAND_OVER = {"id", "cluster", "term", "committed", "admit", "promote", "remove", "transfer"}
+
+
+def api(**changed: str) -> AdminApi:
+    return AdminApi({key: text for key, text in (COMPLETE | changed).items() if text})
+
+
+def test_the_page_shows_a_table_with_every_key_that_is_enough() -> None:
+    assert (set(COMPLETE), list(api().mistakes()), api().gaps()) == (set(KEYS), [], ())
+    assert EXAMPLE[EXAMPLE.index("[raft]") :] in (ROOT / PAGE).read_text()
+
+
+@pytest.mark.parametrize("key", sorted(set(COMPLETE) - {"never"}))
+def test_every_key_is_needed(key: str) -> None:
+    less = api(**{key: ""})
+    if key in ONLY_TO_HAND_OVER:
+        assert list(less.mistakes()) == []
+        assert [gap.partition(":")[0] for gap in less.gaps()] == [f"no `{key}`"]
+    else:
+        assert [(name, said[:10]) for name, said in less.mistakes()] == [(key, "is missing")]
+
+
+def test_all_but_the_cluster_must_be_of_one_answer() -> None:
+    assert api(cluster="/other#/x", term="/admin/state#/x").gaps() == ()
+    for key in ("id", "term", "leader", "last_index", "applied_index", "members", "committed"):
+        (gap,) = api(**{key: "/other#/x"}).gaps()
+        assert gap.startswith(f"`{key}` not in the answer of `status`")
+
+
+@pytest.mark.parametrize(
+    ("key", "text", "said"),
+    [
+        ("status", "http://elsewhere/", "must be a path"),
+        ("term", "/raft/term", 'must be like "#/raft/term"'),
+        ("term", "#/a~2", "must be like"),
+        ("member_id", "/nodes#/id", "must be a pointer into one member"),
+        ("remove", "GET /remove/{id}", "must be like 'POST"),
+        ("remove", "DELETE /peer/{name}", "must be like 'POST"),
+        ("transfer", "POST /step-down", "must say which node is meant"),
+        ("admit", 'POST /join {"at": {address}}', "has a body that is not JSON"),
+        ("never", "200", "must be HTTP statuses"),
+    ],
+)
+def test_mistakes(key: str, text: str, said: str) -> None:
+    ((name, problem),) = api(**{key: text}).mistakes()
+    assert name == key
+    assert problem.startswith(said)
+
+
+def test_pointers_are_those_of_rfc_6901() -> None:
+    assert api(id="/x#/a~1b/1/~01").pick("id", {"a/b": [0, {"~1": 7}]}) == 7
+    for answer in ({"raft": {}}, {"raft": "term"}, {"raft": []}):
+        with pytest.raises(ValueError, match=r"http.term is '#/raft/term', and .* has no 'term'"):
+            api().pick("term", answer)
+
+
+def test_an_id_cannot_change_the_request() -> None:
+    odd = '/"&{address}'
+    made = api(remove='PUT /a/{id} {"id": "{id}", "at": "{address}:1"}').request("remove", odd, "h")
+    assert made == ("PUT", "/a/%2F%22%26%7Baddress%7D", {"id": odd, "at": "h:1"})
+    assert api().request("remove", "7", "h") == ("DELETE", "/admin/peer?node=7", {})
+
+
+def test_only_listed_statuses_mean_never() -> None:
+    assert [one for one in (0, 400, 409, 500) if api(never="400 500").means_never(one)] == [
+        400,
+        500,
+    ]
+    assert not api(never="").means_never(400)
