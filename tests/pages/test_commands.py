@@ -16,10 +16,10 @@ from tests.pages.blocks import ROOT, Block, blocks, commands, in_block, in_sente
 from tests.pages.programs import refusal
 
 ALL = list(blocks())
-LANGUAGES = {"sh", "text", "toml", "python", "yaml", "json"}
+LANGUAGES = {"sh", "text", "toml", "python", "yaml", "json", "rust"}
 """``text`` is what a command prints: tests/report compares it. ``yaml``: a step for GitHub, whose
 inputs tests/rehearsal/test_github_action.py compares. ``json``: an alarm, which
-test_own_alarm.py lets ring."""
+test_own_alarm.py lets ring. ``rust``: a sketch that nothing tests, as its page says."""
 
 
 def test_every_block_says_what_it_is() -> None:
