@@ -43,7 +43,7 @@ soak:
 # The tests of etcd's adapter against the servers of these Debian releases (docs/etcd.md).
 etcds:
 	@scripts/setup.sh rehearsal infra workflows dev
-	scripts/etcds.sh $(or $(ARGS),trixie sid)
+	scripts/etcds.sh $(or $(ARGS),bookworm trixie sid)
 
 # After a change of workflows/: renders the golden files that the infrastructure deploys.
 # After a change of a message: writes the failures in docs/when-it-fails.md.

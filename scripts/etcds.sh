@@ -17,6 +17,11 @@ for release in "$@"; do
         -o "Dir::State::Lists=$here/lists" -o "Dir::Cache=$here")
     (cd "$here" && "${apt[@]}" update && "${apt[@]}" download etcd-server && dpkg -x ./*.deb .)
     export QUORUMSHIFT_TEST_ETCD=$here/usr/bin/etcd
-    "$QUORUMSHIFT_TEST_ETCD" --version | sed -n 1p
-    .venv/bin/pytest -n 3 tests/adapters -k 'etcd or snapshots'
+    version=$("$QUORUMSHIFT_TEST_ETCD" --version | sed -n 1p)
+    echo "$version"
+    if [[ $version == *" 3.4."* ]]; then # it is refused, so that is all there is to test
+        .venv/bin/pytest tests/adapters/raft/etcd/test_limits.py -k judged_by_the_version
+    else
+        .venv/bin/pytest -n 3 tests/adapters -k 'etcd or snapshots'
+    fi
 done
