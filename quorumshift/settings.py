@@ -100,6 +100,8 @@ class Settings:
     """Name or ARN of the secret with what etcd wants to know of its clients; empty: nothing."""
     raft_http: Mapping[str, str] | None = _described("raft.admin_api", None)
     """The table ``[raft.http]``; written as JSON."""
+    raft_waits_with: str = _described("raft.waits_with", "")
+    """``NAME=value``, without which a new node takes a vote by itself; empty: there is none."""
     policy: Policy = _described("raft.policy")  # noqa: RUF009 # it makes a field
     """Written as JSON."""
     engine: str = _described("deployment.engine", CODEDEPLOY)

@@ -241,6 +241,7 @@ class Wiring:
     def definitions(self) -> EcsTaskDefinitions:
         """The revisions of the task definition."""
         from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
+        from quorumshift.adapters.raft.dialects import environment
 
         return EcsTaskDefinitions(
             self._client("ecs"),
@@ -248,6 +249,7 @@ class Wiring:
             self.settings.container,
             self.service.live,
             self.deployments.ended_well,
+            environment(self.settings.dialect, self.settings.raft_waits_with),
         )
 
     @functools.cached_property

@@ -14,16 +14,20 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.revision``: ``{"from", "to", "image", "registered"}``; from and to are ARNs.
 
     Raises ``InvalidRequest`` if the image or the revision does not exist, if ECS could not start
-    the image, or if an irreversible deployment lies between the revision and now.
+    the image, if its nodes would vote by themselves, or if an irreversible deployment lies between
+    the revision and now.
     """
     w = wiring()
     request = from_json(Request, event["request"])
     image = (event.get("build") or {}).get("image") or request.image
     live = w.definitions.live()
+    base = live if image else w.definitions.resolve(request.task_definition or CURRENT)
+    if why := w.definitions.why_self_promoting(base):
+        raise InvalidRequest(why)
     if image:
         to, registered = w.definitions.with_image(w.images.resolve(image))
     else:
-        to, registered = w.definitions.resolve(request.task_definition or CURRENT), False
+        to, registered = base, False
         if why := w.definitions.why_not_back(to):
             raise InvalidRequest(why)
         w.images.check(w.definitions.image(to))

@@ -39,7 +39,8 @@ def gather(service: Service, request: Request) -> Preview:
     active = service.deployments.active()
     replaces = bool(active) and request.when_busy == REPLACE
     refusals, notes = ([], []) if replaces else _running(service, active)
-    refusals += [target.too_old] if target.too_old else []
+    eager = service.definitions.why_self_promoting(target.after or live)
+    refusals += filter(None, (target.too_old, eager))
     refusals += _frozen(service, request)
     if target.image and target.image != service.definitions.image(live):
         notes += _rolled_back(service, target.image)

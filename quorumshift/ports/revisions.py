@@ -20,6 +20,9 @@ class TaskDefinitions(Protocol):
     def why_not_back(self, task_definition: str) -> str:
         """Why this revision must not serve again, as a sentence; empty: it may."""
 
+    def why_self_promoting(self, task_definition: str) -> str:
+        """Why the nodes of this revision would vote by themselves; empty: no sign of that."""
+
     def image(self, task_definition: str) -> str:
         """The image of the service's container in this revision."""
 

@@ -112,6 +112,7 @@ EXAMPLES = {
     r".*time_zone": (["Europe/Berlin", "Etc/GMT+1"], ["Central Europe"]),
     r".*secret": (["orders/db", SECRET], [FUNCTION, "db#password"]),
     r"raft\.tls_name|.*\.host|.*dns_name": (["orders.example.com"], ["https://example.com"]),
+    r"raft\.waits_with": (["JOIN=off", "A=" + "b" * 78], ["JOIN", "JOIN=", "A=" + "b" * 79]),
     r"raft\.voters": (["odd", "1", "9"], ["even", "0", "10"]),
     r"raft\.without": (["learners", "transfer"], ["removal"]),
     r"database\.region": (["eu-west-1"], ["a" * 51]),

@@ -44,9 +44,11 @@ def dialect(name: str, without: Collection[str] = ()) -> Dialect:
     return replace(can, leadership_transfer=False) if TRANSFER in without else can
 
 
-def environment(name: str) -> Mapping[str, str]:
-    """Variables, with their values, that the dialect's nodes need to leave the votes to us."""
-    return _NEEDS.get(name, {})
+def environment(name: str, waits_with: str) -> Mapping[str, str]:
+    """Variables, with their values, that the dialect's nodes need to leave the votes to us.
+    ``waits_with``: one more, as ``raft.waits_with`` has it."""
+    variable, _, value = waits_with.partition("=")
+    return {**({variable: value} if variable else {}), **_NEEDS.get(name, {})}
 
 
 def named(name: str, known: Mapping[str, T]) -> T:

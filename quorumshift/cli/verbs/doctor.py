@@ -41,9 +41,10 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.report.doctor import as_json, as_text, coloured
 
     name = service.configuration.raft.dialect
+    needed = environment(name, service.configuration.raft.waits_with)
     file = str(options.config)
     can = dialect(name, service.configuration.raft.without)
-    expected = Expected(service.configuration, file, can, environment(name))
+    expected = Expected(service.configuration, file, can, needed)
     groups = diagnose(expected, _facts(service, expected))
     put(options.output, as_json(groups), lambda: as_text(groups, coloured()))
     bad = any(group.state is CheckState.NG for group in groups)

@@ -50,6 +50,12 @@ class Raft:
     """JSON in Secrets Manager, with what etcd wants to know of its clients."""
     http: Mapping[str, str] = key({}, names="|".join(KEYS))
     """Where an admin API that exists already has what the dialect ``http`` needs."""
+    waits_with: str = key(
+        "",
+        pattern=rf"|(?=.{{,80}}$){VARIABLE}=.+",
+        says="NAME=value in up to 80 characters, or empty",
+    )
+    """The container's variable without which a new node takes a vote by itself."""
     tolerance: int = key(_POLICY.tolerance, least=0, most=4)
     minimum_voters: int = key(_POLICY.minimum_voters, least=1, most=9)
     voters: str = key(

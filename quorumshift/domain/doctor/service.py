@@ -14,6 +14,7 @@ from quorumshift.domain.doctor.expected import Expected
 from quorumshift.domain.doctor.facts import ClusterFacts, Container, Definition, Facts, ServiceFacts
 from quorumshift.domain.doctor.stage import AGAIN, Stage
 from quorumshift.domain.handover.ending_voters import DEPARTURE_SECONDS
+from quorumshift.domain.request.self_promotion import lacking
 from quorumshift.domain.rollout.moved_service import OF_CODEDEPLOY
 
 _JSON_KEYS = (1, 4)
@@ -247,7 +248,7 @@ def _secrets(checks: Checklist, found: Definition, container: Container) -> None
 
 def _variables(checks: Checklist, expected: Expected, container: Container) -> None:
     wanted = expected.environment
-    wrong = [name for name, value in wanted.items() if container.environment.get(name) != value]
+    wrong = lacking(wanted, container.environment)
     checks.require(
         not wrong,
         "variables",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, cast
 
 from botocore.exceptions import ClientError
@@ -11,6 +11,7 @@ from quorumshift.adapters.aws.client import every, message
 from quorumshift.adapters.aws.newer_fields import RAW, known, newer
 from quorumshift.domain.errors import InvalidRequest, MissingResource
 from quorumshift.domain.request.request import CURRENT, PREVIOUS
+from quorumshift.domain.request.self_promotion import why_self_promoting
 from quorumshift.domain.rollout.previous import Deployed, overstepped, previous
 
 
@@ -19,6 +20,7 @@ class EcsTaskDefinitions:
 
     ``live``: returns the ARN of the revision that serves now.
     ``deployed``: returns the successful deployments, newest first; only called for a way back.
+    ``needed``: the variables without which new nodes vote by themselves.
 
     Environment variables and secrets are copied inside AWS's own answer and never leave this
     object.
@@ -31,12 +33,14 @@ class EcsTaskDefinitions:
         container: str,
         live: Callable[[], str],
         deployed: Callable[[], Iterable[Deployed]] = tuple,
+        needed: Mapping[str, str] | None = None,
     ) -> None:
         self._ecs = ecs
         self._family = family
         self._container = container
         self._live = live
         self._deployed = deployed
+        self._needed = needed
 
     def live(self) -> str:
         """ARN of the revision that serves now."""
@@ -81,6 +85,14 @@ class EcsTaskDefinitions:
             "Repair what is wrong with a new image. If you have converted the data back, deploy "
             "the old image: `quorumshift deploy --image IMAGE`"
         )
+
+    def why_self_promoting(self, task_definition: str) -> str:
+        """Why the nodes of this revision (ARN) would vote by themselves; empty: no sign of that."""
+        if not self._needed:
+            return ""
+        container = self._find_container(self.contents(task_definition))
+        variables = {one["name"]: one.get("value") for one in container.get("environment") or ()}
+        return why_self_promoting(task_definition.rpartition("/")[2], self._needed, variables)
 
     def image(self, task_definition: str) -> str:
         """The image of the service's container in this revision."""
