@@ -14,10 +14,11 @@ import subprocess
 import sys
 import tempfile
 import zipfile
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmarks import page
+from benchmarks import page, tls_start
 from benchmarks.page import Section
 from infra.packaging.packages import package
 from quorumshift.function_specs import READ_SECRET, SPECS, FunctionSpec
@@ -60,6 +61,10 @@ def measure(command: str) -> Section:
     with tempfile.TemporaryDirectory() as folder:
         packages = package(page.ROOT, Path(folder) / "packages")
         found = [_of(spec, packages[spec.name], Path(folder) / spec.name) for spec in SPECS]
+        unpacked = Path(folder) / tls_start.STATE
+        plain, tls = tls_start.measure(
+            Path(folder), lambda code, env: _seconds(code, unpacked, env)
+        )
     head = (
         "function",
         "clients",
@@ -80,8 +85,14 @@ def measure(command: str) -> Section:
         for one in found
         if one.ratio > one.most
     ]
+    start = (
+        f"{tls_start.STATE} up to its first look at etcd: {plain * 1000:.0f} ms without TLS, "
+        f"{tls * 1000:.0f} ms with it, which is {tls / plain:.2f}"
+    )
+    if tls / plain > tls_start.MOST:
+        missed.append(f"{start}, at most {tls_start.MOST}")
     load = f"Load average of the machine: {os.getloadavg()[0]:.1f}."
-    text = f"{page.measured_by(command)}\n\n{page.table(head, rows)}\n{load}\n"
+    text = f"{page.measured_by(command)}\n\n{page.table(head, rows)}\n{start}.\n\n{load}\n"
     return Section(text, tuple(missed))
 
 
@@ -107,11 +118,16 @@ def _of(spec: FunctionSpec, zipped: Path, folder: Path) -> Measured:
     return Measured(spec.name, len(names), ours, ready, boto3)
 
 
-def _seconds(text: str, folder: Path) -> float:
+def _seconds(text: str, folder: Path, variables: Mapping[str, str] | None = None) -> float:
     code = f"import sys; sys.path.insert(0, {str(folder)!r})\n" + _TIMED.format(text)
     done = subprocess.run(
         [sys.executable, "-I", "-B", "-c", code],
-        env={"PATH": os.environ["PATH"], "AWS_DEFAULT_REGION": "us-east-1", "HOME": str(folder)},
+        env={
+            "PATH": os.environ["PATH"],
+            "AWS_DEFAULT_REGION": "us-east-1",
+            "HOME": str(folder),
+            **(variables or {}),
+        },
         stdout=subprocess.PIPE,
         text=True,
         check=True,
