@@ -13,12 +13,14 @@ import io
 import json
 import socket
 import ssl
+import time
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, cast
 
 from quorumshift.adapters.deadline import Deadline, DeadlineReader
 from quorumshift.adapters.raft.calls import LONGEST_TEXT, NoReply, NotSent
+from quorumshift.adapters.raft.connections import OpenConnections
 from quorumshift.adapters.raft.security import NONE, Security
 
 MOST_BYTES = 1 << 20
@@ -86,22 +88,34 @@ def post(
     method: str = "POST",
     *,
     strict: bool = True,
+    kept: OpenConnections | None = None,
 ) -> JsonResponse:
     """Send one request and read its response, all within ``seconds``. ``strict``: an answer that is
-    no JSON object is unusable; otherwise its status counts, and its text is the message.
+    no JSON object is unusable; otherwise its status counts, and its text is the message. ``kept``:
+    where a connection is taken from, and left; only for a request that may be sent twice.
 
     Raises :class:`~quorumshift.adapters.raft.calls.NotSent` or
     :class:`~quorumshift.adapters.raft.calls.NoReply`, with a reason for people.
     """
-    deadline = Deadline(seconds)
+    began, deadline = time.monotonic(), Deadline(seconds)
     connects = Deadline(min(seconds, CONNECTS_SECONDS)) if isinstance(body, Upload) else deadline
-    connection = connected(address, port, connects, security)
+    used = kept.take(address) if kept else None
+    connection = connected(address, port, connects, security, used)
     with contextlib.closing(connection):
         try:
             response = _asked(connection, method, path, body, deadline, security.token)
-            return _read(response, strict=strict)
+            with contextlib.closing(response):
+                text = response.read(MOST_BYTES)
+                if kept and response.isclosed() and not response.will_close:
+                    kept.keep(address, connection.sock)
+                    connection.sock = None
+            return _read(response.status, text, strict=strict)
         except _UNUSABLE as error:
-            raise no_reply(port, error) from None
+            if not (used and isinstance(error, ConnectionError | ssl.SSLError)):
+                raise no_reply(port, error) from None
+    # A server may close an idle connection at any time (RFC 9112, section 9.5).
+    left = max(began + seconds - time.monotonic(), 0.0)
+    return post(address, port, path, body, left, security, method, strict=strict)
 
 
 def stream(
@@ -154,12 +168,22 @@ def speaks_tls(address: str, port: int, seconds: float) -> bool:
 
 
 def connected(
-    address: str, port: int, deadline: Deadline, security: Security
+    address: str,
+    port: int,
+    deadline: Deadline,
+    security: Security,
+    used: socket.socket | None = None,
 ) -> http.client.HTTPConnection:
-    """A connection on which nothing was sent yet. Raises ``NotSent``."""
+    """A connection on which nothing was sent yet, or the ``used`` one. Raises ``NotSent``."""
     token = security.token
     if not (token.isascii() and token.isprintable()):  # a library's own error would quote it
+        if used:
+            used.close()
         raise NotSent("the token has characters that no header may have, such as a line break")
+    if used:
+        connection = http.client.HTTPConnection(address, port)
+        connection.sock = used
+        return connection
     try:
         connection = http.client.HTTPConnection(address, port, timeout=deadline.left())
         connection.connect()
@@ -215,20 +239,18 @@ def _in_time(
         yield piece
 
 
-def _read(response: http.client.HTTPResponse, *, strict: bool) -> JsonResponse:
-    with contextlib.closing(response):
-        text = response.read(MOST_BYTES)
+def _read(status: int, text: bytes, *, strict: bool) -> JsonResponse:
     try:
         parsed = json.loads(text)
     except ValueError:
         parsed = None
     if isinstance(parsed, dict):
-        return JsonResponse(response.status, parsed)
+        return JsonResponse(status, parsed)
     said = text[:LONGEST_TEXT].decode(errors="replace").strip()
     if strict:
         known = next((one for one in (NO_PAGE, COMMON_NAME) if said.startswith(one)), _STRANGER)
-        raise ValueError(f"HTTP {response.status}, and no JSON object: {known}")
-    return JsonResponse(response.status, {"error": said} if said else {})
+        raise ValueError(f"HTTP {status}, and no JSON object: {known}")
+    return JsonResponse(status, {"error": said} if said else {})
 
 
 def _reason(error: Exception) -> str:

@@ -11,6 +11,8 @@ sign in again at a voter for it.
 
 from __future__ import annotations
 
+import contextlib
+import copy
 import threading
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -18,6 +20,7 @@ from typing import Any
 
 from quorumshift.adapters.raft import json_http
 from quorumshift.adapters.raft.calls import NoReply, NotSent
+from quorumshift.adapters.raft.connections import OpenConnections
 from quorumshift.adapters.raft.json_http import JsonResponse
 from quorumshift.adapters.raft.security import Access, Security
 
@@ -46,6 +49,7 @@ class EtcdClient:
             from quorumshift.adapters.raft.etcd import grpc as wire
 
             self._wire = wire
+        self._kept: OpenConnections | None = None
         self.port = port
         self._access = access or Access()
         self.speaks_tls = self._access.speaks_tls
@@ -62,6 +66,14 @@ class EtcdClient:
         """See :meth:`Access.refresh`."""
         self._access.refresh(ahead)
 
+    @contextlib.contextmanager
+    def for_one_look(self) -> Iterator[EtcdClient]:
+        """The same client, only to read with. It shakes hands with each node's gateway once."""
+        with contextlib.closing(OpenConnections()) as kept:
+            reader = copy.copy(self)
+            reader._kept = kept if self.speaks_tls and self._wire is json_http else None
+            yield reader
+
     def post(
         self, address: str, path: str, body: Mapping[str, object], seconds: float
     ) -> JsonResponse:
@@ -69,7 +81,7 @@ class EtcdClient:
         sign in first, it takes a few seconds more."""
         self.refresh()
         used = self._access.security
-        said = self._wire.post(address, self.port, path, body, seconds, used)
+        said = self._send(address, path, body, seconds, used)
         if said.ok or not self.has_user or not _wants_user(said.message, used.token):
             if said.ok and used.token and not said.body.get("isLearner"):
                 self._doors[address] = None
@@ -79,7 +91,7 @@ class EtcdClient:
             refusal = self._sign_in_elsewhere(used, refusal)
         if refusal:
             return refusal
-        return self._wire.post(address, self.port, path, body, seconds, self._access.security)
+        return self._send(address, path, body, seconds, self._access.security)
 
     def stream(self, address: str, path: str, seconds: float) -> Iterator[Mapping[str, Any]]:
         """See :func:`~quorumshift.adapters.raft.json_http.stream`."""
@@ -95,6 +107,10 @@ class EtcdClient:
             return None
         return said.message if refuses_us(said.message) else "" if said.ok else None
 
+    def _send(self, address: str, *request: Any) -> JsonResponse:
+        more = {"kept": self._kept} if self._kept else {}
+        return self._wire.post(address, self.port, *request, **more)
+
     def _sign_in(self, address: str, used: Security) -> JsonResponse | None:
         """Get a new token, unless somebody has got one since ``used``. Returns etcd's refusal."""
         with self._signing_in:
@@ -104,7 +120,7 @@ class EtcdClient:
             known = self._access.known
             user = {"name": known.username, "password": known.password}
             try:
-                said = self._wire.post(address, self.port, _SIGN_IN, user, _SIGNS_IN_SECONDS, plain)
+                said = self._send(address, _SIGN_IN, user, _SIGNS_IN_SECONDS, plain)
             except NoReply as error:
                 raise NotSent(
                     f"it runs, but did not sign us in, which needs a quorum: {error}"

@@ -15,6 +15,7 @@ How etcd's server behaves, and what this adapter makes of it:
 
 from __future__ import annotations
 
+import copy
 import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
@@ -62,6 +63,12 @@ class EtcdNodes:
         asked = tuple(dict.fromkeys(addresses))
         if (view := unasked(asked, self._client.refresh)) is not None:
             return view
+        with self._client.for_one_look() as reader:
+            nodes = copy.copy(self)
+            nodes._client = reader
+            return nodes._look(asked)
+
+    def _look(self, asked: Sequence[str]) -> RaftView:
         with ThreadPoolExecutor(max_workers=len(asked)) as pool:
             answers = list(pool.map(self.ask, asked))
             answers = list(pool.map(self._ask_again, asked, answers))

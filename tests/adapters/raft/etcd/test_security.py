@@ -96,10 +96,10 @@ def test_a_node_that_does_not_say_whether_it_takes_our_user_does_not_take_it(
     """A wrong password was blamed on the two others: people were told to start them again."""
     bench, post = secured_etcd, json_http.post
 
-    def slow(address: str, port: int, path: str, *rest: Any) -> Any:
+    def slow(address: str, port: int, path: str, *rest: Any, **more: Any) -> Any:
         if (address, path) == (bench.voters[0], "/v3/kv/range"):
             raise NoReply("timed out")
-        return post(address, port, path, *rest)
+        return post(address, port, path, *rest, **more)
 
     monkeypatch.setattr(json_http, "post", slow)
     (limit,) = seen_by(bench, credentials(bench, username="root", password="other")).unworkable
