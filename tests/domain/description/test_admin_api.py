@@ -80,3 +80,7 @@ def test_only_listed_statuses_mean_never() -> None:
         500,
     ]
     assert not api(never="").means_never(400)
+
+
+def test_another_path_and_an_id_that_is_a_number_are_no_mistakes() -> None:
+    assert list(api(cluster="/other#/x", remove='POST /out {"id": {id}}').mistakes()) == []
