@@ -241,6 +241,11 @@ def cold_imports(_options: argparse.Namespace) -> Section:
     return imports.measure("make bench ARGS='--only imports'")
 
 
+def tls_start(_options: argparse.Namespace) -> Section:
+    """The start of a function that speaks etcd over TLS, beside one without."""
+    return imports.measure_tls("make bench ARGS='--only tls'")
+
+
 def all_faults(options: argparse.Namespace) -> Section:
     """Every fault at every moment."""
 
@@ -285,6 +290,7 @@ SECTIONS = {
     "browser": pages,
     "package": packaging,
     "imports": cold_imports,
+    "tls": tls_start,
     "handover": handovers,
     "baseline": baseline,
     "faults": all_faults,

@@ -61,10 +61,6 @@ def measure(command: str) -> Section:
     with tempfile.TemporaryDirectory() as folder:
         packages = package(page.ROOT, Path(folder) / "packages")
         found = [_of(spec, packages[spec.name], Path(folder) / spec.name) for spec in SPECS]
-        unpacked = Path(folder) / tls_start.STATE
-        plain, tls = tls_start.measure(
-            Path(folder), lambda code, env: _seconds(code, unpacked, env)
-        )
     head = (
         "function",
         "clients",
@@ -85,15 +81,27 @@ def measure(command: str) -> Section:
         for one in found
         if one.ratio > one.most
     ]
-    start = (
-        f"{tls_start.STATE} up to its first look at etcd: {plain * 1000:.0f} ms without TLS, "
-        f"{tls * 1000:.0f} ms with it, which is {tls / plain:.2f}"
-    )
-    if tls / plain > tls_start.MOST:
-        missed.append(f"{start}, at most {tls_start.MOST}")
     load = f"Load average of the machine: {os.getloadavg()[0]:.1f}."
-    text = f"{page.measured_by(command)}\n\n{page.table(head, rows)}\n{start}.\n\n{load}\n"
+    text = f"{page.measured_by(command)}\n\n{page.table(head, rows)}\n{load}\n"
     return Section(text, tuple(missed))
+
+
+def measure_tls(command: str) -> Section:
+    """One function, up to its first look at etcd."""
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        with zipfile.ZipFile(package(page.ROOT, folder / "packages")[tls_start.STATE]) as archive:
+            archive.extractall(folder / "code")
+        plain, tls = tls_start.measure(
+            folder, lambda code, env: _seconds(code, folder / "code", env)
+        )
+    said = (
+        f"{tls_start.STATE}: {plain * 1000:.0f} ms without TLS, {tls * 1000:.0f} ms with it, "
+        f"which is {tls / plain:.2f}"
+    )
+    load = f"Load average of the machine: {os.getloadavg()[0]:.1f}."
+    missed = (f"{said}, at most {tls_start.MOST}",) * (tls / plain > tls_start.MOST)
+    return Section(f"{page.measured_by(command)}\n\n{said}. {load}\n", missed)
 
 
 def clients(spec: FunctionSpec) -> tuple[str, ...]:
