@@ -27,7 +27,7 @@ def check_admin_api(configuration: Configuration, origin: Origin) -> None:
     if not raft.http:
         return
     check_readable(raft, origin)
-    if gaps := AdminApi(raft.http).gaps():
+    if gaps := AdminApi(raft.http, raft.without).gaps():
         origin.refuse(
             "raft.http",
             f"is not enough for a safe handover: {'; '.join(gaps)}. Only `quorumshift raft check` "

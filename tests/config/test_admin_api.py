@@ -10,6 +10,7 @@ import pytest
 from quorumshift.adapters.raft.control import raft_control
 from quorumshift.adapters.raft.http.mapped import MappedRaft
 from quorumshift.config import checked, load
+from quorumshift.domain.errors import ChangeRefused
 from quorumshift.settings import RESOURCES, Settings
 from tests.adapters.raft.http.admin_api import COMPLETE, EXAMPLES
 from tests.config.files import SMALLEST, refusal
@@ -48,3 +49,16 @@ def test_what_cannot_be_handed_over_is_never_deployed(write: Any, name: str) -> 
 )
 def test_mistakes_are_placed(write: Any, old: str, new: str, said: str) -> None:
     assert said in refusal(write(described("complete").replace(old, new)))
+
+
+def test_calls_that_the_raft_lacks_need_no_path(write: Any) -> None:
+    file = write(described("complete").replace("promote =", "#").replace("transfer =", "#"))
+    assert "no `transfer`" in refusal(file, {"raft.without": ["learners"]})
+    assert "no `promote`" in refusal(file, {"raft.without": ["transfer"]})
+    more = {"raft.without": ["learners", "transfer"], "service.desired_count": 5}
+    resources = {name: getattr(SETTINGS, name) for name in RESOURCES}
+    raft = raft_control(Settings.of(load(file, more), **resources))
+    assert isinstance(raft, MappedRaft)
+    assert (raft.dialect.learners_at_a_time, raft._api.gaps()) == (0, ())
+    with pytest.raises(ChangeRefused, match="no such call"):
+        raft.transfer("1", [])

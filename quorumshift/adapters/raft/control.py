@@ -29,7 +29,8 @@ def _http(settings: Settings, _registry: NodeRegistry | None, access: Access | N
         from quorumshift.adapters.raft.http.mapped import MappedRaft
         from quorumshift.domain.description.admin_api import AdminApi
 
-        return MappedRaft(AdminApi(settings.raft_http), settings.raft_port, access, dialect=can)
+        api = AdminApi(settings.raft_http, settings.raft_without)
+        return MappedRaft(api, settings.raft_port, access, dialect=can)
     return HttpRaft(settings.raft_port, access, dialect=can)
 
 

@@ -127,10 +127,12 @@ def _api(options: argparse.Namespace) -> AdminApi:
     raft = load_raft(options.api)
     if not raft.http or options.dialect != raft.dialect:
         raise InvalidRequest(f"--api needs the dialect http, and a file with [raft.http]: {PAGE}")
-    return AdminApi(raft.http)
+    return AdminApi(raft.http, (*raft.without, *options.without))
 
 
-def _raft(dialect: str, without: list[str], port: int, api: AdminApi | None, *, secure: bool) -> Any:
+def _raft(
+    dialect: str, without: list[str], port: int, api: AdminApi | None, *, secure: bool
+) -> Any:
     from quorumshift.adapters.raft.security import Access, NodeCredentials
 
     known = NodeCredentials(token=os.environ.get(TOKEN, ""))
@@ -144,7 +146,7 @@ def _raft(dialect: str, without: list[str], port: int, api: AdminApi | None, *, 
     from quorumshift.adapters.raft.http.control import HttpRaft
     from quorumshift.adapters.raft.http.mapped import MappedRaft
 
-    can = dialects.dialect(dialect, without)
+    can = dialects.dialect(dialect, api.without if api else without)
     if api:
         return MappedRaft(api, port, access, dialect=can)
     return HttpRaft(port, access, dialect=can)

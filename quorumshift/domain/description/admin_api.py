@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import quote
 
+from quorumshift.domain.description.choices import LEARNERS, TRANSFER
 from quorumshift.domain.wording import and_list
 
 PAGE = "docs/admin-apis.md"
@@ -32,6 +33,7 @@ _TO_HAND_OVER = {
     "transfer": "leadership cannot be moved to a new voter",
 }
 """Key → what would go wrong without it."""
+_CALL_OF = {LEARNERS: "promote", TRANSFER: "transfer"}
 _PATH = r"/[A-Za-z0-9._~/:@+,;=&%?-]*"
 _POINTER = r"#(/([^/~]|~[01])*)+"
 _PLACEHOLDER = re.compile(r"\{(id|address)\}")
@@ -53,6 +55,8 @@ class AdminApi:
     """``table``: as the file has it. Only :meth:`mistakes` may be asked of one that has any."""
 
     table: Mapping[str, str]
+    without: tuple[str, ...] = ()
+    """What the Raft lacks (``raft.without``): its call is not needed."""
 
     def mistakes(self) -> Iterator[tuple[str, str]]:
         """Each key that is missing or malformed, and the rest of a sentence about it."""
@@ -73,9 +77,8 @@ class AdminApi:
 
     def gaps(self) -> tuple[str, ...]:
         """Why no handover through this API is safe; empty: it is."""
-        found = [
-            f"no `{key}`: {why}" for key, why in _TO_HAND_OVER.items() if key not in self.table
-        ]
+        covered = {*self.table, *(_CALL_OF[one] for one in self.without)}
+        found = [f"no `{key}`: {why}" for key, why in _TO_HAND_OVER.items() if key not in covered]
         if apart := [
             f"`{key}`"
             for key in _OF_ONE_MOMENT

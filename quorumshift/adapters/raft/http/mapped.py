@@ -77,6 +77,8 @@ class MappedRaft(HttpRaft):
         view = self.observe(via)
         if _shows(view, kind, whom):
             return
+        if kind not in self._api.table:
+            raise ChangeRefused(f"Cannot {what}: the API has no such call. Add raft.http.{kind}")
         _, leader = find(leader_of(view), view)
         if view.membership is not Membership.CONFIRMED or not leader:
             asked = ", ".join(via) or "nobody"
