@@ -284,8 +284,8 @@ _HOOKS = tuple(
         ),
         FunctionSpec(
             "AfterAllowTraffic",
-            (*_READ_DEPLOYMENT, *_ANSWER_HOOK, *_START_HANDOVER),
-            "Starts the handover, which answers CodeDeploy",
+            (*_READ_DEPLOYMENT, *_ANSWER_HOOK, *_START_HANDOVER, *_READ_EVIDENCE, *_NOTIFY),
+            "Starts the handover, which answers CodeDeploy, or asks a person to approve it",
         ),
     )
 )
@@ -404,9 +404,8 @@ def _with_ecs(spec: FunctionSpec) -> FunctionSpec:
 SPECS_BY_ECS = tuple(map(_with_ecs, SPECS))
 """The same functions for a service that ECS itself deploys."""
 _ANALYSE = ("cloudwatch:GetMetricData", *_MEASURE_TRAFFIC, *WRITE_EVIDENCE)
-COMPARE_METRICS = {"PollDeployment": _ANALYSE, HOOKS[-1]: _READ_EVIDENCE}
-"""Function → its further actions if the team's checks compare metrics: one judges them, and the
-last hook waits for its yes."""
+COMPARE_METRICS = {"PollDeployment": _ANALYSE}
+"""Function → its further actions if the team's checks compare metrics."""
 COMPARE_METRICS_BY_ECS = {name: _translated(more) for name, more in COMPARE_METRICS.items()}
 """The same for a service that ECS itself deploys."""
 END_THE_LEADER = {"Act": ("ecs:StopTask",)}

@@ -121,8 +121,8 @@ class Settings:
     """How long a deployment may take, in AWS's time."""
     irreversible: bool = _described("deployment.irreversible", default=False)
     """Whether deployments cannot be undone, unless a request says otherwise."""
-    approval: bool = _described("deployment.approval", default=False)
-    """Whether a person must approve deployments, unless a request says otherwise."""
+    approve: tuple[str, ...] = _described("deployment.approve", default=())
+    """Where deployments wait for a person, unless a request says otherwise."""
     freezes: str = _described("deployment.freezes", "")
     """When nothing new is deployed; several are divided by semicolons."""
     freeze_time_zone: str = _described("deployment.freeze_time_zone", "UTC")

@@ -52,7 +52,7 @@ if TYPE_CHECKING:
     )
     from quorumshift.usecases.beginning import Beginning
     from quorumshift.usecases.checks.analysing import Analysing
-    from quorumshift.usecases.checks.approving import Approving
+    from quorumshift.usecases.checks.approving import Approving, Asking
     from quorumshift.usecases.checks.hook_checks import HookChecks
     from quorumshift.usecases.checks.own_checks import OwnChecks
     from quorumshift.usecases.ending import Ending
@@ -513,6 +513,7 @@ class Wiring:
             self.clock,
             self.settings.termination_wait_minutes,
             self.votes_may_move,
+            self.asking.before_handover,
         )
 
     @functools.cached_property
@@ -559,19 +560,20 @@ class Wiring:
         )
 
     @functools.cached_property
-    def approving(self) -> Approving:
+    def asking(self) -> Asking:
         """Has a deployment wait for a person."""
+        from quorumshift.usecases.checks.approving import Asking
+
+        service, test_url = self.settings.service, self.settings.test_url
+        return Asking(service, test_url, self._evidence(), self.notifier, self.clock)
+
+    @functools.cached_property
+    def approving(self) -> Approving:
+        """Gives a deployment that person's answer."""
         from quorumshift.usecases.checks.approving import Approving
 
-        settings = self.settings
-        return Approving(
-            service=settings.service,
-            test_url=settings.test_url,
-            deployments=self.deployments,
-            evidence=self._evidence(),
-            answers=hook_answers(self._client, settings.engine),
-            notifier=self.notifier,
-        )
+        answers = hook_answers(self._client, self.settings.engine)
+        return Approving(self._evidence(), answers, self.handovers, self.clock)
 
     @functools.cached_property
     def checks(self) -> HookChecks:

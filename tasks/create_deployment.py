@@ -30,7 +30,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         since=execution["startTime"],
         ignore_alarms=request.ignore_alarms,
         irreversible=is_irreversible(event),
-        approval=request.approval,
+        approve=request.approval,
     )
     suspended = w.scaling.suspend(started.id)
     return {**to_json(started), "scalingSuspended": suspended}

@@ -32,7 +32,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         given,
         usual,
         irreversible=settings.irreversible,
-        approval=settings.approval,
+        approval=settings.approve,
         engine=settings.engine,
         minutes=settings.deadline_minutes
         - settings.termination_wait_minutes

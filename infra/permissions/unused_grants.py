@@ -180,6 +180,8 @@ OWN: Mapping[str, Mapping[str, str]] = {
     "BeforeAllowTraffic": {"ecr:BatchGetImage": _PLATFORMS},
     "AfterAllowTraffic": {
         **_ANSWER,
+        "logs:GetLogEvents": _APPROVAL,
+        "sns:Publish": _APPROVAL,
         "states:DescribeExecution": "finds out which call of the hook had started the handover",
     },
     "Recover": {

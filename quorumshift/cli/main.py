@@ -24,7 +24,7 @@ VERBS = {
     "status": "show what serves, the deployment under way, and the cluster",
     "watch": "follow a deployment to its end",
     "report": "write what happened in a deployment as one HTML page",
-    "approve": "let users have the new version of a deployment that waits for it",
+    "approve": "let a deployment go on that waits for an approval",
     "reject": "roll back a deployment that waits for an approval",
     "verify": "run the Raft check of every deployment now",
     "stop": "stop a deployment and roll it back, wherever it stands",

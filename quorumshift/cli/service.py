@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from quorumshift.config import Configuration
     from quorumshift.domain.messages.execution import Execution
     from quorumshift.ports import Deployments
+    from quorumshift.usecases.checks.approving import Approving
     from quorumshift.usecases.stopping import Stopping
     from quorumshift.wiring import Wiring
 
@@ -154,6 +155,12 @@ class Service:
 
         machine = self.account.arn("states", f"stateMachine:{self.names.handover}")
         return HandoverHistories(self.account.client("stepfunctions"), machine)
+
+    @functools.cached_property
+    def approving(self) -> Approving:
+        """Gives a deployment a person's answer, which may start its handover."""
+        machine = self.account.arn("states", f"stateMachine:{self.names.handover}")
+        return self._wired(handover=machine).approving
 
     @property
     def deployments(self) -> Deployments:

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 from quorumshift.cli.live_page import LivePage
 from quorumshift.cli.service import Service, somebody, tell
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError
-from quorumshift.domain.messages.findings import rollout, table, waits_for_approval
+from quorumshift.domain.messages.findings import table, waits_for_approval
+from quorumshift.domain.rollout.approval import HANDOVER, TRAFFIC, Pause
 
 if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution
@@ -19,18 +20,18 @@ _STOP = {
     "does": "Stop this deployment and roll it back: the traffic goes back to blue, and so do the "
     "votes.",
 }
-_ANSWERS = (
-    {
-        "name": "approve",
-        "label": "Approve",
-        "does": "Let users have the new version. The Raft cluster is checked first.",
-    },
-    {
-        "name": "reject",
-        "label": "Reject",
-        "does": "Roll this deployment back. Users never get the new version.",
-    },
-)
+_ANSWERS = {
+    "approve": (
+        TRAFFIC,
+        True,
+        "Let users have the new version. The Raft cluster is checked first.",
+    ),
+    "reject": (TRAFFIC, False, "Roll this deployment back. Users never get the new version."),
+    "approve-handover": (HANDOVER, True, "Move the votes to green. After that the old tasks end."),
+    "reject-handover": (HANDOVER, False, "Roll this deployment back. The users go back to blue."),
+}
+"""Button → its pause, whether it approves, and what it does. Each pause has its own, so a question
+that somebody left open on the page cannot answer the next pause."""
 
 
 class WebView:
@@ -53,8 +54,13 @@ class WebView:
         add_handovers(story, self._service.handovers)
         actions: list[dict[str, str]] = []
         if execution.running:
-            waits = waits_for_approval(rollout(story.document))
-            actions = [*(_ANSWERS if waits else ()), *(() if "stop" in story.document else [_STOP])]
+            waits = waits_for_approval(story.document)
+            actions = [
+                {"name": name, "label": "Approve" if approves else "Reject", "does": does}
+                for name, (pause, approves, does) in _ANSWERS.items()
+                if pause is waits
+            ]
+            actions += [] if "stop" in story.document else [_STOP]
         self._page.tell({**story.more(execution, time.time()), "actions": actions})
 
     def complain(self, text: str) -> None:
@@ -72,13 +78,14 @@ class WebView:
         with readable_errors(self._service.names):
             if action == "stop":
                 return self._service.stopping(tell).stop(self._execution).text
-            if action in ("approve", "reject"):
-                return self._answer(approved=action == "approve")
+            if action in _ANSWERS:
+                pause, approves, _ = _ANSWERS[action]
+                return self._answer(pause, approved=approves)
         raise InvalidRequest(f"this page cannot {action}")
 
-    def _answer(self, *, approved: bool) -> str:
+    def _answer(self, pause: Pause, *, approved: bool) -> str:
         running = self._service.deployments.active()
         if running is None or running != table(self.story.document, "deployment").get("id"):
             raise QuorumshiftError("the deployment on this page is not under way any more")
-        said = self._service.wiring.approving.decide(running, approved=approved, who=somebody())
+        _, said = self._service.approving.decide(running, pause, approved=approved, who=somebody())
         return f"Deployment {running} was {said.reason}"

@@ -59,7 +59,7 @@ class DeploymentStarter(Protocol):
         replaces: str = "",
         ignore_alarms: bool = False,
         irreversible: bool = False,
-        approval: bool = False,
+        approve: tuple[str, ...] = (),
     ) -> StartedDeployment:
         """Start a deployment, or adopt the one that ``execution`` started after ``since``.
 
@@ -70,7 +70,7 @@ class DeploymentStarter(Protocol):
         ``replaces``: ARN of the revision that serves now.
         ``ignore_alarms``: no alarm stops this deployment.
         ``irreversible``: the revision that serves cannot read what the new one stores.
-        ``approval``: a person must approve it before users get the new revision.
+        ``approve``: where it waits for a person.
 
         Raises ``DeploymentActive`` while another deployment runs, and ``DeploymentRefused``.
         """

@@ -13,7 +13,6 @@ from quorumshift.domain.messages.findings import (
     Document,
     checks,
     failures,
-    rollout,
     short,
     stopped_before,
     table,
@@ -124,7 +123,7 @@ def next_command(document: Document, data: Document) -> str:
     """The command that people need next, and what it does. ``data``: the execution's."""
     ended, name = Ending(document["ending"]), document["execution"]
     if ended is Ending.RUNNING:
-        if waits_for_approval(rollout(data)):
+        if waits_for_approval(data):
             return "quorumshift approve  (or reject: then it is rolled back)"
         if "rollback" in data:
             return "quorumshift status  (it is being rolled back)"

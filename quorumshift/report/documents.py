@@ -112,9 +112,12 @@ class Serving(TypedDict):
 
 
 class _Stage(TypedDict):
-    """``stage``: the last stage that it has begun."""
+    """``stage``: the last stage that it has begun.
+    ``waits``: where it waits for an approval now; empty: it does not.
+    """
 
     stage: str | None
+    waits: str
 
 
 class Status(TypedDict):
@@ -178,11 +181,13 @@ class Answer(TypedDict):
     """What a person said.
 
     ``deployment``: its id.
-    ``approved``: whether users get the new version.
+    ``at``: where it waited: ``before-traffic`` or ``before-handover``.
+    ``approved``: whether it goes on.
     ``reason``: who said it, and why.
     """
 
     deployment: str
+    at: str
     approved: bool
     reason: str
 

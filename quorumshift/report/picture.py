@@ -25,7 +25,6 @@ from quorumshift.domain.messages.findings import (
     checks,
     failures,
     nodes,
-    rollout,
     short,
     stages,
     table,
@@ -149,8 +148,8 @@ def _rows(
     yield from _cluster(document)
     if found["cause"]:
         yield "cause", Text(found["cause"], style="yellow")
-    if seen.execution.running and waits_for_approval(rollout(document)):
-        text = "waits for `quorumshift approve` or `quorumshift reject`"
+    if seen.execution.running and (pause := waits_for_approval(document)):
+        text = f"waits for `quorumshift approve` or `quorumshift reject` ({pause.name})"
         yield "approval", Text(text, style="bold yellow")
     if seen.note:
         yield "note", Text(seen.note, style="yellow")

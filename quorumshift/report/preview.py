@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from quorumshift.domain.messages.findings import short
 from quorumshift.domain.request.preview import Preview
 from quorumshift.domain.request.revision_changes import Change
+from quorumshift.domain.rollout.approval import HANDOVER, HANDOVER_MINUTES, TRAFFIC, Pause
 from quorumshift.domain.rollout.traffic_steps import TrafficStep
 from quorumshift.report.folding import folded
 
@@ -14,12 +15,6 @@ _HEAD = 11
 _NO_WAY_BACK = (
     "this deployment cannot be undone: once the last old voter has left, neither an alarm nor "
     "`quorumshift stop` rolls it back, and `quorumshift rollback` refuses to"
-)
-
-
-_ASKS = (
-    "a person must approve it within an hour, before users get the new version: `quorumshift "
-    "approve`"
 )
 
 
@@ -33,9 +28,10 @@ def as_text(preview: Preview) -> str:
         ("from", short(preview.before)),
         ("to", short(preview.after) or "a new revision"),
         *_changed(preview),
-        ("approval", _ASKS if preview.approval else ""),
+        ("approval", _asks(preview, TRAFFIC, "an hour")),
         ("traffic", f"{_traffic(preview.steps)} ({preview.config})"),
         ("blue", f"ends {preview.termination_minutes} min after the last step"),
+        ("approval", _asks(preview, HANDOVER, f"{HANDOVER_MINUTES} minutes")),
         ("votes", preview.handover),
         ("CAUTION", _NO_WAY_BACK if preview.irreversible else ""),
         *(("note", text) for text in preview.notes),
@@ -78,3 +74,9 @@ def _traffic(steps: Sequence[TrafficStep]) -> str:
         f"green {first.green} % at once, {first.green} % more every {more} min, {last.green} % "
         f"after {last.minute} min"
     )
+
+
+def _asks(preview: Preview, pause: Pause, within: str) -> str:
+    if pause.name not in preview.approve:
+        return ""
+    return f"a person must approve it within {within}, before {pause.then}: `quorumshift approve`"

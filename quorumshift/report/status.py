@@ -9,12 +9,11 @@ from quorumshift.domain.cluster.health import Decision, Verdict
 from quorumshift.domain.data import to_json
 from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.ending import Ending
-from quorumshift.domain.messages.findings import cluster_line, short, waits_for_approval
+from quorumshift.domain.messages.findings import cluster_line, short
 from quorumshift.report.chronicle import HEADS, clock, what
 from quorumshift.report.folding import WIDTH, folded
 from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
 
-_APPROVAL = "the deployment waits for `quorumshift approve` or `quorumshift reject`"
 _HEADS = {
     Decision.PROCEED: "Healthy",
     Decision.WAIT: "Not settled",
@@ -38,7 +37,7 @@ def as_text(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: int 
         ("revision", _revision(found["serving"])),
         ("users", found["serving"]["users"]),
         ("deployment", _deployment(found["deployment"], begun=found["execution"] is not None)),
-        ("approval", _APPROVAL if waits_for_approval(found["deployment"] or {}) else ""),
+        ("approval", _approval(found["deployment"] or {})),
         ("traffic", _traffic(found["deployment"])),
         ("execution", _execution(found["execution"])),
         ("console", execution_page((found["execution"] or {}).get("executionArn", ""))),
@@ -93,3 +92,9 @@ def _cluster(found: Mapping[str, Any]) -> str:
     if found["cluster"] is None:
         return f"unknown: {found['trouble']}"
     return " ".join(found["cluster"]["reasons"])
+
+
+def _approval(deployment: Mapping[str, Any]) -> str:
+    if not (pause := deployment.get("waits")):
+        return ""
+    return f"the deployment waits for `quorumshift approve` or `quorumshift reject` ({pause})"

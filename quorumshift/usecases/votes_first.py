@@ -29,6 +29,8 @@ _HOLD_SECONDS = 50.0
 _PAUSE_SECONDS = 1.0
 _AGAIN_SECONDS = 5
 """When ECS asks again after that, in AWS's time."""
+_PERSON_SECONDS = 15
+"""When ECS asks again while a person is waited for, in AWS's time."""
 _WATCH_SECONDS = 60
 """How long green is watched between two calls, in AWS's time."""
 
@@ -36,7 +38,8 @@ _WATCH_SECONDS = 60
 @dataclass(frozen=True, slots=True)
 class VotesFirst:
     """The ports are described in ``ports``. ``watch_minutes``: how long green serves all users
-    before the votes move, in AWS's time. ``votes_may_move``: whether its metrics were good."""
+    before the votes move, in AWS's time. ``votes_may_move``: whether its metrics were good.
+    ``approved``: what a person says after that; ``None``: nothing yet."""
 
     observer: Observer
     deployments: DeploymentReader
@@ -44,6 +47,7 @@ class VotesFirst:
     clock: Clock
     watch_minutes: int
     votes_may_move: Callable[[Rollout], bool]
+    approved: Callable[[Rollout], bool | None]
 
     def answer(self, call: HookCall) -> HookReply:
         """What to return to ECS. Raises ``Transient``."""
@@ -60,6 +64,10 @@ class VotesFirst:
             return replace(watched, waited=watched.waited + pause).again(pause)
         if not self.votes_may_move(rollout):
             return watched.again(_WATCH_SECONDS)
+        if (approved := self.approved(rollout)) is None:
+            return watched.again(_PERSON_SECONDS)
+        if not approved:
+            return HookReply(HookStatus.FAILED)
         self.handovers.start(call.deployment, RETURNED, Colour.GREEN)
         return self._hold(watched, lambda: self._handed_over(call.deployment))
 

@@ -14,8 +14,11 @@ from tasks.hooks import hook
 
 
 def _start(w: Wiring, question: Question) -> HookResult | None:
-    if w.metric_checks and not w.votes_may_move(w.deployments.describe(question.deployment)):
+    rollout = w.deployments.describe(question.deployment)
+    if not w.votes_may_move(rollout):
         raise Transient("the checks of the metrics have not said yes with all users on green")
+    if not w.asking.before_handover(rollout, question.execution):
+        return None  # `quorumshift approve` starts the handover, and `reject` says no
     if w.handovers.start(question.deployment, question.execution, Colour.GREEN):
         return None
     reason = "a handover was already started for another call of this hook"

@@ -130,6 +130,7 @@ EXAMPLES = {
     r"names\.repository": (["shop/orders"], ["Orders", "orders:v1"]),
     r".*certificate": ([CERTIFICATE], [SECRET]),
     r"deployment\.config": (["blue-green", "linear:10%/1m"], ["all at once"]),
+    r"deployment\.approve": (["before-traffic", "before-handover"], ["before-votes"]),
     r"deployment\.freeze": (["Fri 16:00 - Mon 06:00"], ["Fri; Mon"]),
     r"checks\.name": (["response time"], [" cart", "a" * 41]),
     r"checks\.function": (["smoke", "smoke:live", FUNCTION], [SECRET]),

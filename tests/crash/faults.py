@@ -70,7 +70,7 @@ answers and takes no writes, and says so in its status, for so long."""
 BUILD = "build"
 """No fault: the first request names a commit, which is built first."""
 APPROVE = "approve"
-"""No fault: a person must approve the first deployment, and does so from then on."""
+"""No fault: a person must approve the first deployment twice, and does so from then on."""
 EVENTS = "events"
 """No fault: from then on events wake the execution. Without it all of them are lost."""
 _LAST = ("freeze", "alarm", "silenced", "protect", "misled", "nospace")

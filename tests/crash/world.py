@@ -8,7 +8,7 @@ import json
 import os
 import types
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
+from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout, suppress
 from dataclasses import dataclass, replace
 from typing import Any
 from unittest import mock
@@ -16,9 +16,13 @@ from unittest import mock
 import tasks.wiring
 from quorumshift.adapters.aws.codedeploy.hook_answers import CodeDeployAnswers
 from quorumshift.adapters.aws.logs.evidence import EvidenceLog
+from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
 from quorumshift.domain.description.choices import CODEDEPLOY
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.recovery.keeper import EVERY_SECONDS
+from quorumshift.domain.rollout.approval import (
+    PAUSES,
+)
 from quorumshift.usecases.checks.approving import Approving
 from tests.adapters.raft.memory_raft import MemoryRaft
 from tests.crash.alike import outcome
@@ -294,24 +298,22 @@ class World:
                 self.machines.stop(execution)
 
     def _approve(self) -> None:
-        """With ``quorumshift approve``, again and again until it works or there is nothing left to
-        approve."""
-        one, aws = self.engine.running(), self.aws.operations
+        """With ``quorumshift approve``, whenever the deployment waits for it."""
+        one = self.engine.running()
         if one is None:
             return
-        logs = types.SimpleNamespace(**aws["logs"])
+        aws = {name: types.SimpleNamespace(**its) for name, its in self.aws.operations.items()}
+        clock = Clock(self.functions)
         approving = Approving(
-            service=SETTINGS.service,
-            test_url=SETTINGS.test_url,
-            deployments=mock.Mock(),
-            evidence=EvidenceLog(logs, SETTINGS.evidence_group, Clock(self.functions)),
-            answers=CodeDeployAnswers(types.SimpleNamespace(**aws["codedeploy"])),
-            notifier=mock.Mock(),
+            evidence=EvidenceLog(aws["logs"], SETTINGS.evidence_group, clock),
+            answers=CodeDeployAnswers(aws["codedeploy"]),
+            handovers=StepFunctionsHandovers(aws["stepfunctions"], SETTINGS.handover),
+            clock=clock,
         )
-        try:
-            approving.decide(one.id, approved=True, who="ada")
-        except InvalidRequest:
-            self.hub.after(APPROVES_SECONDS, self._approve)
+        if approving.waits(one.id):
+            with suppress(InvalidRequest):  # too late
+                approving.decide(one.id, approved=True, who="ada")
+        self.hub.after(APPROVES_SECONDS, self._approve)
 
     def _lose(self, fault: Fault) -> None:
         """One task, if the cluster stands without it."""
@@ -369,7 +371,7 @@ class World:
         with self._wired():
             kinds = {fault.kind for fault in self.schedule}
             given = {"source": SOURCE} if BUILD in kinds else self.request
-            self.begin(FIRST, {**given, "approval": True} if APPROVE in kinds else given)
+            self.begin(FIRST, {"approval": list(PAUSES), **given} if APPROVE in kinds else given)
             self.hub.after(EVERY_SECONDS, self._keep)
             for fault in self.schedule:
                 if not (fault.of_a_call or fault.api):

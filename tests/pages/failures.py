@@ -229,6 +229,9 @@ FAILURES = {
         both(_SMOKE, answers("lambda:invoke", lambda **_: {"Payload": io.BytesIO(_NO)})),
     ),
     "nobody approves": Failure("NotApproved", "nobody approved", UNDONE, "", asked(approval=True)),
+    "nobody approves the handover": Failure(
+        "NotApproved", "the handover within 15", UNDONE, "", asked(approval=["before-handover"])
+    ),
     "it takes too long": Failure(
         "DeadlinePassed",
         "20 minutes",

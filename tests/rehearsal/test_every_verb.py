@@ -345,7 +345,7 @@ def what_is_refused(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> None:
         (("--task-definition", "sample:99"), "there is no revision"),
         (("--image", "nowhere"), "image: 'nowhere' is not in the repository"),
         (("--deployment-config", "Mine"), "CodeDeploy knows no configuration 'Mine'"),
-        (("--wait-until", "approval"), "nobody is asked about this deployment; add --approval"),
+        (("--wait-until", "approval"), "add --approval-at before-traffic"),
     ):
         page, said = stage.run(2, "deploy", "--yes", *arguments)
         assert (page, len(said.splitlines())) == ("", 1)
@@ -358,6 +358,9 @@ def what_is_refused(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> None:
     assert "no alarm stops this deployment; in ALARM state now:" in said
     assert "rollback this, though no alarm will stop it? [y/N] " in said
     ring(stage, "OK")
+    for verb in ("deploy", "rollback"):
+        other = ("--approval-at", "before-traffic", "--wait-until", "handover-approval")
+        assert "nobody is asked before the votes move" in stage.run(2, verb, "--yes", *other)[1]
     _, said = stage.run(2, "rollback", "--yes", "--no-approval", "--to", "sample:99")
     assert "there is no revision" in said
     assert stage.json(0, "history") == before
@@ -520,11 +523,12 @@ def a_person_says(stage: Stage, verb: str, reason: str) -> None:
     who, comment = reason.split(" by ")[1].split(": ")
     where = ("--region", REGION, "--profile", "stage", "--debug")
     words = [verb, "--config", str(stage.described), deployment["id"], "--comment", comment]
+    words += ["--at", "before-traffic"]
     words += ["--initiator", who, "--output", "json", *where]
     stage.note(words)
     assert main(words) == 0
     answered = {"deployment": deployment["id"], "approved": verb == "approve", "reason": reason}
-    assert fitting(verb, stage.capsys.readouterr().out) == answered
+    assert fitting(verb, stage.capsys.readouterr().out) == {**answered, "at": "before-traffic"}
 
 
 def pressed(stage: Stage, action: str) -> str:

@@ -8,7 +8,11 @@ from dataclasses import replace
 import pytest
 from rich.console import Console
 
+from quorumshift.domain.data import to_json
 from quorumshift.domain.messages.chronicle import Chronicle
+from quorumshift.domain.rollout.approval import (
+    asking_for_handover,
+)
 from quorumshift.report.drawing import can_draw
 from quorumshift.report.picture import Drawn, Picture, Scene, scene
 from tests.report.recorded import Told, replayed, stands_in_the_docs
@@ -52,12 +56,12 @@ def test_while_the_cluster_is_verified() -> None:
 
 def test_while_a_person_is_waited_for() -> None:
     told = replayed("deployed", "WaitForDeployment", times=8)
-    stages = [{"name": "AfterAllowTestTraffic", "status": "running"}]
-    rollout = {"needsApproval": True, "stages": stages}
-    told.chronicle.document = {"observation": {"rollout": rollout}}
+    stages = [{"name": "AfterAllowTraffic", "status": "running"}]
+    checks = [to_json(asking_for_handover("", 0))]
+    told.chronicle.document = {"observation": {"rollout": {"stages": stages}, "checks": checks}}
     wanted = "approval  waits for `quorumshift approve` or `quorumshift reject`"
     assert wanted in drawn(seen(told))
-    rollout["needsApproval"] = False
+    checks.clear()
     assert wanted not in drawn(seen(told))
 
 

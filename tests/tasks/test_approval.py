@@ -3,15 +3,23 @@
 from __future__ import annotations
 
 import json
+from typing import Any
 
 import pytest
 
+from quorumshift.adapters.aws.account import Account
+from quorumshift.cli.main import main
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.rollout.approval import (
+    HANDOVER,
+    TRAFFIC,
+)
 from quorumshift.usecases.checks.approving import Approving
-from tasks.hooks import after_allow_test_traffic
+from quorumshift_rehearsal.samples import ETCD
+from tasks.hooks import after_allow_test_traffic, after_allow_traffic
 from tasks.wiring import wiring
 from tests.adapters.aws.api import refusal
-from tests.tasks.aws import MemoryAws
+from tests.tasks.aws import ACCOUNT, MemoryAws
 from tests.tasks.site import Site
 from tests.tasks.test_hooks import EVENT
 from tests.tasks.test_service_hooks import IN_PROGRESS, ask
@@ -23,7 +31,7 @@ STAGE = "POST_TEST_TRAFFIC_SHIFT"
 @pytest.fixture
 def approving(aws: MemoryAws, site: Site) -> Approving:
     """What the command and the hook share, of a deployment that must be approved."""
-    aws.description = "new menu [quorumshift 0123456789ab r12 approval]"
+    aws.description = "new menu [quorumshift 0123456789ab r12 approval handover-approval]"
     return wiring().approving
 
 
@@ -84,5 +92,86 @@ def test_an_answer_that_did_not_arrive_is_given_again_but_never_turned(
     api["put_lifecycle_event_hook_execution_status"] = answers
     with pytest.raises(InvalidRequest, match=r"has its answer \(approved by ada\); to end it"):
         approving.decide(DEPLOYMENT, approved=False, who="bob")
-    assert approving.decide(DEPLOYMENT, approved=True, who="bob").reason == "approved by ada"
+    assert approving.decide(DEPLOYMENT, approved=True, who="bob")[1].reason == "approved by ada"
     assert aws.answers == [("hook-1", "Succeeded")]
+
+
+LAST = {**EVENT, "LifecycleEventHookExecutionId": "hook-2"}
+STARTED = {f"{DEPLOYMENT}-green": "RUNNING"}
+
+
+@pytest.mark.parametrize("approved", [True, False])
+def test_a_person_starts_the_handover_and_never_tells_codedeploy_that_blue_may_end(
+    aws: MemoryAws, approving: Approving, approved: bool
+) -> None:
+    for _ in range(2):
+        assert not after_allow_traffic.handler(LAST, None)["answered"]
+    assert (aws.executions, approving.waits(DEPLOYMENT)) == ({}, "before-handover")
+    ((_, message),) = aws.messages
+    assert f"quorumshift approve {DEPLOYMENT} --at before-handover" in message
+    approving.decide(DEPLOYMENT, approved=approved, who="ada")
+    then = (STARTED, []) if approved else ({}, [("hook-2", "Failed")])
+    assert (aws.executions, aws.answers) == then
+    after_allow_traffic.handler(LAST, None)
+    assert (aws.executions, aws.answers) == then
+    assert approving.waits(DEPLOYMENT) == ""
+    assert reasons(aws)["HandoverApproval"].endswith("ed by ada")
+
+
+@pytest.mark.parametrize("approved", [True, False])
+def test_with_ecs_a_person_is_asked_once_green_was_watched_and_the_hook_starts_the_handover(
+    aws: MemoryAws, approving: Approving, approved: bool
+) -> None:
+    last, watched = "POST_PRODUCTION_TRAFFIC_SHIFT", {"waited": 300}
+    assert (ask(last), aws.messages) == (IN_PROGRESS, [])
+    assert {ask(last, hookDetails=watched) for _ in range(2)} == {IN_PROGRESS}
+    approving.decide(DEPLOYMENT, approved=approved, who="ada")
+    assert (aws.executions, len(aws.messages)) == ({}, 1)
+    then = (IN_PROGRESS, STARTED) if approved else ("FAILED", {})
+    assert (ask(last, hookDetails=watched), aws.executions) == then
+
+
+def test_a_yes_to_the_traffic_is_no_yes_to_the_handover(
+    aws: MemoryAws, approving: Approving
+) -> None:
+    after_allow_test_traffic.handler(EVENT, None)
+    with pytest.raises(InvalidRequest, match="not wait for an approval before the votes move"):
+        approving.decide(DEPLOYMENT, HANDOVER, approved=True, who="ada")
+    approving.decide(DEPLOYMENT, approved=True, who="ada")
+    after_allow_traffic.handler(LAST, None)
+    approving.decide(DEPLOYMENT, TRAFFIC, approved=True, who="bob")  # who read the message late
+    assert aws.executions == {}
+    assert approving.decide(DEPLOYMENT, approved=True, who="bob")[0] is HANDOVER
+    assert aws.executions == STARTED
+
+
+def test_a_late_yes_starts_no_handover_even_if_no_poll_has_stopped_the_deployment(
+    aws: MemoryAws, approving: Approving
+) -> None:
+    after_allow_traffic.handler(LAST, None)
+    aws.service.clock.sleep(15 * 60)
+    with pytest.raises(InvalidRequest, match="more than 15 minutes ago"):
+        approving.decide(DEPLOYMENT, approved=True, who="ada")
+    approving.decide(DEPLOYMENT, approved=False, who="ada")
+    assert (aws.executions, aws.answers) == ({}, [("hook-2", "Failed")])
+
+
+def test_the_command_starts_what_the_hook_would_have_started(
+    aws: MemoryAws, approving: Approving, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It has no function's environment that names the state machine."""
+    answer = {"executionArn": "arn", "startDate": 0}
+    started: list[dict[str, Any]] = []
+    aws.apis["stepfunctions"].answers["start_execution"] = lambda **its: (
+        started.append(its) or answer
+    )
+    aws.apis["codedeploy"].answers["list_deployments"] = {"deployments": [DEPLOYMENT]}
+    monkeypatch.setattr(Account, "client", lambda _, name: aws.apis[name])
+    monkeypatch.setattr(
+        Account, "arn", lambda _, of, what: f"arn:aws:{of}:us-east-1:{ACCOUNT}:{what}"
+    )
+    after_allow_traffic.handler(LAST, None)
+    assert main(["approve", "--config", str(ETCD.configuration), "--region", "us-east-1"]) == 0
+    after_allow_traffic.handler(LAST, None)
+    by_the_command, by_the_hook = started
+    assert by_the_command == by_the_hook

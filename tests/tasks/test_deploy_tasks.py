@@ -194,12 +194,12 @@ def test_a_deployment_says_that_it_cannot_be_undone(
 def test_a_deployment_says_that_a_person_must_approve_it(
     aws: MemoryAws, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setenv("QUORUMSHIFT_APPROVAL", "True")
+    monkeypatch.setenv("QUORUMSHIFT_APPROVE", "before-handover")
     create_deployment.handler({**started(), "request": validated({"image": "v3"})["request"]}, None)
     (asked,) = aws.apis["codedeploy"].asked("create_deployment")
     mark = read_mark(asked["description"])
     assert mark is not None
-    assert mark.approval
+    assert mark.approve == ("before-handover",)
 
 
 def test_a_deployment_whose_service_scales_suspends_that(aws: MemoryAws) -> None:

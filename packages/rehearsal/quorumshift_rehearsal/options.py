@@ -87,8 +87,8 @@ class Options:
             changed["raft.reconcile"] = False  # nobody has that today
         if self.scheduled and not plain.schedule.enabled:
             changed["schedule.enabled"] = True
-        if plain.deployment.approval:
-            changed["deployment.approval"] = False  # nobody is there to approve
+        if plain.deployment.approve:
+            changed["deployment.approve"] = []  # nobody is there to approve
         if plain.alarms.own:
             changed["alarms.own"] = []  # they are not on this machine
         if plain.checks:

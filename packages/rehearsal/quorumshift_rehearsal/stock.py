@@ -52,7 +52,7 @@ def stock(aws: EmbeddedAws, configuration: Configuration, options: Options) -> d
     aws.world.client("ecr").put_image_tag_mutability(
         repositoryName=repository, imageTagMutability="IMMUTABLE"
     )
-    approval = {"approval": True} if fault.approval else {}
+    approval = {"approval": [fault.approval]} if fault.approval else {}
     green = sample.joins_itself if options.way.self_joining else fault.behaviour
     if not options.build:
         push(images.NEW_TAG, "2", green, contract.green)

@@ -1,4 +1,4 @@
-"""``quorumshift approve``: lets users have the new version of a deployment that waits for it."""
+"""``quorumshift approve``: lets a deployment go on that waits for a person."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from quorumshift.cli.errors import say
 from quorumshift.cli.exit_codes import ExitCode
 from quorumshift.cli.service import Service, add_options, explained, put, somebody
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.rollout.approval import PAUSES
 
 SAID = 0
 
@@ -16,8 +17,8 @@ SAID = 0
 def add_to(verb: Any) -> None:
     """Add what the verb does, and its options."""
     verb.description = (
-        "Approve the deployment that is under way. Green has answered test requests by now, and "
-        "users get it next. Only a deployment that asks for an approval waits for one."
+        "Approve the deployment that is under way. Then users get the new version, or the votes "
+        "move to it. Only a deployment that asks for an approval waits for one."
     )
     add_answer_options(verb)
     verb.set_defaults(run=run)
@@ -27,13 +28,19 @@ def add_answer_options(verb: Any) -> None:
     """Add what both answers take."""
     verb.epilog = (
         "exit codes: 0 done; 1 the command broke; 2 bad usage; 4 no deployment waits for an "
-        "approval, or it has another answer already."
+        "approval, it has another answer already, or it is too late."
     )
     verb.add_argument(
         "deployment",
         nargs="?",
         metavar="DEPLOYMENT",
         help="its id, as the message says it (default: the one that is under way)",
+    )
+    verb.add_argument(
+        "--at",
+        choices=list(PAUSES),
+        metavar="PAUSE",
+        help=f"which approval you mean: {' or '.join(PAUSES)} (default: the latest)",
     )
     verb.add_argument("--comment", metavar="TEXT", default="", help="why; everybody can read it")
     verb.add_argument(
@@ -56,16 +63,22 @@ def answer(verb: str, service: Service, options: argparse.Namespace, *, approved
         text = f"{running} is under way, not {options.deployment}"
         return say(verb, text if running else "no deployment is under way", ExitCode.REFUSED)
     try:
-        said = service.wiring.approving.decide(
+        pause, said = service.approving.decide(
             running,
+            PAUSES.get(options.at),
             approved=approved,
             who=options.initiator or somebody(),
             comment=options.comment,
         )
     except InvalidRequest as error:
         return say(verb, error, ExitCode.REFUSED)
-    document = {"deployment": running, "approved": approved, "reason": said.reason}
-    then = "users get the new version next" if approved else "it is rolled back"
+    document = {
+        "deployment": running,
+        "at": pause.name,
+        "approved": approved,
+        "reason": said.reason,
+    }
+    then = f"{pause.then} next" if approved else "it is rolled back"
     text = f"Deployment {running} was {said.reason}; {then}. Follow it with `quorumshift watch`."
     put(options.output, document, lambda: text)
     return SAID

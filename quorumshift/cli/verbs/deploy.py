@@ -26,6 +26,7 @@ from quorumshift.cli.verbs.watch import add_wait_until, conclude, follow
 from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.reached import ASKS
 from quorumshift.domain.request.request import REPLACE
+from quorumshift.domain.rollout.approval import APPROVALS
 from quorumshift.domain.shown import one_line
 
 if TYPE_CHECKING:
@@ -82,11 +83,19 @@ def add_to(verb: Any) -> None:
 
 def add_approval(verb: Any, default: str) -> None:
     """Add whether a person must approve the deployment. ``default``: in words."""
-    verb.add_argument(
+    either = verb.add_mutually_exclusive_group()
+    either.add_argument(
         "--approval",
         action=argparse.BooleanOptionalAction,
-        help="a person must approve it (`quorumshift approve`) before users get the new version "
-        f"(default: {default})",
+        help="a person must approve it (`quorumshift approve`): where that is configured, or else "
+        f"before users get the new version (default: {default})",
+    )
+    either.add_argument(
+        "--approval-at",
+        action="append",
+        choices=APPROVALS,
+        metavar="PAUSE",
+        help=f"a person must approve it here: {' or '.join(APPROVALS)}; give it twice for both",
     )
 
 
@@ -129,7 +138,7 @@ def run(options: argparse.Namespace) -> int:
         "image": options.image,
         "taskDefinition": options.task_definition,
         "irreversible": options.irreversible,
-        "approval": options.approval,
+        "approval": options.approval_at or options.approval,
         "whenBusy": REPLACE if options.replace else None,
     }
     if options.source is not None:
@@ -198,12 +207,15 @@ def _shown(
         request,
         usual.config,
         irreversible=usual.irreversible,
-        approval=usual.approval,
+        approval=usual.approve,
         engine=usual.engine,
         minutes=usual.deadline_minutes - usual.minutes_after_traffic,
     )
-    if options.wait_until == ASKS and not checked.approval:
-        what = "--wait-until approval: nobody is asked about this deployment; add --approval"
+    if (pause := ASKS.get(options.wait_until)) and pause.name not in checked.approval:
+        what = (
+            f"--wait-until {options.wait_until}: nobody is asked before {pause.then}; add "
+            f"--approval-at {pause.name}"
+        )
         return say(verb, what, ExitCode.USAGE)
     preview = gather(service, checked)
     tell(as_text(preview))

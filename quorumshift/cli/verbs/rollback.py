@@ -54,7 +54,10 @@ def _request(
     started by this name before."""
     from quorumshift.cli.preview import ringing
 
-    target = {**_target(options.to, service, known), "approval": bool(options.approval)}
+    target = {
+        **_target(options.to, service, known),
+        "approval": options.approval_at or bool(options.approval),
+    }
     if known is not None:
         return {**target, "ignoreAlarms": known.request.get("ignoreAlarms")}
     return {**target, "ignoreAlarms": True if options.ignore_alarms or ringing(service) else None}

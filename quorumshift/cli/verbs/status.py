@@ -49,7 +49,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     found = {
         "service": service.names.service,
         "serving": service.serving(),
-        "deployment": _deployment(rollout),
+        "deployment": _deployment(service, rollout),
         "execution": running,
         "last": None if running else record,
         **cluster,
@@ -71,14 +71,15 @@ def _record(service: Service, last: Any) -> dict[str, Any] | None:
     return record(last, service.executions.place(last.id), time.time())
 
 
-def _deployment(rollout: Rollout | None) -> dict[str, Any] | None:
+def _deployment(service: Service, rollout: Rollout | None) -> dict[str, Any] | None:
     from quorumshift.domain.data import to_json
     from quorumshift.domain.rollout.rollout import StageStatus
 
     if rollout is None:
         return None
     began = [one.name for one in rollout.stages if one.status is not StageStatus.PENDING]
-    return {**to_json(rollout), "stage": began[-1] if began else None}
+    waits = service.approving.waits(rollout.id) if rollout.approve else ""
+    return {**to_json(rollout), "stage": began[-1] if began else None, "waits": waits}
 
 
 def _cluster(

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from quorumshift.domain.description.choices import CODEDEPLOY, ECS, ENGINES
 from quorumshift.domain.description.keys import OPTIONAL_SECRET, TIME_ZONE, key, one_of
+from quorumshift.domain.rollout.approval import APPROVALS
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,9 +38,8 @@ class Deployment:
     irreversible: bool = key(False)
     """Whether the old version cannot read what the new one stores, unless a request says
     otherwise."""
-    approval: bool = key(False)
-    """Whether a person must approve each deployment before users get the new version, unless a
-    request says otherwise."""
+    approve: tuple[str, ...] = key((), **one_of(APPROVALS))
+    """Where each deployment waits for a person, unless a request says otherwise."""
     freeze: tuple[str, ...] = key((), pattern=r"[A-Za-z0-9: -]{1,60}", says="a time")
     """When nothing new is deployed (see ``request/freeze.py``)."""
     freeze_time_zone: str = key("UTC", **TIME_ZONE)

@@ -10,7 +10,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from quorumshift.domain.rollout.approval import ASKED_AT
+from quorumshift.domain.rollout.approval import Approval, Pause, approval_of
+from quorumshift.domain.rollout.rollout import HookResult
 
 Document = Mapping[str, Any]
 _BEGUN = ("running", "done", "failed")
@@ -78,11 +79,21 @@ def alarms_ignored(document: Document) -> bool:
     return rollout(document).get("ignoresAlarms") is True
 
 
-def waits_for_approval(deployment: Document) -> bool:
-    """Whether the hook is running after which a person must approve the deployment, given as
-    :func:`rollout` returns it."""
-    known = {row["name"]: row["status"] for row in _rows(deployment, "stages", "name", "status")}
-    return deployment.get("needsApproval") is True and known.get(ASKED_AT) == "running"
+def approval(document: Document, pause: Pause | None = None) -> Approval:
+    """How an approval stands, by default the latest one."""
+    said = (
+        HookResult(check["name"], check["passed"], check["reason"], dict(table(check, "evidence")))
+        for check in checks(document)
+    )
+    return approval_of(said, pause)
+
+
+def waits_for_approval(document: Document) -> Pause | None:
+    """Where the deployment waits for a person, if it does."""
+    known = approval(document)
+    running = [row["name"] for row in stages(document) if row["status"] == "running"]
+    waits = known.is_open and known.pause.stage in running and "stop" not in document
+    return known.pause if waits else None
 
 
 def failures(document: Document) -> list[Document]:
@@ -197,6 +208,8 @@ def _asked(item: tuple[str, Any]) -> str:
     key, value = item
     if isinstance(value, Mapping):
         value = ", ".join(f"{part} {text}" for part, text in value.items() if text)
+    if isinstance(value, list):
+        value = ", ".join(map(str, value))
     return f"{key} {value}"
 
 

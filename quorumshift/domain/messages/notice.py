@@ -15,6 +15,7 @@ from quorumshift.domain.data import from_json
 from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.findings import stopped_before
 from quorumshift.domain.request.request import Request
+from quorumshift.domain.rollout.approval import HANDOVER, HANDOVER_MINUTES, TRAFFIC, Pause
 from quorumshift.domain.rollout.way_back import is_irreversible
 from quorumshift.domain.shown import one_line, page
 
@@ -105,13 +106,29 @@ def approval_wanted(service: str, deployment: str, found: str, test_url: str) ->
         f"Deployment {deployment} waits for you. The new version answers at {test_url}, and no "
         f"user has it yet. {found} If nobody answers within an hour, the deployment is rolled back."
     )
+    return _asks(service, deployment, TRAFFIC, "waits for your approval", text)
+
+
+def handover_approval_wanted(service: str, deployment: str, *, final: bool) -> Notice:
+    """Green serves, and a person must say whether it gets the votes. ``final``: the deployment
+    cannot be undone after that."""
+    text = (
+        f"Deployment {deployment} waits for you. All users have the new version, and the old tasks "
+        f"still have the votes. If nobody answers within {HANDOVER_MINUTES} minutes, it is "
+        "rolled back." + (" Once the votes have moved, it cannot be undone." if final else "")
+    )
+    return _asks(service, deployment, HANDOVER, "the handover waits for your approval", text)
+
+
+def _asks(service: str, deployment: str, pause: Pause, title: str, text: str) -> Notice:
+    """The commands name the pause, so that whoever reads this late does not answer the next one."""
     commands = (
-        Command(f"quorumshift approve {deployment}", "users get the new version"),
-        Command(f"quorumshift reject {deployment}", "roll it back"),
+        Command(f"quorumshift approve {deployment} --at {pause.name}", pause.then),
+        Command(f"quorumshift reject {deployment} --at {pause.name}", "roll it back"),
         Command("quorumshift watch", "follow it"),
     )
     state = {"deployment": {"id": deployment}}
-    return compose(service, "waits for your approval", state, text, commands)
+    return compose(service, title, state, text, commands)
 
 
 def resumed(service: str, deployment: str, handover: str) -> Notice:

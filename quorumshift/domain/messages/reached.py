@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.messages.findings import Document, checks, stages, table
-from quorumshift.domain.rollout.approval import ASKED_AT, approval_of
+from quorumshift.domain.messages.findings import Document, approval, stages, table
+from quorumshift.domain.rollout.approval import HANDOVER, TRAFFIC
 from quorumshift.domain.rollout.poll import RolloutDecision
-from quorumshift.domain.rollout.rollout import HookResult, StageStatus
+from quorumshift.domain.rollout.rollout import StageStatus
 from quorumshift.domain.rollout.service_stages import STAGES
 
-ASKS = "approval"
-POINTS = (*STAGES, ASKS)
+ASKS = {"approval": TRAFFIC, "handover-approval": HANDOVER}
+POINTS = (*STAGES, *ASKS)
 """What can be waited for: that a stage has begun, or that a person can approve the deployment."""
 _GOES_ON = (RolloutDecision.WAIT, RolloutDecision.SUCCEEDED)
 _BEGUN = (StageStatus.RUNNING, StageStatus.DONE)
@@ -22,11 +22,8 @@ def has_reached(document: Document, point: str) -> bool:
     if "stop" in document or meaning.get("decision") not in _GOES_ON:
         return False
     begun = {stage["name"] for stage in stages(document) if stage["status"] in _BEGUN}
-    if point != ASKS:
+    if point not in ASKS:
         return not begun.isdisjoint(STAGES[STAGES.index(point) :])
-    said = (
-        HookResult(check["name"], check["passed"], check["reason"], dict(table(check, "evidence")))
-        for check in checks(document)
-    )
-    after = STAGES[STAGES.index(ASKED_AT) + 1 :]
-    return approval_of(said).is_open or not begun.isdisjoint(after)
+    known = approval(document, ASKS[point])
+    done = [stage["name"] for stage in stages(document) if stage["status"] == StageStatus.DONE]
+    return known.answer.passed if known.answer else known.is_open or known.pause.stage in done

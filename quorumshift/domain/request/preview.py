@@ -21,7 +21,7 @@ class Preview:
     ``termination_minutes``: how long blue stays after that.
     ``handover``: how the votes move, in a sentence.
     ``irreversible``: the revision that serves cannot read what the new one stores.
-    ``approval``: a person must approve it before users get the new version.
+    ``approve``: where it waits for a person.
     ``replaces``: the deployment under way that is stopped first; empty: none.
     ``refusals``: why the deployment would be refused now.
     ``notes``: what else to know.
@@ -36,7 +36,7 @@ class Preview:
     termination_minutes: int
     handover: str
     irreversible: bool = False
-    approval: bool = False
+    approve: tuple[str, ...] = ()
     replaces: str = ""
     refusals: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()

@@ -13,6 +13,7 @@ from typing import Any
 
 from quorumshift.domain.description.choices import CODEDEPLOY, ECS
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.rollout.approval import APPROVALS, BEFORE_TRAFFIC
 from quorumshift.domain.rollout.strategy import minutes_in_all, parse_strategy
 
 LONGEST_DESCRIPTION = 200
@@ -69,7 +70,7 @@ class Request:
     ``when_busy``: what to do while another deployment runs.
     ``ignore_alarms``: no alarm stops the deployment.
     ``irreversible``: the revision that serves cannot read what the new one stores.
-    ``approval``: a person must approve it before users get the new version.
+    ``approval``: where it waits for a person.
     ``override_freeze``: why it is deployed although nothing new should be now.
     """
 
@@ -82,7 +83,7 @@ class Request:
     when_busy: str = FAIL
     ignore_alarms: bool = False
     irreversible: bool = False
-    approval: bool = False
+    approval: tuple[str, ...] = ()
     override_freeze: str = ""
 
     @property
@@ -119,7 +120,7 @@ def parse_request(
     default_config: str,
     *,
     irreversible: bool = False,
-    approval: bool = False,
+    approval: tuple[str, ...] = (),
     engine: str = CODEDEPLOY,
     minutes: int | None = None,
 ) -> Request:
@@ -147,7 +148,7 @@ def parse_request(
         when_busy=_when_busy(value),
         ignore_alarms=(unwatched := _flag(value, "ignoreAlarms")),
         irreversible=_flag(value, "irreversible", default=irreversible and not unwatched),
-        approval=_flag(value, "approval", default=approval),
+        approval=_approval(value.get("approval", bool(approval)), approval),
         override_freeze=_text(value, "overrideFreeze", LONGEST_DESCRIPTION) or "",
     )
 
@@ -321,6 +322,16 @@ def _flag(value: Mapping[str, Any], key: str, *, default: bool = False) -> bool:
     if not isinstance(flag, bool):
         raise InvalidRequest(f"{key}: expected true or false, not {_kind(flag)}")
     return flag
+
+
+def _approval(given: Any, usual: tuple[str, ...]) -> tuple[str, ...]:
+    """``True``: where the service's deployments wait, or else before the traffic."""
+    if isinstance(given, bool):
+        given = list(usual or [BEFORE_TRAFFIC]) if given else []
+    if not isinstance(given, list) or any(each not in APPROVALS for each in given):
+        fix = f"write true, false, or a list of {' and '.join(APPROVALS)}"
+        raise _bad("approval", str(given), fix)
+    return tuple(each for each in APPROVALS if each in given)
 
 
 def _bad(key: str, seen: str, fix: str) -> InvalidRequest:

@@ -1,7 +1,7 @@
-"""Approvals: a deployment may wait for a person before users get the new version.
+"""Approvals: a deployment may wait for a person before the traffic moves, and before the votes do.
 
-It waits in the hook that has just tried green through the test listener. What the hook found, and
-what the person said, stand in the deployment's evidence.
+It waits in a hook. That the hook has asked, and what the person said, stand in the deployment's
+evidence.
 """
 
 from __future__ import annotations
@@ -9,51 +9,107 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
+from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
 from quorumshift.domain.rollout.rollout import HookResult
 
-APPROVAL = "Approval"
-"""The name of a person's answer among those of the hooks."""
-ASKED_AT = "AfterAllowTestTraffic"
-"""The stage in which a person is asked."""
-_QUESTION = "asksForApproval"
-"""The key of the hook's evidence that holds the id of its call."""
+BEFORE_TRAFFIC, BEFORE_HANDOVER = APPROVALS = ("before-traffic", "before-handover")
+"""The names of the pauses, in their order."""
+HANDOVER_MINUTES = 15
+"""How long the votes wait for a person. CodeDeploy gives the last hook one hour, and the handover
+may need forty minutes of it."""
+_UNTIL = "until"
+
+
+@dataclass(frozen=True, slots=True)
+class Pause:
+    """Where a deployment can wait for a person.
+
+    ``name``: as people write it.
+    ``stage``: whose hook waits.
+    ``asks``: the key of the hook's evidence that holds the id of its call. Each pause has its own:
+    a command that took the last hook's call for the other one would end blue with all its votes.
+    ``answer``: the name of the person's answer among those of the hooks.
+    ``then``: what follows a yes, in words.
+    """
+
+    name: str
+    stage: str
+    asks: str
+    answer: str
+    then: str
+
+
+TRAFFIC = Pause(
+    BEFORE_TRAFFIC,
+    "AfterAllowTestTraffic",
+    "asksForApproval",
+    "Approval",
+    "users get the new version",
+)
+HANDOVER = Pause(
+    BEFORE_HANDOVER,
+    HANDOVER_STAGE,
+    "asksForHandover",
+    "HandoverApproval",
+    "the votes move to green",
+)
+PAUSES = {pause.name: pause for pause in (TRAFFIC, HANDOVER)}
+"""In their order."""
 
 
 @dataclass(frozen=True, slots=True)
 class Approval:
-    """How the approval of one deployment stands.
+    """How one approval of a deployment stands.
 
+    ``pause``: which one.
     ``question``: the id of the hook call that waits, empty with ECS. ``None``: nobody was asked.
     ``answer``: what a person said, if somebody has.
+    ``until``: when a yes comes too late, in epoch seconds. ``None``: when the hook's time is up.
     """
 
+    pause: Pause
     question: str | None = None
     answer: HookResult | None = None
+    until: float | None = None
 
     @property
     def is_open(self) -> bool:
         """Whether the deployment waits for a person."""
         return self.question is not None and self.answer is None
 
+    def is_late(self, at: float) -> bool:
+        """Whether a yes at this time, in epoch seconds, would leave the handover too little."""
+        return self.until is not None and at >= self.until
 
-def approval_of(checks: Iterable[HookResult]) -> Approval:
-    """Read the evidence of one deployment."""
-    question = answer = None
-    for check in checks:
-        if check.name == APPROVAL:
-            answer = check
-        elif _QUESTION in check.evidence:
-            question = str(check.evidence[_QUESTION])
-    return Approval(question, answer)
+
+def approval_of(checks: Iterable[HookResult], pause: Pause | None = None) -> Approval:
+    """Read the evidence of one deployment. Without ``pause``: the latest one that has begun."""
+    known = {check.name: check for check in checks}
+    for each in [pause] if pause else reversed(PAUSES.values()):
+        for check in known.values():
+            if each.asks in check.evidence:
+                question, until = str(check.evidence[each.asks]), check.evidence.get(_UNTIL)
+                return Approval(each, question, known.get(each.answer), until)
+    return Approval(pause or TRAFFIC)
 
 
 def asking(found: HookResult, question: str) -> HookResult:
-    """What the hook found, and that a person is asked now."""
+    """What the hook found before the traffic, and that a person is asked now."""
     reason = f"{found.reason} After that, a person must approve it: `quorumshift approve`."
-    return replace(found, reason=reason, evidence={**found.evidence, _QUESTION: question})
+    return replace(found, reason=reason, evidence={**found.evidence, TRAFFIC.asks: question})
 
 
-def answered(*, approved: bool, who: str, comment: str = "") -> HookResult:
+def asking_for_handover(question: str, at: float) -> HookResult:
+    """That a person is asked about the votes, ``at`` epoch seconds. It does not have the hook's
+    name, because the first result with that name counts as the handover's."""
+    reason = "Green has all users. A person must approve the handover: `quorumshift approve`."
+    evidence = {HANDOVER.asks: question, _UNTIL: at + HANDOVER_MINUTES * 60}
+    return HookResult("BeforeHandover", True, reason, evidence)
+
+
+def answered(pause: Pause, *, approved: bool, who: str, comment: str = "") -> HookResult:
     """What a person said."""
     said = f"{'approved' if approved else 'rejected'} by {who}"
-    return HookResult(APPROVAL, approved, f"{said}: {comment}" if comment else said, {"by": who})
+    return HookResult(
+        pause.answer, approved, f"{said}: {comment}" if comment else said, {"by": who}
+    )

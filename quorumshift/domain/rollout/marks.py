@@ -11,12 +11,16 @@ import hashlib
 import re
 from dataclasses import dataclass
 
+from quorumshift.domain.rollout.approval import BEFORE_HANDOVER, BEFORE_TRAFFIC
+
 LONGEST_DESCRIPTION = 256
 """Characters that CodeDeploy accepts."""
 
 _MARK = re.compile(
-    r"\[quorumshift ([0-9a-f]{12}) r([0-9]+)(?: over r([0-9]+))?( one-way)?( approval)?\]$"
+    r"\[quorumshift ([0-9a-f]{12}) r([0-9]+)(?: over r([0-9]+))?( one-way)?"
+    r"( approval)?( handover-approval)?\]$"
 )
+_WAITS = {BEFORE_TRAFFIC: " approval", BEFORE_HANDOVER: " handover-approval"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,14 +31,14 @@ class Mark:
     ``revision``: the number of the revision that is deployed.
     ``over``: the number of the revision that served before, if it is known.
     ``irreversible``: the old revision cannot read what the new one stores.
-    ``approval``: a person must approve it before users get the new revision.
+    ``approve``: where it waits for a person.
     """
 
     execution: str
     revision: int
     over: int | None = None
     irreversible: bool = False
-    approval: bool = False
+    approve: tuple[str, ...] = ()
 
 
 def mark_for(
@@ -43,7 +47,7 @@ def mark_for(
     replaces: str = "",
     *,
     irreversible: bool = False,
-    approval: bool = False,
+    approve: tuple[str, ...] = (),
 ) -> Mark:
     """The mark of an execution that deploys ``task_definition`` where ``replaces`` serves. All
     three are ARNs."""
@@ -51,7 +55,7 @@ def mark_for(
     family, _, revision = task_definition.rpartition(":")
     before, _, over = replaces.rpartition(":")
     served = int(over) if before == family else None
-    return Mark(digest, int(revision), served, irreversible, approval)
+    return Mark(digest, int(revision), served, irreversible, approve)
 
 
 def build_mark(execution_id: str) -> str:
@@ -63,7 +67,7 @@ def describe(description: str, mark: Mark) -> str:
     """``description`` followed by the mark, shortened to what CodeDeploy accepts."""
     over = f" over r{mark.over}" if mark.over is not None else ""
     final = " one-way" if mark.irreversible else ""
-    asks = " approval" if mark.approval else ""
+    asks = "".join(word for pause, word in _WAITS.items() if pause in mark.approve)
     tail = f"[quorumshift {mark.execution} r{mark.revision}{over}{final}{asks}]"
     head = description[: LONGEST_DESCRIPTION - len(tail) - 1].rstrip()
     return f"{head} {tail}".lstrip()
@@ -75,4 +79,5 @@ def read_mark(description: str | None) -> Mark | None:
     if found is None:
         return None
     over = int(found[3]) if found[3] else None
-    return Mark(found[1], int(found[2]), over, bool(found[4]), bool(found[5]))
+    approve = tuple(pause for pause, word in _WAITS.items() if word in found.groups())
+    return Mark(found[1], int(found[2]), over, bool(found[4]), approve)

@@ -10,7 +10,7 @@ from enum import StrEnum
 from quorumshift.domain.cluster.health import Decision, Verdict
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.rollout.approval import APPROVAL, approval_of
+from quorumshift.domain.rollout.approval import HANDOVER, HANDOVER_MINUTES, TRAFFIC, approval_of
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
 from quorumshift.domain.rollout.checks.analysis import METRICS, Analysis
 from quorumshift.domain.rollout.checks.own_checks import BETWEEN_STEPS, refused_by_own
@@ -36,7 +36,7 @@ PATIENCE = 60
 class OngoingProblem:
     """Something that every look has seen since then, so that it is more than a moment's trouble.
 
-    ``what``: the failed hook, the alarm, or the cluster.
+    ``what``: the failed hook, the alarm, the cluster, or the approval that nobody gives.
     ``waited``: seconds of waiting when it was first seen.
     ``at``: the same in epoch seconds.
     """
@@ -169,6 +169,11 @@ def _danger(seen: RolloutObservation, policy: Policy) -> RolloutAssessment | Non
             return _alarm(seen)
     if (worry := worries.get("cluster")) and seen.at - worry.at >= _cluster_patience(seen, policy):
         return _cluster(seen, worry)
+    if (worry := worries.get(HANDOVER.name)) and (
+        seen.waited - worry.waited >= HANDOVER_MINUTES * 60
+        or approval_of(seen.checks).is_late(seen.at)
+    ):
+        return _not_approved(seen)
     return _late(seen)
 
 
@@ -213,13 +218,7 @@ def _ending(seen: RolloutObservation) -> RolloutAssessment:
             "Ask who stopped it and why, then deploy again.",
         )
     if seen.rollout.ended_by is EndedBy.CHECK and approval_of(seen.checks).is_open:
-        return RolloutAssessment(
-            RolloutDecision.FAILED,
-            "NotApproved",
-            "nobody approved the deployment in time, so users never got the new version",
-            "Deploy again, look at green through the test listener, and then use `quorumshift "
-            "approve`.",
-        )
+        return replace(_not_approved(seen), decision=RolloutDecision.FAILED)
     if seen.failures:
         return replace(_tasks_do_not_start(seen), decision=RolloutDecision.FAILED)
     broken = [stage for stage in seen.rollout.stages if stage.status is StageStatus.FAILED]
@@ -235,6 +234,17 @@ def _ending(seen: RolloutObservation) -> RolloutAssessment:
     )
 
 
+def _not_approved(seen: RolloutObservation) -> RolloutAssessment:
+    if approval_of(seen.checks).pause is HANDOVER:
+        cause = f"nobody approved the handover within {HANDOVER_MINUTES} minutes"
+        look = "watch green while it serves the users"
+    else:
+        cause = "nobody approved the deployment in time, so users never got the new version"
+        look = "look at green through the test listener"
+    advice = f"Deploy again, {look}, and then use `quorumshift approve`."
+    return RolloutAssessment(RolloutDecision.DANGER, "NotApproved", cause, advice)
+
+
 def _tasks_do_not_start(seen: RolloutObservation) -> RolloutAssessment:
     last = seen.failures[-1]
     code = f", exit code {last.exit_code}" if last.exit_code is not None else ""
@@ -247,7 +257,7 @@ def _tasks_do_not_start(seen: RolloutObservation) -> RolloutAssessment:
 
 
 def _check_failed(check: HookResult) -> RolloutAssessment:
-    if check.name == APPROVAL:
+    if check.name in (TRAFFIC.answer, HANDOVER.answer):
         return RolloutAssessment(
             RolloutDecision.DANGER,
             "Rejected",
@@ -325,6 +335,8 @@ def _worries(seen: RolloutObservation) -> Iterator[str]:
             yield f"alarm {alarm.name}"
     if seen.verdict is not None and seen.verdict.decision is not Decision.PROCEED:
         yield "cluster"
+    if approval_of(seen.checks, HANDOVER).is_open:
+        yield HANDOVER.name
 
 
 def _where(seen: RolloutObservation) -> str:

@@ -81,7 +81,7 @@ class Rollout:
     ``ignores_alarms``: no alarm stops it, as its request asked for.
     ``irreversible``: the old version cannot read what the new one stores (``way_back``). The engine
     does not watch the alarms of such a rollout; we do.
-    ``needs_approval``: a person must approve it before users get the new version (``approval``).
+    ``approve``: where it waits for a person (``approval``).
     ``founds``: the service is new, so there is no blue.
     ``unstoppable``: it runs, blue is ending, and the engine refuses to stop it.
     ``replaced_by``: the id of the rollout that took its place before it had ended. Then nobody
@@ -99,7 +99,7 @@ class Rollout:
     revision: int | None = None
     ignores_alarms: bool = False
     irreversible: bool = False
-    needs_approval: bool = False
+    approve: tuple[str, ...] = ()
     founds: bool = False
     unstoppable: bool = False
     replaced_by: str | None = None

@@ -23,7 +23,6 @@ from quorumshift.domain.messages.chronicle import Event, EventType
 from quorumshift.domain.messages.findings import (
     Document,
     alarms,
-    rollout,
     stages,
     table,
     texts,
@@ -122,8 +121,8 @@ class Film:
         stop = table(document, "stop")
         if stop and stop.get("progress") != "succeeded":  # else it was too late to stop it
             return "The deployment is being rolled back"
-        if waits_for_approval(rollout(document)):
-            return "Green waits for a person: approve or reject it"
+        if pause := waits_for_approval(document):
+            return f"Green waits for a person before {pause.then}: approve or reject it"
         running = next((str(one["name"]) for one in known if one["status"] == "running"), "")
         if running == _VOTES_MOVE and self._says:
             return self._says

@@ -1,67 +1,121 @@
-"""Has a deployment wait for a person before users get the new version."""
+"""Has a deployment wait for a person, and gives it that person's answer."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.messages.notice import approval_wanted
-from quorumshift.domain.rollout.approval import answered, approval_of, asking
-from quorumshift.domain.rollout.rollout import HookResult
-from quorumshift.ports import DeploymentReader, Evidence, HookAnswers, Notifier
+from quorumshift.domain.messages.notice import approval_wanted, handover_approval_wanted
+from quorumshift.domain.rollout.approval import (
+    HANDOVER,
+    HANDOVER_MINUTES,
+    TRAFFIC,
+    Pause,
+    answered,
+    approval_of,
+    asking,
+    asking_for_handover,
+)
+from quorumshift.domain.rollout.rollout import HookResult, Rollout
+from quorumshift.ports import Clock, Evidence, Handovers, HookAnswers, Notifier
+
+
+@dataclass(frozen=True, slots=True)
+class Asking:
+    """The hooks' side. The ports are described in ``ports``. ``service``: its name. ``test_url``:
+    where green answers.
+
+    People are told before the wait is noted, so a try that fails in between tells them again.
+    """
+
+    service: str
+    test_url: str
+    evidence: Evidence
+    notifier: Notifier
+    clock: Clock
+
+    def before_traffic(
+        self, rollout: Rollout, question: str, check: Callable[[str], HookResult]
+    ) -> HookResult | None:
+        """What the hook answers: the result of ``check``, or after it what a person says. ``None``:
+        nobody has said anything yet. ``question``: the id of the hook's call."""
+        if TRAFFIC.name not in rollout.approve:
+            return check(rollout.id)
+        known = approval_of(self.evidence.read(rollout.id), TRAFFIC)
+        if known.question is None:
+            found = check(rollout.id)
+            if not found.passed:
+                return found
+            notice = approval_wanted(self.service, rollout.id, found.reason, self.test_url)
+            self.notifier.publish(notice.subject, notice.message)
+            self.evidence.write(rollout.id, asking(found, question))
+        return known.answer
+
+    def before_handover(self, rollout: Rollout, question: str = "") -> bool | None:
+        """Whether the votes may move. ``None``: a person must say that, and nobody has yet.
+        ``question``: the id of CodeDeploy's call."""
+        if HANDOVER.name not in rollout.approve:
+            return True
+        known = approval_of(self.evidence.read(rollout.id), HANDOVER)
+        if known.question is None:
+            notice = handover_approval_wanted(self.service, rollout.id, final=rollout.irreversible)
+            self.notifier.publish(notice.subject, notice.message)
+            self.evidence.write(rollout.id, asking_for_handover(question, self.clock.now()))
+        return known.answer.passed if known.answer else None
 
 
 @dataclass(frozen=True, slots=True)
 class Approving:
-    """The ports are described in ``ports``. ``service``: its name. ``test_url``: where green
-    answers."""
+    """The person's side. The ports are described in ``ports``."""
 
-    service: str
-    test_url: str
-    deployments: DeploymentReader
     evidence: Evidence
     answers: HookAnswers
-    notifier: Notifier
+    handovers: Handovers
+    clock: Clock
 
-    def ask(
-        self, deployment: str, question: str, check: Callable[[str], HookResult]
-    ) -> HookResult | None:
-        """What the hook answers: the result of ``check``, or after it what a person says. ``None``:
-        nobody has said anything yet. ``question``: the id of the hook's call.
-
-        People are told before the wait is noted, so a try that fails in between tells them again.
-        """
-        if not self.deployments.describe(deployment).needs_approval:
-            return check(deployment)
+    def waits(self, deployment: str) -> str:
+        """The pause at which a deployment that runs waits for a person; empty: none."""
         known = approval_of(self.evidence.read(deployment))
-        if known.question is None:
-            found = check(deployment)
-            if not found.passed:
-                return found
-            notice = approval_wanted(self.service, deployment, found.reason, self.test_url)
-            self.notifier.publish(notice.subject, notice.message)
-            self.evidence.write(deployment, asking(found, question))
-        return known.answer
+        return known.pause.name if known.is_open else ""
 
-    def decide(self, deployment: str, *, approved: bool, who: str, comment: str = "") -> HookResult:
-        """Give a person's answer. If somebody has answered before, that answer is given again, in
-        case it did not arrive.
+    def decide(
+        self,
+        deployment: str,
+        pause: Pause | None = None,
+        *,
+        approved: bool,
+        who: str,
+        comment: str = "",
+    ) -> tuple[Pause, HookResult]:
+        """Give a person's answer, by default at the latest pause. If somebody has answered before,
+        that answer is given again, in case it did not arrive.
 
-        Raises ``InvalidRequest`` if the deployment does not wait, or has the opposite answer.
+        Raises ``InvalidRequest`` if the deployment does not wait, or has the opposite answer, or if
+        a yes comes too late.
         """
-        known = approval_of(self.evidence.read(deployment))
+        known = approval_of(self.evidence.read(deployment), pause)
         if known.question is None:
+            which = f" before {pause.then}" if pause else ""
             raise InvalidRequest(
-                f"deployment {deployment} does not wait for an approval; `quorumshift watch` shows "
-                "when it does"
+                f"deployment {deployment} does not wait for an approval{which}; "
+                "`quorumshift watch` shows when it does"
             )
         said = known.answer
-        if said is None:
-            said = answered(approved=approved, who=who, comment=comment)
-            self.evidence.write(deployment, said)
-        elif said.passed is not approved:
+        if said is not None and said.passed is not approved:
             then = "to end it: `quorumshift stop`" if said.passed else "it is rolled back"
             raise InvalidRequest(f"deployment {deployment} has its answer ({said.reason}); {then}")
-        self.answers.answer(deployment, known.question, approved)
-        return said
+        if approved and known.is_late(self.clock.now()):
+            raise InvalidRequest(
+                f"deployment {deployment} asked more than {HANDOVER_MINUTES} minutes ago, so it is "
+                "too late to start its handover; `quorumshift watch` shows how it ends"
+            )
+        if said is None:
+            said = answered(known.pause, approved=approved, who=who, comment=comment)
+            self.evidence.write(deployment, said)
+        if not (approved and known.pause is HANDOVER):
+            self.answers.answer(deployment, known.question, approved)
+        elif known.question:  # a yes to CodeDeploy ends blue, so only the handover says it
+            self.handovers.start(deployment, known.question, Colour.GREEN)
+        return known.pause, said

@@ -7,8 +7,14 @@ from typing import Any
 
 import pytest
 
+from quorumshift.domain.data import to_json
 from quorumshift.domain.messages import findings as read
 from quorumshift.domain.messages.findings import Finding, findings
+from quorumshift.domain.rollout.approval import (
+    HANDOVER,
+    answered,
+    asking_for_handover,
+)
 
 Made = dict[str, Any]
 
@@ -382,11 +388,17 @@ def test_small_readers() -> None:
 
 
 @pytest.mark.parametrize("status", ["pending", "running", "done"])
-@pytest.mark.parametrize("needed", [True, False])
-def test_an_approval_is_only_waited_for_in_its_stage(status: str, needed: bool) -> None:
-    stages = [{"name": "AfterAllowTestTraffic", "status": status}]
-    waits = read.waits_for_approval({"needsApproval": needed, "stages": stages})
-    assert waits is (needed and status == "running")
+@pytest.mark.parametrize("said", [0, 1, 2])
+def test_an_approval_is_waited_for_in_its_stage_from_the_question_to_the_answer(
+    status: str, said: int
+) -> None:
+    stages = [{"name": "AfterAllowTraffic", "status": status}]
+    checks = (asking_for_handover("", 0), answered(HANDOVER, approved=True, who="ada"))[:said]
+    document = {"observation": {"rollout": {"stages": stages}, "checks": to_json(checks)}}
+    assert read.waits_for_approval(document) is (
+        HANDOVER if (said, status) == (1, "running") else None
+    )
+    assert read.waits_for_approval({**document, "stop": {}}) is None
 
 
 def test_making_room_is_told_if_a_deployment_was_in_the_way() -> None:
@@ -396,3 +408,8 @@ def test_making_room_is_told_if_a_deployment_was_in_the_way() -> None:
     for little in ({"deployment": "d-0"}, {"reason": "nothing is under way", "stopped": True}):
         assert findings({"room": little}) == ()
         assert read.stopped_before({"room": little}) == ""
+
+
+def test_the_pauses_of_a_request_are_told_as_words() -> None:
+    told = read.findings({"request": {"approval": ["before-traffic", "before-handover"]}})
+    assert "approval before-traffic, before-handover" in [one.text for one in told]

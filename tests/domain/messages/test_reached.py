@@ -11,8 +11,14 @@ import pytest
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.domain.data import to_json
 from quorumshift.domain.messages.chronicle import Chronicle
-from quorumshift.domain.messages.reached import ASKS, POINTS, has_reached
-from quorumshift.domain.rollout.approval import ASKED_AT, answered, asking
+from quorumshift.domain.messages.reached import POINTS, has_reached
+from quorumshift.domain.rollout.approval import (
+    HANDOVER,
+    TRAFFIC,
+    answered,
+    asking,
+    asking_for_handover,
+)
 from quorumshift.domain.rollout.rollout import HookResult
 from quorumshift.domain.rollout.service_stages import stages_at
 from tests.report.recorded import NAMES, recording
@@ -60,11 +66,11 @@ def waiting(
 
 def test_an_approval_is_waited_for_once_green_was_tried() -> None:
     """Earlier, `quorumshift approve` would be refused."""
-    found = asking(HookResult(ASKED_AT, True, "9 requests were answered."), "d-1/hook")
-    assert has_reached(waiting(), ASKED_AT)
-    assert not has_reached(waiting(), ASKS)
-    assert has_reached(waiting(found), ASKS)
-    assert not has_reached(waiting(found, answered(approved=False, who="bob")), ASKS)
+    found = asking(HookResult(TRAFFIC.stage, True, "9 requests were answered."), "d-1/hook")
+    assert has_reached(waiting(), TRAFFIC.stage)
+    assert not has_reached(waiting(), "approval")
+    assert has_reached(waiting(found), "approval")
+    assert not has_reached(waiting(found, answered(TRAFFIC, approved=False, who="bob")), "approval")
 
 
 def test_an_approval_is_not_waited_for_once_the_next_stage_has_begun() -> None:
@@ -74,3 +80,15 @@ def test_an_approval_is_not_waited_for_once_the_next_stage_has_begun() -> None:
 def test_what_is_about_to_be_stopped_or_was_stopped_has_reached_nothing() -> None:
     assert not has_reached(waiting(decision="danger"), "Install")
     assert not has_reached({**waiting(), "stop": {}}, "Install")
+
+
+def test_the_approval_of_the_handover_is_a_point_of_its_own() -> None:
+    last, point = "POST_PRODUCTION_TRAFFIC_SHIFT", "handover-approval"
+    first = (
+        asking(HookResult(TRAFFIC.stage, True, ""), ""),
+        answered(TRAFFIC, approved=True, who="ada"),
+    )
+    asked = (*first, asking_for_handover("", 0))
+    assert not has_reached(waiting(*first, at=last), point)
+    assert has_reached(waiting(*asked, at=last), point)
+    assert has_reached(waiting(*asked, answered(HANDOVER, approved=True, who="a"), at=last), point)

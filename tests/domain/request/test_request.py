@@ -43,7 +43,7 @@ def test_nothing_at_all_redeploys_the_current_revision() -> None:
         ({"taskDefinition": "sample:7"}, {"task_definition": "sample:7"}),
         ({"taskDefinition": ARN}, {"task_definition": ARN}),
         ({"image": "v2", "irreversible": True}, {"image": "v2", "irreversible": True}),
-        ({"image": "v2", "approval": True}, {"image": "v2", "approval": True}),
+        ({"image": "v2", "approval": True}, {"image": "v2", "approval": ("before-traffic",)}),
         ({"description": "why " * 50}, {"description": "why " * 50}),
         ({"description": ""}, {"description": ""}),
         ({"initiator": ""}, {"initiator": ""}),
@@ -80,8 +80,18 @@ def test_the_service_says_whether_deployments_can_be_undone_unless_the_request_d
 
 
 def test_the_service_says_whether_a_person_must_approve_unless_the_request_does() -> None:
-    assert parse_request({}, DEFAULT, approval=True).approval
-    assert not parse_request({"approval": False}, DEFAULT, approval=True).approval
+    first, second = "before-traffic", "before-handover"
+    for given, waits in (
+        ({}, (second,)),
+        ({"approval": True}, (second,)),
+        ({"approval": False}, ()),
+        ({"approval": []}, ()),
+        ({"approval": [second, first, second]}, (first, second)),
+    ):
+        assert parse_request(given, DEFAULT, approval=(second,)).approval == waits
+    for wrong in (second, ["before-votes"], [[]], {}, None, 1):
+        with pytest.raises(InvalidRequest, match=r"approval: .* a list of before-traffic and "):
+            parse_request({"approval": wrong}, DEFAULT)
 
 
 def test_a_request_survives_the_state_machine() -> None:

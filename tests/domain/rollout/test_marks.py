@@ -6,6 +6,11 @@ import re
 
 import pytest
 
+from quorumshift.domain.rollout.approval import (
+    HANDOVER,
+    PAUSES,
+    TRAFFIC,
+)
 from quorumshift.domain.rollout.marks import (
     LONGEST_DESCRIPTION,
     build_mark,
@@ -64,11 +69,14 @@ def test_a_mark_tells_that_there_is_no_way_back_and_leaves_room_for_a_descriptio
     plain = read_mark(describe("why", mark_for("e", new, old)))
     assert plain is not None
     assert not plain.irreversible
-    assert not plain.approval
+    assert not plain.approve
 
 
 @pytest.mark.parametrize("irreversible", [True, False])
-def test_a_mark_tells_that_a_person_must_approve(irreversible: bool) -> None:
-    mark = mark_for("e", ARN, irreversible=irreversible, approval=True)
-    assert mark.approval
+@pytest.mark.parametrize("approve", [(TRAFFIC.name,), (HANDOVER.name,), tuple(PAUSES)])
+def test_a_mark_tells_where_a_person_must_approve(
+    irreversible: bool, approve: tuple[str, ...]
+) -> None:
+    mark = mark_for("e", ARN, irreversible=irreversible, approve=approve)
+    assert mark.approve == approve
     assert read_mark(describe("why", mark)) == mark

@@ -10,7 +10,13 @@ import pytest
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.rollout.approval import answered, asking
+from quorumshift.domain.rollout.approval import (
+    HANDOVER,
+    TRAFFIC,
+    answered,
+    asking,
+    asking_for_handover,
+)
 from quorumshift.domain.rollout.poll import (
     RolloutDecision,
     RolloutObservation,
@@ -178,6 +184,20 @@ def test_the_engine_has_a_minute_to_act_by_itself(changes: dict[str, Any], error
     assert decision(follow(*looks)) == ("danger", error)
 
 
+def test_the_votes_wait_for_a_person_for_a_quarter_of_an_hour() -> None:
+    """By the clock or by the waits, whichever is up first."""
+    asked = seen(checks=(asking_for_handover("hook-2", 1000),), at=1000, waited=60, deadline=9000)
+    assert decision(follow(asked, replace(asked, at=1899, waited=959))) == ("wait", "")
+    yes, no = (answered(HANDOVER, approved=each, who="ada") for each in (True, False))
+    for late in (replace(asked, at=1900), replace(asked, waited=960)):
+        assert decision(follow(asked, late)) == ("danger", "NotApproved")
+        assert decision(follow(asked, replace(late, checks=(*late.checks, yes)))) == ("wait", "")
+    assert decision(follow(ended(EndedBy.CHECK, checks=(*asked.checks, no)))) == (
+        "failed",
+        "Rejected",
+    )
+
+
 def ended(by: EndedBy, **changes: Any) -> RolloutObservation:
     stopped = replace(RUNNING, progress=Progress.FAILED, ended_by=by, message="said (CODE)")
     return follow(seen(rollout=stopped, **changes))
@@ -193,7 +213,7 @@ def test_a_rollout_that_another_one_replaced_names_it() -> None:
 def test_an_ended_rollout_is_explained_by_what_ended_it() -> None:
     said_no = HookResult("AfterInstall", False, "RuntimeError: boom")
     asked = asking(HookResult("AfterAllowTestTraffic", True, "Fine."), "hook-1")
-    rejected = answered(approved=False, who="ada", comment="too red")
+    rejected = answered(TRAFFIC, approved=False, who="ada", comment="too red")
     ringing = Alarm("slow", True, "2 datapoints over 1.0")
     room = make_room("two", "ada", "image v2")
     for look, error, says in (

@@ -16,7 +16,11 @@ from awsstage.testing.service import until
 from quorumshift.cli.live_page import LivePage
 from quorumshift.cli.web_view import WebView
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.findings import rollout, waits_for_approval
+from quorumshift.domain.messages.findings import waits_for_approval
+from quorumshift.domain.rollout.approval import (
+    TRAFFIC,
+    Pause,
+)
 from quorumshift.report.web.film import STAGES_SAY
 from quorumshift.report.web.page import as_html
 from tests.browser import CHROMIUM, MISSING, chromium
@@ -195,9 +199,10 @@ def test_a_person_approves(page: Page) -> None:
     running = replace(execution, status="RUNNING", stopped=None)
     answers: list[tuple[str, bool]] = []
 
-    def decide(which: str, *, approved: bool, who: str) -> Any:
+    def decide(which: str, pause: Pause, *, approved: bool, who: str) -> Any:
+        assert pause is TRAFFIC
         answers.append((which, approved))
-        return SimpleNamespace(reason=f"approved by {who}")
+        return pause, SimpleNamespace(reason=f"approved by {who}")
 
     configuration = SimpleNamespace(raft=SimpleNamespace(policy=Policy()))
     which: list[str] = []
@@ -206,13 +211,13 @@ def test_a_person_approves(page: Page) -> None:
         names=None,
         handovers=SimpleNamespace(news=lambda _: []),
         deployments=SimpleNamespace(active=lambda: which[-1]),
-        wiring=SimpleNamespace(approving=SimpleNamespace(decide=decide)),
+        approving=SimpleNamespace(decide=decide),
     )
     with contextlib.closing(WebView(service, running)) as view:
         for event in deploy:
             view.story.take(event)
             view.show(running)
-            if waits_for_approval(rollout(view.story.document)):
+            if waits_for_approval(view.story.document):
                 break
         which.append(str(view.story.document["deployment"]["id"]))
         page.goto(view.url)

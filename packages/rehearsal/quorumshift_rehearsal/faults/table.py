@@ -13,6 +13,7 @@ from enum import StrEnum
 
 from quorumshift.domain.description.choices import ECS
 from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.rollout.approval import BEFORE_HANDOVER, BEFORE_TRAFFIC
 from quorumshift_rehearsal.faults.moments import Moment, Phase, examples, read_moment
 
 ALL = (
@@ -87,7 +88,7 @@ class Fault:
     ``nodes``: how many tasks the service must have at least, and has by default.
     ``speed``: AWS's seconds in a real one, unless the command says otherwise.
     ``engine``: the only one with which this can happen; empty: with any.
-    ``approval``: a person must approve the deployment, and nobody does.
+    ``approval``: where a person must approve the deployment, and nobody does.
     """
 
     name: str
@@ -101,7 +102,7 @@ class Fault:
     nodes: int = 3
     speed: float = 60.0
     engine: str = ""
-    approval: bool = False
+    approval: str = ""
 
 
 def _step(kind: StepKind, number: int) -> Moment:
@@ -130,7 +131,8 @@ FAULTS = {
         ),
         Fault("lost-task", "a blue voter dies, and its vote is replaced", Deed.LOSE_TASK_BEFORE),
         Fault("no-events", "AWS delivers no event", Deed.DROP_EVENTS),
-        Fault("unapproved", "nobody approves the deployment", approval=True),
+        Fault("unapproved", "nobody approves the deployment", approval=BEFORE_TRAFFIC),
+        Fault("unapproved-handover", "nobody approves the handover", approval=BEFORE_HANDOVER),
         Fault("hook-crash", "a hook's Lambda raises", Deed.CRASH_HOOK),
         Fault("hook-silent", "a hook never says yes or no", Deed.SILENCE_HOOK, engine=ECS),
         Fault(

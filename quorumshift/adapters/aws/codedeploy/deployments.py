@@ -87,7 +87,7 @@ class CodeDeployDeployments:
             revision=mark.revision if mark else None,
             ignores_alarms=override.get("enabled") is False and not irreversible,
             irreversible=irreversible,
-            needs_approval=mark is not None and mark.approval,
+            approve=mark.approve if mark else (),
         )
 
     def stop(self, deployment: str) -> None:

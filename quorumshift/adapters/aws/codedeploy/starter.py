@@ -53,7 +53,7 @@ class CodeDeployStarter:
         replaces: str = "",
         ignore_alarms: bool = False,
         irreversible: bool = False,
-        approval: bool = False,
+        approve: tuple[str, ...] = (),
     ) -> StartedDeployment:
         """Create the deployment, or adopt the one that an earlier try of this execution created.
         See ``ports.DeploymentStarter``.
@@ -63,7 +63,7 @@ class CodeDeployStarter:
         """
         unwatched = ignore_alarms or irreversible
         mark = mark_for(
-            execution, task_definition, replaces, irreversible=irreversible, approval=approval
+            execution, task_definition, replaces, irreversible=irreversible, approve=approve
         )
         mine = self._marked.find(mark.execution, since) or self._refuse_other(mark.execution)
         if mine:

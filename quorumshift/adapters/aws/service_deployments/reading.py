@@ -64,7 +64,7 @@ def rollout(found: Mapping[str, Any], mark: Mark | None) -> Rollout:
         revision=mark.revision if mark else None,
         ignores_alarms=mark is not None and alarms.get("enable") is False and not irreversible,
         irreversible=irreversible,
-        needs_approval=mark is not None and mark.approval,
+        approve=mark.approve if mark else (),
         founds=not found.get("sourceServiceRevisions"),
         unstoppable=forward and stage == CLEAN_UP,
     )

@@ -69,7 +69,7 @@ class ServiceStarter:
         replaces: str = "",
         ignore_alarms: bool = False,
         irreversible: bool = False,
-        approval: bool = False,
+        approve: tuple[str, ...] = (),
     ) -> StartedDeployment:
         """Update the service, or adopt the deployment that an earlier try of this execution began.
         See ``ports.DeploymentStarter``.
@@ -78,7 +78,7 @@ class ServiceStarter:
         also guard deployments that somebody else starts.
         """
         mark = mark_for(
-            execution, task_definition, replaces, irreversible=irreversible, approval=approval
+            execution, task_definition, replaces, irreversible=irreversible, approve=approve
         )
         if mine := self._find(mark.execution, since):
             return StartedDeployment(mine, adopted=True)
