@@ -25,7 +25,7 @@ inputs:
     description: Why you deploy, for people; at most 200 characters
     default: ""
   deployment-config:
-    description: "How traffic moves: the name of a CodeDeploy configuration; the service's own by default"
+    description: "How traffic moves: the name of a CodeDeploy configuration, or a strategy of ECS; the service's own by default"
     default: ""
   irreversible:
     description: "true: the old version cannot read what the new one stores, so there is no way back; the service's own setting by default"
@@ -48,7 +48,7 @@ outputs:
     description: ARN of the revision that was deployed, or should have been
     value: ${{ steps.follow.outputs.task-definition }}
   deployment-id:
-    description: CodeDeploy's id of the deployment, if one was created
+    description: Id of the deployment, if one was created
     value: ${{ steps.follow.outputs.deployment-id }}
   report:
     description: "Path of a page that shows the whole deployment, as one HTML file; a later step can keep it"

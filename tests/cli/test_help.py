@@ -8,6 +8,7 @@ import sys
 import pytest
 
 from quorumshift.cli.main import REHEARSE, VERBS, main, parser
+from quorumshift.domain.rollout.strategy import parse_strategy
 
 WITHOUT_A_RESULT = {"init", "synth", "package", "complete", "schema"}
 """They write files or a script, so they have no form of the result."""
@@ -79,3 +80,9 @@ def test_a_mistyped_word_is_answered_with_the_nearest_one(
 def test_the_version_is_told(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--version"]) == 0
     assert capsys.readouterr().out.startswith("quorumshift 0.")
+
+
+@pytest.mark.parametrize("name", ["blue-green", "linear", "canary"])
+def test_a_rehearsal_takes_a_strategy_without_its_numbers(name: str) -> None:
+    options = parser().parse_args(["rehearse", "--engine", "ecs", "--strategy", name])
+    assert parse_strategy(options.strategy).kind == name.upper().replace("-", "_")

@@ -112,9 +112,10 @@ def _add_engine_to(verb: Any) -> None:
     )
     verb.add_argument(
         "--strategy",
+        type=strategy,
         metavar="NAME",
-        help="how traffic moves: blue-green, linear:10%%/1m or canary:10%%/5m with ECS, the name "
-        "of a deployment configuration with CodeDeploy (default: as the description says)",
+        help="how traffic moves: blue-green, linear[:10%%/1m] or canary[:10%%/5m] with ECS, the "
+        "name of a deployment configuration with CodeDeploy (default: as the description says)",
     )
     verb.add_argument(
         "--uncertain",
@@ -257,3 +258,8 @@ def _within(number: float, allowed: tuple[float, float], unit: str) -> float:
             f"{number:g} {unit} is out of range; use {low:g} to {high:g}"
         )
     return number
+
+
+def strategy(text: str) -> str:
+    """A strategy of ECS without numbers has the usual ones."""
+    return {"linear": "linear:10%/1m", "canary": "canary:10%/5m"}.get(text, text)
