@@ -66,6 +66,7 @@ def gather(service: Service, request: Request) -> Preview:
         termination_minutes=shifts.termination_minutes(),
         handover=handover,
         irreversible=request.irreversible and target.after != live,
+        bake_minutes=service.configuration.deployment.bake_minutes,
         approve=request.approval,
         replaces=f"deployment {active}{_whose(service)}" if replaces else "",
         refusals=tuple(refusals),

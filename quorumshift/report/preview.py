@@ -8,6 +8,7 @@ from quorumshift.domain.messages.findings import short
 from quorumshift.domain.request.preview import Preview
 from quorumshift.domain.request.revision_changes import Change
 from quorumshift.domain.rollout.approval import HANDOVER, HANDOVER_MINUTES, TRAFFIC, Pause
+from quorumshift.domain.rollout.strategy import risk_of_baking
 from quorumshift.domain.rollout.traffic_steps import TrafficStep
 from quorumshift.report.folding import folded
 
@@ -23,6 +24,7 @@ _FIRST = "it is stopped and rolled back first, unless it cannot be undone any mo
 
 def as_text(preview: Preview) -> str:
     """What changes, how traffic and votes move, and why it would be refused now."""
+    bake = 0 if preview.irreversible else preview.bake_minutes
     rows = [
         ("stops", f"{preview.replaces}: {_FIRST}" if preview.replaces else ""),
         ("from", short(preview.before)),
@@ -30,10 +32,11 @@ def as_text(preview: Preview) -> str:
         *_changed(preview),
         ("approval", _asks(preview, TRAFFIC, "an hour")),
         ("traffic", f"{_traffic(preview.steps)} ({preview.config})"),
-        ("blue", f"ends {preview.termination_minutes} min after the last step"),
+        ("blue", f"ends {preview.termination_minutes + bake} min after the last step"),
         ("approval", _asks(preview, HANDOVER, f"{HANDOVER_MINUTES} minutes")),
         ("votes", preview.handover),
         ("CAUTION", _NO_WAY_BACK if preview.irreversible else ""),
+        ("CAUTION", risk_of_baking(bake) if bake else ""),
         *(("note", text) for text in preview.notes),
         *(("REFUSED", text) for text in preview.refusals),
     ]

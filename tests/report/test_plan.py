@@ -108,6 +108,7 @@ def test_every_word_of_the_grid_is_explained() -> None:
 def test_the_keys_of_the_json_do_not_change() -> None:
     document = json.loads(as_json(prospect("locks-come-before-the-first-change")))
     assert sorted(document) == [
+        "bakeMinutes",
         "busy",
         "changes",
         "deployment",

@@ -103,6 +103,7 @@ def _prospect(options: argparse.Namespace, service: Service) -> Prospect:
         deployment=deployment,
         stopped=look.stopped,
         irreversible=irreversible,
+        bake_minutes=service.configuration.deployment.bake_minutes,
         busy=look.busy,
         changes=_changes(found, service) if is_next else (),
     )

@@ -56,6 +56,8 @@ class Prospect:
     """Whether that deployment has stopped."""
     irreversible: bool = False
     """Whether the deployment cannot be undone once the last old voter has left."""
+    bake_minutes: int = 0
+    """With ECS: how long blue stays after its votes have gone, unless there is no way back."""
     busy: str = ""
     """If no deployment was asked about: the one that is under way."""
     changes: tuple[Change, ...] = ()

@@ -21,6 +21,7 @@ class Preview:
     ``termination_minutes``: how long blue stays after that.
     ``handover``: how the votes move, in a sentence.
     ``irreversible``: the revision that serves cannot read what the new one stores.
+    ``bake_minutes``: with ECS, how much longer blue stays, unless there is no way back.
     ``approve``: where it waits for a person.
     ``replaces``: the deployment under way that is stopped first; empty: none.
     ``refusals``: why the deployment would be refused now.
@@ -36,6 +37,7 @@ class Preview:
     termination_minutes: int
     handover: str
     irreversible: bool = False
+    bake_minutes: int = 0
     approve: tuple[str, ...] = ()
     replaces: str = ""
     refusals: tuple[str, ...] = ()

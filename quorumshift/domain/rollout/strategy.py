@@ -80,6 +80,14 @@ def minutes_in_all(config: str) -> int:
         return 0
 
 
+def risk_of_baking(minutes: int) -> str:
+    """What people must know about ECS's bake time, in a sentence."""
+    return (
+        f"Blue stays for {minutes} min after its votes have gone (bake_minutes). A rollback in "
+        "that time must bring the votes back, which takes longer and needs Lambda."
+    )
+
+
 def parse_strategy(text: str) -> Strategy:
     """The strategy with this name. Raises ``ValueError`` that says what to write."""
     named = _OF_CODEDEPLOY.fullmatch(text)

@@ -14,6 +14,7 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.handover.forecast import Outlook
 from quorumshift.domain.handover.prospect import Prospect
 from quorumshift.domain.handover.steps import LockCover, PlanDecision, StepKind
+from quorumshift.domain.rollout.strategy import risk_of_baking
 from quorumshift.report.node_names import Nodes
 from quorumshift.report.nodes import NodeRow, count_line, lock_remarks, node_rows, node_table
 from quorumshift.report.plan.loss_grid import grid
@@ -76,6 +77,8 @@ def _head(prospect: Prospect, nodes: Nodes) -> list[str]:
         lines.append("The point of no return has been passed: green may not vanish any more.")
     if prospect.irreversible and prospect.goal is Colour.GREEN:
         lines.append(_no_way_back(prospect))
+    elif prospect.bake_minutes and prospect.goal is Colour.GREEN:
+        lines.append(risk_of_baking(prospect.bake_minutes))
     return lines
 
 

@@ -1,0 +1,43 @@
+"""``deploy`` and ``plan`` say what ECS's bake time risks."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from quorumshift.cli.main import main
+from quorumshift.domain.data import to_json
+from quorumshift.report.preview import as_text
+from quorumshift_rehearsal.samples import ETCD
+from tests.rehearsal.quick import quick
+from tests.report.test_plan import fleet
+from tests.report.test_preview import PREVIEW
+
+RISK = "for 7 min after its votes have gone"
+
+
+def described(folder: Path, more: str = "") -> str:
+    keys = f'[deployment]\nengine = "ecs"\nbake_minutes = 7\n{more}'
+    return str(quick(ETCD, folder, {"[deployment]\n": keys}))
+
+
+@pytest.mark.parametrize("more", ["", "irreversible = true\n"])
+def test_plan_says_it_unless_there_is_no_way_back(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], more: str
+) -> None:
+    seen = tmp_path / "seen.json"
+    seen.write_text(json.dumps(to_json(fleet(3, 3))))
+    main(["plan", "--config", described(tmp_path, more), "--observation", str(seen)])
+    assert (RISK in capsys.readouterr().out) is (not more)
+
+
+def test_deploy_says_it_and_counts_it_until_blue_ends() -> None:
+    baked = replace(PREVIEW, termination_minutes=5, bake_minutes=7)
+    assert RISK in as_text(baked)
+    assert "ends 12 min after" in as_text(baked)
+    final = as_text(replace(baked, irreversible=True))
+    assert "bake_minutes" not in final
+    assert "ends 5 min after" in final
