@@ -321,6 +321,7 @@ class Rehearsal:
     ) -> None:
         if seconds is None:
             seconds = BOOT_SECONDS + BOOT_SECONDS_A_NODE * (self.options.nodes - 3)
+            seconds += self.world.real(BOOT_SECONDS)  # ECS's own waits, which count at a low speed
         deadline = time.monotonic() + seconds
         while not holds():
             if time.monotonic() > deadline:
