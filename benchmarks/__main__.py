@@ -32,6 +32,8 @@ from benchmarks import (
 )
 from benchmarks.arms import Arm
 from benchmarks.page import ROOT, Section, section, spread
+from benchmarks.peers.measure import beside_the_peers
+from benchmarks.peers.tools import ACTION_FROM
 from benchmarks.rehearsals import Run, rehearse
 from quorumshift.domain.data import from_json
 from quorumshift_rehearsal.result import Outcome, Result
@@ -83,6 +85,9 @@ def _options() -> argparse.Namespace:
     )
     parser.add_argument("--missing", action="store_true", help="only faults without a row yet")
     parser.add_argument("--jobs", type=int, default=2, help="faults side by side (default 2)")
+    parser.add_argument(
+        "--action-from", default=ACTION_FROM, help="a git repository with AWS's GitHub action"
+    )
     return parser.parse_args()
 
 
@@ -216,6 +221,14 @@ def baseline_missed(both: Mapping[str, Result]) -> list[str]:
     return [text for text, holds in kept.items() if holds]
 
 
+def peers(options: argparse.Namespace) -> Section:
+    """Beside the tools that people use today, and one engine beside the other."""
+    runs = options.runs or 1
+    return beside_the_peers(
+        runs, options.action_from, f"make bench ARGS='--only peers --runs {runs}'"
+    )
+
+
 def plans(_options: argparse.Namespace) -> Section:
     """The planner and its model check."""
     return planner.measure("make bench ARGS='--only planner'")
@@ -293,6 +306,7 @@ SECTIONS = {
     "tls": tls_start,
     "handover": handovers,
     "baseline": baseline,
+    "peers": peers,
     "faults": all_faults,
     "between": scenarios,
     "week": week,
