@@ -34,7 +34,11 @@ SECURED = {
     "raft.secret": "sample/etcd",
     "service.health_path": "/health?serializable=true&exclude=NOSPACE",
 }
-WITHOUT_TRANSFER = {"raft.dialect": "http", "raft.without": ["transfer"]}
+WITHOUT_TRANSFER = {
+    "raft.dialect": "http",
+    "raft.without": ["transfer"],
+    "service.desired_count": 5,
+}
 BY_ECS = {"deployment.engine": "ecs"}
 MOVED = {**BY_ECS, "deployment.moved_from_codedeploy": True}
 SLOWLY = {

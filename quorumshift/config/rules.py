@@ -49,6 +49,7 @@ def check(configuration: Configuration, origin: Origin) -> None:
     check_variables(configuration, origin)
     _check_access(configuration, origin)
     check_admin_api(configuration, origin)
+    _check_spare_vote(configuration, origin)
     _check_database(configuration, origin)
     check_secret("notifications.slack_secret", configuration.notifications.slack_secret, origin)
     _check_times(configuration, origin)
@@ -81,6 +82,18 @@ def _check_count(configuration: Configuration, origin: Origin) -> None:
             "raft.tolerance",
             f"must be at most {(count - 1) // 2}, not {raft.tolerance}: "
             f"{count} voters do not survive more failures",
+        )
+
+
+def _check_spare_vote(configuration: Configuration, origin: Origin) -> None:
+    """Else every deployment would move all users to green, and be rolled back only then."""
+    count, raft = configuration.service.desired_count, configuration.raft
+    voters, least = raft.policy.wanted_voters(count) or count, 2 * raft.tolerance + 2
+    if raft.without and voters < least:
+        origin.refuse(
+            "raft.without",
+            f"needs at least {least} voters for a tolerance of {raft.tolerance}, not {voters}: "
+            "during a handover one vote does not count. Raise service.desired_count",
         )
 
 
