@@ -84,9 +84,14 @@ def check_nodes(checks: Checklist, cluster: ClusterObservation, moving: str = ""
 
 
 def check_health(
-    checks: Checklist, cluster: ClusterObservation, dialect: Dialect, policy: Policy
+    checks: Checklist,
+    cluster: ClusterObservation,
+    dialect: Dialect,
+    policy: Policy,
+    *,
+    path: bool = False,
 ) -> None:
-    """Whether a deployment would begin, and could hand over the votes."""
+    """Whether a deployment would begin, and could hand over the votes. ``path``: name the steps."""
     verdict = assess(cluster, policy, dialect.limited_contract)
     fix = "do what the sentence says; if an election is running, `quorumshift verify` waits for it"
     checks.require(verdict.decision is Decision.PROCEED, _HEALTH, verdict.sentence, fix)
@@ -95,6 +100,8 @@ def check_health(
     least = min((row.tolerance for row in found.path), default=None)
     possible = found.decision is not PlanDecision.BLOCKED and len(found.path) > 1
     steps = f"possible in {len(found.path) - 1} steps, tolerance never below {least}"
+    if path:
+        steps += ": " + ", ".join(row.step.kind for row in found.path if row.step)
     checks.require(
         possible,
         _HANDOVER,

@@ -80,7 +80,7 @@ class RaftCheck:
         tasks = [Task(one, one, Colour.BLUE, ready=True) for one in self._addresses]
         found = combine(at=self._clock.now(), tasks=tasks, desired=len(tasks), view=view)
         check_nodes(checks, found)
-        check_health(checks, found, self._raft.dialect, self._policy)
+        check_health(checks, found, self._raft.dialect, self._policy, path=True)
         return checks.group()
 
     def changes(self, spare: str) -> Group:
