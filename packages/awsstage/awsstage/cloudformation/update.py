@@ -162,6 +162,19 @@ def _change_service(world: World, arn: str, properties: Properties) -> None:
     client.update_service(service=arn, **parameters(given, shape))
 
 
+def _change_rule(world: World, name: str, properties: Properties) -> None:
+    """Its targets stay."""
+    kept = {key: properties[key] for key in ("Description", "State") if key in properties}
+    pattern = json.dumps(properties["EventPattern"])
+    world.client("events").put_rule(Name=name, EventPattern=pattern, **kept)
+
+
+def _remove_rule(world: World, name: str, given: Properties) -> None:
+    client = world.client("events")
+    client.remove_targets(Rule=name, Ids=[target["Id"] for target in given["Targets"]])
+    client.delete_rule(Name=name)
+
+
 def _remove_role(world: World, name: str, _: Properties) -> None:
     client = world.client("iam")
     for policy in client.list_role_policies(RoleName=name)["PolicyNames"]:
@@ -171,7 +184,7 @@ def _remove_role(world: World, name: str, _: Properties) -> None:
 
 _REPLACED = frozenset({"AWS::ECS::TaskDefinition"})
 """Types of which another one is made, whatever differs."""
-_SENT_WHOLE = frozenset({"AWS::ECS::Service"})
+_SENT_WHOLE = frozenset({"AWS::ECS::Service", "AWS::Events::Rule"})
 """Types of which CloudFormation sends all properties when one differs
 (aws-cloudformation/cloudformation-coverage-roadmap, issue 1529)."""
 _CHANGES: dict[str, tuple[frozenset[str], Callable[[World, str, Properties], None]]] = {
@@ -187,6 +200,7 @@ _CHANGES: dict[str, tuple[frozenset[str], Callable[[World, str, Properties], Non
         ),
         _change_service,
     ),
+    "AWS::Events::Rule": (frozenset({"EventPattern"}), _change_rule),
     "AWS::IAM::Role": (frozenset({"Policies"}), _change_role),
     "AWS::Lambda::Function": (
         frozenset({"Code", "Environment", "Layers", "MemorySize", "Timeout", "VpcConfig"}),
@@ -201,7 +215,9 @@ _REMOVALS: dict[str, Callable[[World, str, Properties], None]] = {
     "AWS::CodeDeploy::DeploymentGroup": lambda world, name, given: world.client(
         "codedeploy"
     ).delete_deployment_group(applicationName=given["ApplicationName"], deploymentGroupName=name),
+    "AWS::Events::Rule": _remove_rule,
     "AWS::IAM::Role": _remove_role,
+    "AWS::Lambda::Permission": lambda *_: None,  # nothing here asks a function's own policy
     "AWS::Lambda::EventInvokeConfig": lambda world, _, given: world.client(
         "lambda"
     ).delete_function_event_invoke_config(FunctionName=given["FunctionName"]),
