@@ -18,10 +18,11 @@ from pathlib import Path
 from botocore.httpsession import DEFAULT_CA_BUNDLE
 
 from quorumshift.names import module
+from quorumshift.states import VERIFY_RAFT
 from tests.adapters.raft.etcd.cluster import ROOT_USER, Authority, EtcdBench
 from tests.tasks.aws import SETTINGS
 
-STATE = "VerifyRaft"
+STATE = VERIFY_RAFT
 """Of all that ask nodes, it needs the fewest clients. So TLS weighs most here."""
 TIMES = 21
 MOST = 1.25

@@ -55,6 +55,7 @@ class State:
 
 # The states that other code asks for by name.
 REGISTER_TASK_DEFINITION = "RegisterTaskDefinition"
+VERIFY_RAFT = "VerifyRaft"
 SAVE_SNAPSHOT = "SaveSnapshot"
 """Its function alone may write into the bucket for snapshots."""
 CREATE_DEPLOYMENT = "CreateDeployment"
@@ -149,7 +150,7 @@ DEPLOY = (
         _REVISION,
     ),
     State(
-        "VerifyRaft",
+        VERIFY_RAFT,
         StateType.TASK,
         "Waits until the Raft cluster is healthy and stable, and tolerates as many failures as the "
         "policy requires. If that takes too long, nothing is deployed.",

@@ -12,7 +12,7 @@ def test_the_other_handler_makes_the_clients_that_the_function_may_need() -> Non
     by_state = {spec.name: clients(spec) for spec in SPECS}
     assert by_state["Plan"] == ("sns",)
     assert by_state["NotifySucceeded"] == ("sns",)
-    assert by_state["AfterAllowTraffic"] == ("codedeploy", "logs", "stepfunctions")
+    assert by_state["AfterAllowTraffic"] == ("codedeploy", "logs", "sns", "stepfunctions")
     assert "secretsmanager" in by_state["Observe"]
 
 

@@ -23,6 +23,7 @@ from moto import mock_aws
 import tasks.wiring
 from awsstage.autoscaling.scaling_tags import ScalingTagsEngine
 from quorumshift.adapters.aws.ecs.service import EcsService
+from quorumshift.adapters.raft.snaketron.dialect import ENVIRONMENT
 from quorumshift.settings import Settings
 from quorumshift.wiring import Wiring
 from tasks import create_deployment, register_task_definition
@@ -87,10 +88,13 @@ def _set_up(
 ) -> None:
     """A service as the product would deploy it, with all that stands around it."""
     ecs, codedeploy = _client("ecs"), _client("codedeploy")
+    waits = [{"name": name, "value": value} for name, value in ENVIRONMENT.items()]
     ecs.create_cluster(clusterName=cluster)
     ecs.register_task_definition(
         family=family,
-        containerDefinitions=[{"name": container, "image": image, "memory": 512}],
+        containerDefinitions=[
+            {"name": container, "image": image, "memory": 512, "environment": waits}
+        ],
     )
     ecs.create_service(
         cluster=cluster,

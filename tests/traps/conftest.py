@@ -75,6 +75,13 @@ def deployed(aws: MemoryAws, shipped: Shipped, monkeypatch: pytest.MonkeyPatch) 
     # What the tasks in memory run, and where it comes from, is called so.
     monkeypatch.setenv("QUORUMSHIFT_CONTAINER", SETTINGS.container)
     monkeypatch.setenv("QUORUMSHIFT_REPOSITORY", SETTINGS.repository)
+    # Its revision has the variables that the template gives the tasks.
+    (definition,) = shipped.template.of("AWS::ECS::TaskDefinition").values()
+    revision = aws.apis["ecs"].answers["describe_task_definition"]["taskDefinition"]
+    revision["containerDefinitions"][0]["environment"] = [
+        {"name": one["Name"], "value": one["Value"]}
+        for one in definition["ContainerDefinitions"][0].get("Environment", ())
+    ]
 
     def deploy() -> MemoryAws:
         aws.service = MemoryService(size=shipped.configuration.service.desired_count)

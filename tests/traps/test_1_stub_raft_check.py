@@ -23,6 +23,7 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled
 from quorumshift.ports import Registered, Server
+from tasks.wiring import wiring
 from tests.adapters.raft.memory_raft import MemoryRaft
 from tests.traps.asl import machine, reachable
 from tests.traps.conftest import Deployed, Shipped
@@ -73,7 +74,7 @@ def _voters_far_behind(service: MemoryService) -> None:
 
 def _too_few_voters(service: MemoryService) -> None:
     config = service.cluster.config()
-    service.cluster.commit(dict(list(config.items())[: service.size - 1]))
+    service.cluster.commit(dict(list(config.items())[: wiring().policy.minimum_voters - 1]))
 
 
 SICK: dict[str, Callable[[MemoryService], None]] = {

@@ -180,6 +180,7 @@ class Rehearsal:
         aws.schedules.hold(self.configuration.names.canary)
         if options.way.self_joining:  # as it is done today: nothing of ours acts
             aws.schedules.hold(self.configuration.names.keeper)
+            world.drops_events.set()
         self._exits.callback(aws.stop)
         aws.start()
         self.aws = aws

@@ -157,6 +157,7 @@ TWICE = {
     "put_log_events": "of several answers by one hook the first counts",
     "redrive_execution": "carries a token",
     "register_scalable_target": SETS,
+    "send_task_success": "is refused as over, and at worst the next wait is ended too",
     "start_build": "carries a token",
     "start_execution": "carries a name",
     "stop_build": SETS,
