@@ -67,7 +67,7 @@ def install(world: World) -> None:
         for name in reversed(gone):  # it was made after what it needs
             _, resource, kind = described[name]
             there = self._parsed_resources.pop(name)
-            if before[name].get("DeletionPolicy") != "Retain":
+            if before[name].get("DeletionPolicy") != "Retain" and kind != _UNHEEDED:
                 _remove(world, name, kind, there.physical_resource_id, resource["Properties"])
 
     def checked(self: Any, template: str, *others: Any, **more: Any) -> None:
@@ -182,6 +182,8 @@ def _remove_role(world: World, name: str, _: Properties) -> None:
     client.delete_role(RoleName=name)
 
 
+_UNHEEDED = "AWS::Lambda::Permission"
+"""Nothing here asks a function's own policy, so there is nothing to remove."""
 _REPLACED = frozenset({"AWS::ECS::TaskDefinition"})
 """Types of which another one is made, whatever differs."""
 _SENT_WHOLE = frozenset({"AWS::ECS::Service", "AWS::Events::Rule"})
@@ -217,7 +219,6 @@ _REMOVALS: dict[str, Callable[[World, str, Properties], None]] = {
     ).delete_deployment_group(applicationName=given["ApplicationName"], deploymentGroupName=name),
     "AWS::Events::Rule": _remove_rule,
     "AWS::IAM::Role": _remove_role,
-    "AWS::Lambda::Permission": lambda *_: None,  # nothing here asks a function's own policy
     "AWS::Lambda::EventInvokeConfig": lambda world, _, given: world.client(
         "lambda"
     ).delete_function_event_invoke_config(FunctionName=given["FunctionName"]),
