@@ -99,6 +99,7 @@ COURSES = {
     "protected": {
         "starts cleans UNPROTECT old-gone done": "wait",
         "cleans cleans old-left": "leave",
+        "cleans old-left UNPROTECT old-left old-left done": "leave",
         "old-gone UNPROTECT done": "end",
         "back": "",
     },
@@ -141,6 +142,7 @@ def test_a_probe_answers_by_what_it_sees_and_leaves_the_service_at_rest(question
         found = replace(account.ask(question), evidence=())
         assert found == Finding(question, answer, QUESTIONS[question].means(answer), ()), course
         assert account.seen.over, course
+        assert account.course == [], course
         lines += [f"# {course}", *account.log, f"{account.time - 1000:>6.0f} s  END", ""]
     path = TESTDATA / "probes" / f"{question}.txt"
     if os.environ.get("QUORUMSHIFT_REGENERATE"):

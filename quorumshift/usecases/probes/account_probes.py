@@ -74,6 +74,8 @@ class AccountProbes:
             return ""
         if not seen.old:
             return "end"
+        # The next probe would take a task that is left over for one of its own.
+        self._watch(deployment, lambda seen: not seen.old, HELD_SECONDS)
         return "leave" if seen.over else "wait"
 
     def _rollback(self) -> str:
