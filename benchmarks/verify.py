@@ -142,7 +142,7 @@ def _serving(at: Sequence[str], waits: Mapping[str, float | None], port: int) ->
         here.recv()
         yield
     finally:
-        process.terminate()
+        process.kill()  # it has our signal handlers, whatever they are
         process.join()
 
 

@@ -5,10 +5,13 @@ cores slow each other down, past the hour that CodeDeploy waits, which is a minu
 from __future__ import annotations
 
 import gc
+import signal
 from collections import Counter
 from collections.abc import Iterator
 
 import pytest
+
+from quorumshift.cli.signals import SIGNALS
 
 WHOLE = {
     "test_every_verb.py",
@@ -19,6 +22,16 @@ WHOLE = {
     "test_rehearsal.py",
     "test_wheels.py",
 }
+
+
+@pytest.fixture(autouse=True)
+def _signals_as_before() -> Iterator[None]:
+    """A command sets its handlers for the rest of its process. Here that process goes on, and what
+    a later test forks would inherit them, and could outlive SIGTERM."""
+    before = {number: signal.getsignal(number) for number in SIGNALS}
+    yield
+    for number, handler in before.items():
+        signal.signal(number, handler)
 
 
 @pytest.hookimpl(wrapper=True)

@@ -104,7 +104,6 @@ Rehearse = Callable[[], tuple[str, str]]
 def rehearse(monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]) -> Rehearse:
     """``rehearse()``: what the command says on standard output and on standard error."""
     monkeypatch.setattr("quorumshift_rehearsal.run.Rehearsal", Talkative)
-    monkeypatch.setattr("signal.signal", lambda *_: None)
 
     def call() -> tuple[str, str]:
         assert command.main(["rehearse", "--output", "json"]) == 0
