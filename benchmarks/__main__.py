@@ -81,7 +81,7 @@ def _options() -> argparse.Namespace:
         f"is {handover.SPEED:g})",
     )
     parser.add_argument(
-        "--match", default="", help="only faults or scenarios whose names hold this"
+        "--match", default="", help="only faults (a regular expression) or scenarios of this name"
     )
     parser.add_argument("--missing", action="store_true", help="only faults without a row yet")
     parser.add_argument("--jobs", type=int, default=2, help="faults side by side (default 2)")

@@ -9,6 +9,7 @@ rows of those that were not measured this time, so what was interrupted is taken
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 import time
@@ -18,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks import page
+from quorumshift.domain.description.choices import CODEDEPLOY, ECS
 from quorumshift_rehearsal.faults.matrix import (
     all_faults,
     cause_of,
@@ -43,6 +45,9 @@ MIGRATION = "(migration)"
 """SnakeTron's last careful deployment, which leads to the extended contract: no fault at all."""
 SERVES = {Outcome.DEPLOYED: "2", Outcome.ROLLED_BACK: "1"}
 """The version that serves afterwards. After ``Failed`` it may be either."""
+_BY_ECS = f"--engine {ECS}"
+_VARIANTS = ("", _BY_ECS, "--service http", "--service snaketron --players 30")
+"""What may follow a fault in the name of a row: options of ``rehearse``."""
 _ETCD = ("--service", "etcd")
 _MIGRATES = ("--service", "snaketron", "--players", "60", "--contract", "migration")
 _LONGEST_SECONDS = 900.0
@@ -53,11 +58,12 @@ Told = Callable[[str], None]
 
 
 def measure(match: str, jobs: int, missing: bool, command: str, keep: Told) -> page.Section:
-    """Rehearse all faults whose names hold ``match``, so many at once. ``missing``: only those
-    that the page does not know. ``keep`` is told the section's text after each."""
+    """Rehearse all faults in whose names the regular expression ``match`` is found, so many at
+    once. ``missing``: only those that the page does not know. ``keep`` is told the section's text
+    after each."""
     names = all_names()
     rows = known(page.read("faults"))
-    chosen = [name for name in names if match in name and not (missing and name in rows)]
+    chosen = [name for name in names if re.search(match, name) and not (missing and name in rows)]
     if not chosen:
         print(f"no fault to rehearse: none of {len(names)} matches", file=sys.stderr)
     for number, row in enumerate(_rehearse_all(chosen, jobs), 1):
@@ -70,7 +76,16 @@ def measure(match: str, jobs: int, missing: bool, command: str, keep: Told) -> p
 
 def all_names() -> list[str]:
     """What there is to rehearse."""
-    return [*all_faults(), MIGRATION]
+    names = (f"{one} {more}" for more in _VARIANTS for one in all_faults(engine=_engine(more)))
+    return [*map(str.strip, names), MIGRATION]
+
+
+def _engine(name: str) -> str:
+    return ECS if _BY_ECS in name else CODEDEPLOY
+
+
+def _fault(name: str) -> str:
+    return name.partition(" ")[0]
 
 
 def text(names: Sequence[str], rows: Mapping[str, Row], command: str) -> str:
@@ -93,7 +108,7 @@ def wrong(row: Row) -> str:
         return f"{name}: {seen} instead of {should}"
     if lost != "0":
         return f"{name}: {lost} acknowledged writes were lost"
-    if name != MIGRATION and loses_quorum(name):
+    if name != MIGRATION and loses_quorum(_fault(name)):
         return ""
     if float(without_quorum):
         return f"{name}: {without_quorum} s without quorum"
@@ -119,11 +134,11 @@ def read(name: str, result: Mapping[str, Any] | None) -> Row:
 
 
 def _expected(name: str) -> tuple[Outcome, ...]:
-    return (Outcome.DEPLOYED,) if name == MIGRATION else expected(name)
+    return (Outcome.DEPLOYED,) if name == MIGRATION else expected(_fault(name), _engine(name))
 
 
 def _may_fail(name: str) -> int:
-    return 0 if name == MIGRATION else may_fail(name)
+    return 0 if name == MIGRATION else may_fail(_fault(name))
 
 
 def _seen(name: str, result: Mapping[str, Any]) -> str:
@@ -132,7 +147,7 @@ def _seen(name: str, result: Mapping[str, Any]) -> str:
     seen = str(outcome)
     if version != SERVES.get(outcome, version):
         seen += f", yet version {version} serves"
-    word = "" if name == MIGRATION else cause_of(name)
+    word = "" if name == MIGRATION else cause_of(_fault(name))
     if outcome is not Outcome.DEPLOYED and word not in str(result["cause"]):
         seen += f", whose cause does not say: {word}"
     if lost := (result.get("players") or {}).get("commandsLost"):
@@ -153,7 +168,7 @@ def _rehearse_all(names: Sequence[str], jobs: int) -> Iterator[Row]:
 def _rehearse(name: str) -> Row:
     program = str(Path(sys.executable).parent / "quorumshift")
     command = [program, "rehearse", "--output", "json", "--rate", str(RATE)]
-    command += _MIGRATES if name == MIGRATION else (*_ETCD, "--fault", name)
+    command += _MIGRATES if name == MIGRATION else (*_ETCD, "--fault", *name.split())
     began = time.monotonic()
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
@@ -164,7 +179,10 @@ def _rehearse(name: str) -> Row:
             process.terminate()  # it ends its own children
             output, progress = process.communicate()
     if process.returncode in _HAS_RESULT and output.strip():
-        return read(name, json.loads(output))
+        row = read(name, json.loads(output))
+        if wrong(row):
+            print(f"{wrong(row)}\n{progress}{output}", file=sys.stderr, flush=True)
+        return row
     took = time.monotonic() - began
     print(
         f"{name} broke after {took:.0f} s with exit code {process.returncode}:\n{progress[-2000:]}",

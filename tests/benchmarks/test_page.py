@@ -83,6 +83,13 @@ def test_a_fault_is_wrong_when_another_version_serves_or_another_cause_is_told()
     assert "instead of Deployed" in judged(faults.MIGRATION, result("Failed"))
 
 
+def test_each_engine_has_its_own_faults_and_ends() -> None:
+    names = faults.all_names()
+    assert ("hook-silent" in names, "hook-silent --engine ecs" in names) == (False, True)
+    assert faults.read("stack-update@during", None)[1] == "Deployed"
+    assert faults.read("stack-update@during --engine ecs", None)[1] == "RolledBack"
+
+
 def test_every_fault_has_an_end_that_the_benchmark_compares() -> None:
     """One that nobody wrote down raises."""
     assert [name for name in faults.all_names() if not faults.read(name, None)[1]] == []

@@ -20,6 +20,7 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.description.choices import CODEDEPLOY, ECS
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift_rehearsal.faults.moments import Moment, Phase
@@ -67,17 +68,16 @@ def before_the_handover(nodes: int) -> ClusterObservation:
     return ClusterObservation(0.0, (*blue, *green), nodes, Membership.CONFIRMED)
 
 
-def all_faults(nodes: int = 3) -> list[str]:
+def all_faults(nodes: int = 3, engine: str = CODEDEPLOY) -> list[str]:
     """Every fault at every moment that a rehearsal of so many tasks has, as ``--fault`` takes it.
 
-    Without those that only ECS's own deployments have. Kills, a cut-off leader and a person's stop
-    come before, during and after the shift and at each step of the handover; an alarm at each step
-    of the traffic, too.
+    Kills, a cut-off leader and a person's stop come before, during and after the shift and at each
+    step of the handover; an alarm at each step of the traffic, too.
     """
     return [
         name
         for fault in FAULTS.values()
-        if not fault.engine
+        if fault.engine in ("", engine)
         for name in _of(fault, handover_steps(max(nodes, fault.nodes)))
     ]
 
@@ -145,6 +145,10 @@ _ENDS = {
     "api-outage": Outcome.DEPLOYED,
 }
 """How faults end that end alike at every moment."""
+_ENDS_BY_ECS = _ENDS | {
+    "stop-without-functions": Outcome.FAILED,
+    "stack-update": Outcome.ROLLED_BACK,
+}
 
 _OF_BLUE_LEADER = (Deed.KILL_BLUE_LEADER, Deed.INTERRUPT, Deed.INTERRUPT_TWO, Deed.RETIRE)
 _OF_BLUE_FOLLOWER = (Deed.KILL_BLUE_FOLLOWER, Deed.INTERRUPT_FOLLOWER)
@@ -181,7 +185,7 @@ _UNTIL_THE_ALARM = 40
 """Requests that a bad version may answer, at 50 a second, before an alarm takes it away."""
 
 
-def expected(name: str) -> tuple[Outcome, ...]:
+def expected(name: str, engine: str = CODEDEPLOY) -> tuple[Outcome, ...]:
     """How a fault may end. Raises ``KeyError`` for one whose end nobody wrote down here.
 
     A dead node is nobody's vote any more once the handover goes on without it; before, a blue
@@ -191,7 +195,7 @@ def expected(name: str) -> tuple[Outcome, ...]:
     """
     fault = parse_fault(name)
     if fault.deed not in _BY_MOMENT:
-        return (_ENDS[_kind(name)],)
+        return ((_ENDS_BY_ECS if engine == ECS else _ENDS)[_kind(name)],)
     phase = fault.moment.phase if fault.moment else Phase.START
     if fault.deed is Deed.KILL_GREEN:
         return (Outcome.ROLLED_BACK if phase is Phase.HANDED_OVER else Outcome.DEPLOYED,)
