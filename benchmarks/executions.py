@@ -11,7 +11,9 @@ from typing import Any
 from awsstage.core.world import ACCOUNT, REGION
 from benchmarks.stage import Stage
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.states import ACT
+from quorumshift.usecases.votes_first import RETURNED
 
 LONGEST_SECONDS = 180.0
 _RAFT_STEPS = ("admit", "promote", "transfer", "remove")
@@ -52,19 +54,19 @@ class Executed:
 _numbers = itertools.count(1)
 
 
+def asked(deployment: str, goal: Colour) -> HandoverInput:
+    """As a hook of ECS asks, for which the execution's end is the answer. Without any hook the
+    votes would not move until the deployment has stopped."""
+    return HandoverInput(deployment, RETURNED, goal)
+
+
 def handover(stage: Stage, goal: Colour) -> Executed:
     """Run one to its end. Raises ``Stuck`` when it has none."""
     client = stage.world.client("stepfunctions")
     machine = f"arn:aws:states:{REGION}:{ACCOUNT}:stateMachine:{stage.names.handover}"
-    asked = {
-        "deploymentId": stage.deployment,
-        "lifecycleEventHookExecutionId": "",
-        "goal": goal.value,
-    }
     name = f"benchmark-{next(_numbers)}-{goal.value}"
-    arn = client.start_execution(stateMachineArn=machine, name=name, input=json.dumps(asked))[
-        "executionArn"
-    ]
+    text = asked(stage.deployment, goal).text()
+    arn = client.start_execution(stateMachineArn=machine, name=name, input=text)["executionArn"]
     told: dict[str, Any] = {}
 
     def ended() -> bool:

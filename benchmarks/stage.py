@@ -143,12 +143,18 @@ class Stage:
 
     @contextlib.contextmanager
     def pace(self, speed: float) -> Iterator[None]:
-        """AWS's waiting at another speed for a while; 1 is AWS's own."""
+        """AWS's waiting at another speed for a while; 1 is AWS's own. No lock outlasts that: at
+        another speed it would expire at another time, and so look like somebody else's."""
         before, self.world.speed = self.world.speed, speed
         try:
             yield
         finally:
             self.world.speed = before
+            self.world.client("ecs").update_task_protection(
+                cluster=self.names.cluster,
+                tasks=[node.task for node in self.look().nodes if node.task],
+                protectionEnabled=False,
+            )
 
     def kill(self, address: str) -> None:
         """End the task there as a crash would; ECS replaces it."""

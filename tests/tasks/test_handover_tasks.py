@@ -8,7 +8,9 @@ from typing import Any
 
 import pytest
 
+from benchmarks import executions
 from quorumshift.domain.cluster.look import look_from
+from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.data import to_json
 from quorumshift.domain.rollout.rollout import WAS_STOPPED, Progress
 from quorumshift.usecases.votes_first import RETURNED
@@ -51,6 +53,13 @@ def test_every_reader_understands_the_answer_of_observe(
     for observation in (told, newer):
         state = {**ASKED, "observation": observation}
         assert plan.handler(state, None)["decision"] == "step"
+
+
+def test_the_votes_go_there_and_back_as_the_benchmark_asks(aws: MemoryAws) -> None:
+    """Its deployment runs all the time."""
+    for goal in (Colour.GREEN, Colour.BLUE):
+        planned = run(aws, json.loads(executions.asked(DEPLOYMENT, goal).text()))["plan"]
+        assert (planned["decision"], planned["goal"]) == ("done", goal)
 
 
 def test_green_gets_the_votes_and_codedeploy_its_answer(aws: MemoryAws) -> None:
