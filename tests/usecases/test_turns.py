@@ -263,6 +263,18 @@ def test_an_early_step_waits_and_costs_no_turn() -> None:
     assert planned.settle_seconds == 0
 
 
+def test_no_pause_follows_a_step_that_was_waited_for_unless_it_is_refused() -> None:
+    """After a learner that needed a minute, ten seconds were lost."""
+    service = MemoryService()
+    look, dialect = machine(service).look(DEPLOYMENT), service.raft.dialect
+    first = next_turn(look, Colour.GREEN, None, None, dialect, POLICY)
+    waited = replace(first, decision=TurnDecision.WAIT, stuck_since=look.cluster.at - 18)
+    step = next_turn(look, Colour.GREEN, waited, None, dialect, POLICY)
+    assert (step.decision, step.settle_seconds) == (TurnDecision.STEP, 0)
+    again = next_turn(look, Colour.GREEN, step, StepResult("no"), dialect, POLICY)
+    assert (again.decision, again.settle_seconds) == (TurnDecision.STEP, 3)
+
+
 def test_it_rests_if_the_policy_requires_it_and_then_goes_on() -> None:
     service = MemoryService()
     policy = replace(POLICY, bake_before_majority=True, stabilisation_seconds=4)

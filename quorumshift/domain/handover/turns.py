@@ -145,7 +145,7 @@ def _planned(
     turns = last.turns + 1 if last else 1
     told = bool(last and last.told)
     tell = not told and not turn.between_deployments and _is_stuck_on_way_back(turn, route, ruling)
-    pause = ruling.pause or _pause(turn.seen, ruling.decision, route.stuck_since)
+    pause = ruling.pause or _pause(turn.seen, ruling.decision, route)
     return Planned(
         decision=ruling.decision,
         goal=route.goal,
@@ -274,10 +274,13 @@ def _is_stuck_on_way_back(turn: _Turn, route: Route, ruling: _Ruling) -> bool:
     return route.is_late(turn.seen.at)
 
 
-def _pause(seen: ClusterObservation, decision: TurnDecision, stuck_since: float | None) -> int:
-    """Whole seconds until the next look. After a step there is no pause: the step itself returns
-    only when it is done."""
+def _pause(seen: ClusterObservation, decision: TurnDecision, route: Route) -> int:
+    """Whole seconds until the next look. A step returns only when it is done, so no pause follows
+    it, unless steps are refused and nothing moves."""
     shortest, longest = PAUSES
-    if stuck_since is None:
-        return 0 if decision is TurnDecision.STEP else shortest
-    return min(longest, max(shortest, round((seen.at - stuck_since) / 6)))
+    since = route.stuck_since
+    if decision is TurnDecision.STEP and (since is None or not route.rules.memory.refusals):
+        return 0
+    if since is None:
+        return shortest
+    return min(longest, max(shortest, round((seen.at - since) / 6)))
