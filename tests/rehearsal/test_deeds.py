@@ -116,7 +116,7 @@ class OneFunction(LambdaEngine):
 def act(kind: StepKind, address: str, *tasks: str) -> dict[str, Any]:
     """What the function Act is given, as far as it is read."""
     step = Step(kind, address, "1", tasks[0] if tasks else None, "why", tasks)
-    return {"plan": {"plan": {"step": to_json(step)}}}
+    return {"deploymentId": "d-1", "goal": "green", "plan": {"plan": {"step": to_json(step)}}}
 
 
 DONE = Outcome("{}", failed=False, log="")
@@ -144,6 +144,16 @@ def test_steps_are_counted_once_however_often_they_are_tried() -> None:
         assert engine.act(event, lambda: DONE) is DONE
     assert struck == ["b"]
     assert steps.labels == ["lock-1", "lock-2", "promote-1", "promote-2", "promote-3"]
+
+
+@pytest.mark.parametrize("deployment", ["", "d-1"])
+def test_steps_that_put_the_votes_in_order_beforehand_do_not_count(deployment: str) -> None:
+    """An alarm at lock-1 rang before the deployment began, which then succeeded."""
+    engine = OneFunction()
+    steps = StepsDone(Moment(Phase.STEP, 1, StepKind.LOCK), lambda *_: pytest.fail("it struck"))
+    steps.watch(engine, "sample-act")
+    event = act(StepKind.LOCK, "a", "task-a") | {"deploymentId": deployment, "goal": "blue"}
+    assert (engine.act(event, lambda: DONE), steps.labels) == (DONE, [])
 
 
 def test_a_step_without_its_moment_is_told(deeds: Deeds, aws: EmbeddedAws) -> None:

@@ -9,7 +9,9 @@ from typing import Any
 
 from awsstage.lambdas.engine import LambdaEngine
 from awsstage.lambdas.environment import Outcome
+from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.data import from_json
+from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.domain.handover.steps import Step
 from quorumshift_rehearsal.faults.moments import Moment, Phase
 
@@ -36,7 +38,8 @@ class StepsDone:
     def _around(self, event: Any, proceed: Callable[[], Outcome]) -> Outcome:
         told = event["plan"]["plan"]["step"]
         step = from_json(Step, told) if told else None
-        if step is not None and self._is_the_one(step):
+        to_green = HandoverInput.read(event).goal is Colour.GREEN  # others come before and after
+        if step is not None and to_green and self._is_the_one(step):
             return self._strike(step, proceed)
         return proceed()
 
