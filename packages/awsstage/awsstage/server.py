@@ -36,6 +36,7 @@ from awsstage.core.outage import Outage
 from awsstage.core.parsing import parse_in_turns
 from awsstage.core.permissions import DENIED, needed, refusal
 from awsstage.core.quick import import_moto
+from awsstage.core.shortcuts import take_shortcuts
 from awsstage.core.world import AWS_PORT, REGION, World
 from awsstage.eventbridge.events import EventsEngine
 from awsstage.eventbridge.schedules import SchedulesEngine
@@ -97,6 +98,7 @@ class EmbeddedAws:
         with _listen(self.world.block.aws, AWS_PORT) as listening:
             self._settings()
             import_moto()
+            take_shortcuts()
             parse_in_turns()
             for engine in self.engines:
                 engine.install()

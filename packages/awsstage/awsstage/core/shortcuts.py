@@ -1,0 +1,56 @@
+"""Has moto work out once what it would work out anew for every request. No answer changes."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from typing import Any
+
+from awsstage.core.patching import replace
+
+
+@functools.cache
+def take_shortcuts() -> None:
+    """From now on, in the whole process."""
+    from moto.core import responses
+    from moto.core.serialize import ResponseSerializer
+    from moto.stepfunctions.parser.asl.utils import json_path
+
+    replace(responses, "method_names_from_class", _Methods, "clazz")
+    replace(json_path, "parse", functools.cache(json_path.parse), "path debug")
+    pick = _picking(ResponseSerializer.get_value)
+    replace(ResponseSerializer, "get_value", pick, "self value key shape")
+
+
+class _Methods:
+    """moto lists all methods of a class to learn whether it has one of them."""
+
+    def __init__(self, owner: type) -> None:
+        self._owner = owner
+
+    def __contains__(self, name: str) -> bool:
+        return inspect.isfunction(getattr(self._owner, name, None))
+
+
+def _picking(slowly: Any) -> Any:
+    """moto tries up to twelve names for each field of an answer. In a plain ``dict`` they depend
+    only on the field."""
+    from moto.core.serialize import AttributePickerContext, XFormedAttributePicker
+
+    @functools.lru_cache(maxsize=10_000)
+    def names(key: str, shape: Any, operation: Any) -> tuple[str, ...]:
+        field = AttributePickerContext({}, key, shape, operation, operation.service_model, "")
+        return tuple(dict.fromkeys(XFormedAttributePicker().get_possible_keys(field)))
+
+    @functools.wraps(slowly)
+    def get_value(self: Any, value: Any, key: str, shape: Any) -> Any:
+        picker = self._value_picker
+        plain = type(value) is dict and type(picker) is XFormedAttributePicker
+        if not plain or any(path.endswith(key) for path in picker.response_transformers):
+            return slowly(self, value, key, shape)
+        for name in names(key, shape, self.operation_model):
+            if name in value:
+                return value[name]
+        return None
+
+    return get_value

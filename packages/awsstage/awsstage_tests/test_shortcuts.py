@@ -1,0 +1,47 @@
+"""With the shortcuts moto answers as it does without them."""
+
+from __future__ import annotations
+
+import inspect
+import json
+from typing import Any
+
+import pytest
+from botocore import xform_name
+from botocore.utils import ArgumentGenerator
+
+from awsstage.core.quick import import_moto
+from awsstage.core.shortcuts import take_shortcuts
+
+
+def respelled(value: Any) -> Any:
+    """Of three keys one stays, one is written as in Python, and one is left out."""
+    if isinstance(value, list):
+        return [respelled(one) for one in value]
+    if not isinstance(value, dict):
+        return value
+    keys = list(value)
+    names = {key: key for key in keys[::3]} | {key: xform_name(key) for key in keys[1::3]}
+    return {name: respelled(value[key]) for key, name in names.items()}
+
+
+@pytest.mark.parametrize("name", ["DescribeServices", "DescribeTasks"])
+def test_an_answer_is_the_same(name: str) -> None:
+    import_moto()
+    take_shortcuts()
+    from moto.core.serialize import JSONSerializer, XFormedAttributePicker
+    from moto.core.utils import get_service_model
+
+    class Slow(JSONSerializer):
+        get_value = inspect.unwrap(JSONSerializer.get_value)
+
+    operation: Any = get_service_model("ecs").operation_model(name)
+    whole = ArgumentGenerator(use_member_names=True).generate_skeleton(operation.output_shape)
+    picker = XFormedAttributePicker(response_transformers={"Failure.reason": str.upper})
+    ours, motos = (
+        kind(operation, value_picker=picker).serialize(respelled(whole))["body"]
+        for kind in (JSONSerializer, Slow)
+    )
+    assert Slow.get_value is not JSONSerializer.get_value
+    assert ours == motos
+    assert json.loads(ours)["failures"] == [{"arn": "arn", "reason": "REASON"}]
