@@ -48,6 +48,7 @@ SERVES = {Outcome.DEPLOYED: "2", Outcome.ROLLED_BACK: "1"}
 _BY_ECS = f"--engine {ECS}"
 _VARIANTS = ("", _BY_ECS, "--service http", "--service snaketron --players 30")
 """What may follow a fault in the name of a row: options of ``rehearse``."""
+_AT_A_STEP = re.compile(r"@[a-z]+-")
 _ETCD = ("--service", "etcd")
 _MIGRATES = ("--service", "snaketron", "--players", "60", "--contract", "migration")
 _LONGEST_SECONDS = 900.0
@@ -169,6 +170,8 @@ def _rehearse(name: str) -> Row:
     program = str(Path(sys.executable).parent / "quorumshift")
     command = [program, "rehearse", "--output", "json", "--rate", str(RATE)]
     command += _MIGRATES if name == MIGRATION else (*_ETCD, "--fault", *name.split())
+    if _BY_ECS in name and _AT_A_STEP.search(name):  # the traffic has moved by then
+        command += ["--strategy", "blue-green"]
     began = time.monotonic()
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
