@@ -5,10 +5,11 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Sequence
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Membership, Node, quorum
+from quorumshift.domain.cluster.observation import ClusterObservation, Node, quorum
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.locks import (
+    is_blind,
     is_locked,
     lock_all_step,
     lock_step,
@@ -90,7 +91,7 @@ class VoteLocks:
         takes a vote later sees the lock and gives it back itself.
         """
         seen = self._observer.look(None)
-        if seen.membership in (Membership.LOCAL, Membership.UNKNOWN):
+        if is_blind(seen):
             return
         lost = set(tasks) - {node.task for node in seen.voters}
         nodes = [node for node in our_locks(seen) if node.task in lost]

@@ -93,7 +93,7 @@ class Watcher:
         self._said_yes = said_yes
         if any(map(self._is_frozen, voters)):
             return  # see _two_at_once
-        lost = self._just_lost()
+        lost = self._just_lost(REPAIRED_SECONDS, "ecs", "lambda", "codedeploy")
         left = sum((one.up and one.address not in doomed) or one.address in lost for one in voters)
         up = sum(one.up for one in voters)
         if left < quorum(len(voters)) <= up:
@@ -107,7 +107,7 @@ class Watcher:
         full = world.hub.now - world.full_since > MEASURED_SECONDS
         if full and any(one.full for one in voters):
             self.say("writes", "blue may end, and the cluster takes no writes")
-        lost = self._just_lost(MEASURED_SECONDS)
+        lost = self._just_lost(MEASURED_SECONDS, "ecs")
         stay = sum(
             one.address in lost or (one.address in green and (one.up or self._is_frozen(one)))
             for one in voters
@@ -115,10 +115,10 @@ class Watcher:
         if stay < min(3, world.size):
             self.say("minimum", f"blue may end, which leaves {stay} healthy voters")
 
-    def _just_lost(self, seconds: float = REPAIRED_SECONDS) -> set[str]:
-        """Addresses whose tasks nobody ended on purpose, a short while ago, or since ECS is out of
-        order: meanwhile nobody can lock another task."""
-        since = self.world.calls.worked("ecs") - seconds
+    def _just_lost(self, seconds: float, *needed: str) -> set[str]:
+        """Addresses whose tasks nobody ended on purpose, a short while ago, or since one of
+        ``needed`` is out of order: meanwhile nobody can lock another task."""
+        since = min(map(self.world.calls.worked, needed)) - seconds
         return {at for when, at, why in self.world.service.ended if why == LOST and when > since}
 
     def bears_a_loss(self) -> bool:

@@ -100,12 +100,29 @@ def test_a_message_leaves_the_traffic_to_the_deployment_that_is_under_way() -> N
     assert (ran.ends["deploy/one"], ran.wrong) == ("Deployed", ())
 
 
-def test_a_lost_lock_that_nobody_replaces_is_found() -> None:
-    """A task of green is lost after the last vote of blue. Nobody can help: no function runs for
-    ten minutes."""
-    removed = last_call("remove", 3)
-    schedule = f"task@{removed + 0.1:.2f}#3 outage:lambda@{removed + 0.05:.2f}+600"
-    assert "exposed" in run(read(schedule)).kinds
+def lost_while_out(api: str, at: float, victim: int = 3) -> Schedule:
+    """``api`` is out of order for ten minutes, and a task is lost right after that began."""
+    return read(f"task@{at + 0.1:.2f}#{victim} outage:{api}@{at + 0.05:.2f}+600")
+
+
+@pytest.mark.parametrize("operation", ["promote", "remove"])
+def test_a_lost_lock_is_replaced_though_no_node_answers(operation: str) -> None:
+    """Nobody locked another voter, and then our own rollback ended it, and the quorum with it."""
+    steps = [call.at - BEGAN for call in plain().calls if call.operation == operation]
+    schedules = [lost_while_out("raft", at, victim) for at in steps for victim in range(6)]
+    assert tally(iter(schedules)).wrong == []
+
+
+def test_a_lost_lock_that_nobody_replaces_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    schedule = lost_while_out("raft", last_call("remove", 3))
+    monkeypatch.setattr("quorumshift.domain.handover.turns.blind_lock_step", lambda *_: None)
+    assert {"exposed", "quorum"} <= set(run(schedule).kinds)
+
+
+@pytest.mark.parametrize("api", ["lambda", "codedeploy"])
+def test_a_lost_lock_is_replaced_as_soon_as_the_handover_can_look(api: str) -> None:
+    ran = run(lost_while_out(api, last_call("remove", 3)))
+    assert (ran.ends["deploy/one"], ran.wrong) == ("Deployed", ())
 
 
 @pytest.mark.parametrize("kind", ["slow", "refused"])

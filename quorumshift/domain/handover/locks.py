@@ -10,7 +10,7 @@ that ECS has for protected tasks. That protection is not ours to give back (see 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import (
@@ -133,6 +133,31 @@ def lock_all_step(observation: ClusterObservation, policy: Policy) -> Step | Non
     return lock_step(StepKind.LOCK, unlocked[:free], text)
 
 
+def is_blind(observation: ClusterObservation) -> bool:
+    """Whether it is not known who votes now."""
+    return observation.membership in (Membership.LOCAL, Membership.UNKNOWN)
+
+
+def blind_lock_step(observation: ClusterObservation, voted: Sequence[str]) -> Step | None:
+    """While it is not known who votes: the step that locks the green tasks among ``voted``, in that
+    order, as many as ECS lets us; ``None``: there is no such task, or no place.
+
+    A cluster that cannot be seen is soon rolled back, which ends what is not locked of green. If a
+    locked task was lost meanwhile, the quorum needs one of those.
+    """
+    exposed = {
+        node.task: node
+        for node in observation.nodes
+        if node.colour is Colour.GREEN and not is_locked(node, observation.at)
+    }
+    free = max(0, observation.desired - len(locked(observation)))
+    chosen = [exposed[task] for task in voted if task in exposed][:free]
+    if not is_blind(observation) or not chosen:
+        return None
+    text = "It is not known who votes now, so a rollback must not end a task that voted before."
+    return lock_step(StepKind.LOCK, chosen, text)
+
+
 def unneeded_locks(observation: ClusterObservation, policy: Policy) -> tuple[Node, ...]:
     """The nodes with a lock of ours that nothing needs while no deployment is under way: those that
     do not vote, or all of them if the votes do not follow the tasks."""
@@ -204,7 +229,7 @@ def _locks_in_the_way(
 ) -> list[Node]:
     """Whose locks to give back so that ``places`` become free: all of those that do not vote, and
     only as many silent voters as it takes."""
-    if places <= 0 or observation.membership in (Membership.LOCAL, Membership.UNKNOWN):
+    if places <= 0 or is_blind(observation):
         return []
     others = [
         node

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.reading import Reading, membership_doubts, read
-from quorumshift.domain.handover.locks import RENEW_BELOW, is_locked, locked, our_locks
+from quorumshift.domain.handover.locks import RENEW_BELOW, is_blind, is_locked, locked, our_locks
 from quorumshift.domain.handover.situation import why_unfit
 from quorumshift.domain.handover.steps import RefusedSteps, Step, StepKind
 
@@ -79,6 +79,9 @@ class Memory:
     membership does, so they are not admitted again."""
     passed_over: frozenset[str] = frozenset()
     """The tasks of learners that did not become fit to vote. Others are tried before them."""
+    voted: tuple[str, ...] = ()
+    """The tasks that voted when that was last known. If a step since then may have given or taken a
+    vote, its task comes last."""
 
     def lasting(self, policy: Policy) -> RefusedSteps:
         """The steps that were refused for so long that another way is wanted."""
@@ -146,6 +149,7 @@ def updated_memory(
         memory,
         removed=before.removed | _removed(seen, before, step),
         passed_over=before.passed_over | _late_learners(memory, policy),
+        voted=_voted(seen, before.voted, step),
     )
 
 
@@ -259,6 +263,15 @@ def _removed(seen: ClusterObservation, before: Memory, step: Step | None) -> set
     if node is None or node.standing is not Standing.OUTSIDE:
         return set()
     return {step.task} & {one.task for one in before.unhealthy if one.votes}
+
+
+def _voted(seen: ClusterObservation, before: tuple[str, ...], step: Step | None) -> tuple[str, ...]:
+    """See :attr:`Memory.voted`."""
+    if not is_blind(seen):
+        return tuple(node.task for node in seen.voters if node.task)
+    if step and step.task and step.kind in (StepKind.ADMIT, StepKind.PROMOTE, StepKind.REMOVE):
+        return (*(task for task in before if task != step.task), step.task)
+    return before
 
 
 def _late_learners(memory: Memory, policy: Policy) -> set[str]:

@@ -17,6 +17,7 @@ from quorumshift.domain.handover.between_deployments import (
     with_votes_locked,
 )
 from quorumshift.domain.handover.draining import drain_wait
+from quorumshift.domain.handover.locks import blind_lock_step
 from quorumshift.domain.handover.memory import Memory, updated_memory
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
 from quorumshift.domain.handover.route import PlanningRules, Route, find_route
@@ -105,8 +106,7 @@ def next_turn(
         memory=_remember(turn, last_result),
     )
     route = find_route(look, asked, last, rules, between_deployments=between_deployments)
-    if between_deployments and not look.busy:
-        route = _with_votes_locked(route, look.cluster)
+    route = _with_votes_locked(route, turn)
     troubled_since = _troubled_since(turn, route.plan)
 
     planned = _follow_plan(route)
@@ -129,12 +129,17 @@ def _overtaken(look: Look, asked: Colour, last: Planned | None) -> Planned:
     )
 
 
-def _with_votes_locked(route: Route, seen: ClusterObservation) -> Route:
-    """The route, with the locks that votes have between deployments, unless ECS refuses locks."""
-    refused = any(kind is StepKind.LOCK for kind, _ in route.rules.refused(route.goal))
-    if refused:
+def _with_votes_locked(route: Route, turn: _Turn) -> Route:
+    """The route, with the locks that the planner does not know of, unless ECS refuses locks: those
+    that votes have between deployments, and those of votes that cannot be seen."""
+    found, rules = route.plan, route.rules
+    if any(kind is StepKind.LOCK for kind, _ in rules.refused(route.goal)):
         return route
-    return replace(route, plan=with_votes_locked(route.plan, seen, route.rules.policy))
+    if turn.between_deployments and not turn.look.busy:
+        found = with_votes_locked(found, turn.seen, rules.policy)
+    elif lock := blind_lock_step(turn.seen, rules.memory.voted):
+        found = replace(found, decision=PlanDecision.STEP, step=lock, reason=lock.reason)
+    return replace(route, plan=found)
 
 
 def _planned(

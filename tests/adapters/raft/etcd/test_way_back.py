@@ -10,6 +10,7 @@ import pytest
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.handover.locks import is_blind
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.handover.turns import next_turn
@@ -144,3 +145,27 @@ def test_a_green_node_that_founds_a_cluster_of_its_own_is_passed_over(etcd: Etcd
     assert (StepKind.REMOVE, founder) in service.steps, "it had a place"
     own = etcd.control.observe([founder]).members
     assert [member.address for member in own] == [founder], "nothing was ever asked of it"
+
+
+def test_a_rollback_leaves_the_quorum_though_a_task_was_lost_unseen(
+    etcd: EtcdBench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Green has all votes, two of them locked. Then the functions reach no node any more."""
+    lost, kept, _ = etcd.voters
+    service, dialect = Service(etcd, (), etcd.voters, Progress.RUNNING), etcd.control.dialect
+    service.lock((lost, kept), POLICY.lock_minutes)
+    look = service.handover.look("d-1")
+    while is_blind(look.cluster):
+        look = service.handover.look("d-1")
+    planned = next_turn(look, Colour.GREEN, None, None, dialect, POLICY)
+    etcd.crash(lost)
+    del service.colours[lost]
+    with monkeypatch.context() as cut:
+        nobody = etcd.control.observe([lost])
+        cut.setattr(etcd.control, "observe", lambda _: nobody)
+        look = service.handover.look("d-1")
+        planned = next_turn(look, Colour.GREEN, planned, None, dialect, POLICY)
+        service.handover.act(planned, look, "d-1")
+    for unlocked in service.colours.keys() - service.until.keys():
+        etcd.crash(unlocked)
+    until(etcd, "a write", lambda: etcd.write("key", "value", kept))
