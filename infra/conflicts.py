@@ -43,7 +43,7 @@ def _taken(configuration: Configuration) -> Iterator[tuple[str, str, str]]:
         (ports.listener_port, adopt.production_listener),
         (ports.test_listener_port, adopt.test_listener),
     ):
-        if listener and configuration.deployment.created_for_ecs:
+        if listener and configuration.created_for_ecs:
             rule = f"{listener} with priority {ports.rule_priority}"
             yield "a rule", rule, "give one of them another load_balancer.rule_priority"
             continue

@@ -354,8 +354,8 @@ SPECS = tuple(
 """The functions that every service has."""
 FUNCTIONS = tuple(spec.name for spec in SPECS)
 
-FIND_DEFAULT_RULES = ("elasticloadbalancing:DescribeRules",)
-"""For what starts deployments of a service that moves from CodeDeploy to ECS."""
+FIND_RULES = ("elasticloadbalancing:DescribeRules",)
+"""For what starts deployments of a service that gets our hooks from no stack."""
 PASS_TO_ECS = "iam:PassRole#ecs"
 """``iam:PassRole`` for the roles with which ECS itself moves traffic and calls the hooks."""
 _WITH_ECS: Mapping[str, tuple[str, ...]] = {

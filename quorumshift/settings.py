@@ -25,7 +25,7 @@ from quorumshift.domain.description.choices import (
     TLS_OFF,
 )
 from quorumshift.domain.errors import InvalidConfiguration
-from quorumshift.domain.rollout.moved_service import MovedService
+from quorumshift.domain.rollout.existing_service import ExistingService
 
 if TYPE_CHECKING:
     from quorumshift.domain.description.configuration import Configuration
@@ -166,9 +166,9 @@ class Settings:
     """The same for both target groups, ``targetgroup/name/id``."""
     snapshots: str = ""
     """The bucket for snapshots; empty: none is saved."""
-    moved: MovedService | None = None
-    """What ECS must know of a service that was CodeDeploy's, for the function that starts
-    deployments; written as JSON."""
+    existing: ExistingService | None = None
+    """What ECS must know of a service that gets our hooks from no stack, for the function that
+    starts deployments; written as JSON."""
     database_ca: str = ""
     """The file in the package with the certificates to trust; empty: the system's."""
 
@@ -225,7 +225,7 @@ def _written(value: Any) -> str:
     if isinstance(value, tuple):  # of checks, each of which uses few of its keys
         used = [{key: one for key, one in check.items() if one} for check in to_json(value)]
         return json.dumps(used, separators=(",", ":"))
-    if isinstance(value, (Policy, MovedService, Mapping)):
+    if isinstance(value, (Policy, ExistingService, Mapping)):
         return json.dumps(to_json(value), separators=(",", ":"))
     return str(value)
 
@@ -243,8 +243,8 @@ def _read(name: str, kind: str, text: str) -> Any:
         return from_json(Policy, json.loads(text))
     if kind.startswith("Mapping"):
         return from_json(dict[str, str], json.loads(text))
-    if "MovedService" in kind:
-        return from_json(MovedService, json.loads(text))
+    if "ExistingService" in kind:
+        return from_json(ExistingService, json.loads(text))
     if "OwnCheck" in kind:
         return tuple(from_json(OwnCheck, one) for one in json.loads(text))
     if kind == "int":

@@ -29,9 +29,9 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
     from quorumshift.adapters.aws.service_deployments.alarms import ServiceAlarms
     from quorumshift.adapters.aws.service_deployments.deployments import ServiceDeployments
-    from quorumshift.adapters.aws.service_deployments.moving import ServiceMove
     from quorumshift.adapters.aws.service_deployments.routes import ServiceRules
     from quorumshift.adapters.aws.service_deployments.starter import ServiceStarter
+    from quorumshift.adapters.aws.service_deployments.takeover import ServiceTakeover
     from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
     from quorumshift.adapters.aws.sns import SnsNotifier
     from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.slack import SlackNotifier
     from quorumshift.domain.cluster.policy import Dialect, Policy
     from quorumshift.domain.description.checks import OwnCheck
-    from quorumshift.domain.rollout.moved_service import MovedService
+    from quorumshift.domain.rollout.existing_service import ExistingService
     from quorumshift.domain.rollout.rollout import Rollout
     from quorumshift.ports import (
         Clock,
@@ -220,7 +220,7 @@ class Wiring:
                 self._asked,
                 self.clock,
                 bake_minutes=settings.bake_minutes,
-                move=self._move(settings.moved) if settings.moved else None,
+                takeover=self._takeover(settings.existing) if settings.existing else None,
             )
         from quorumshift.adapters.aws.codedeploy.starter import CodeDeployStarter
 
@@ -232,10 +232,15 @@ class Wiring:
             blueprint=lambda: self.service.blueprint(settings.port),
         )
 
-    def _move(self, moved: MovedService) -> ServiceMove:
-        from quorumshift.adapters.aws.service_deployments.moving import ServiceMove
+    def _takeover(self, existing: ExistingService) -> ServiceTakeover:
+        from quorumshift.adapters.aws.service_deployments.takeover import ServiceTakeover
 
-        return ServiceMove(self._client("elbv2"), moved, self.settings.hook_prefix)
+        return ServiceTakeover(
+            self._client("elbv2"),
+            existing,
+            self.settings.hook_prefix,
+            moves=self.settings.moved_from_codedeploy,
+        )
 
     @functools.cached_property
     def definitions(self) -> EcsTaskDefinitions:

@@ -41,6 +41,8 @@ WITHOUT_TRANSFER = {
 }
 BY_ECS = {"deployment.engine": "ecs"}
 MOVED = {**BY_ECS, "deployment.moved_from_codedeploy": True}
+HOOK_ROLE = "arn:aws:iam::123456789012:role/its-hooks"
+ADOPTED_FROM_ECS = {**BY_ECS, **ADOPTS_EVERYTHING, "adopt.hook_roles": [HOOK_ROLE]}
 SLOWLY = {
     "deployment.config": "canary:10%/30m",
     "deployment.bake_minutes": 20,
@@ -87,6 +89,7 @@ def _described() -> list[Described]:
         *((ETCD, changed) for changed in (WITHOUT_RECONCILE, SECURED, BY_ECS, MOVED)),
         (ETCD, {**MOVED, **ADOPTS_EVERYTHING}),
         *((ETCD, {**BY_ECS, **more}) for more in (SCALING, OWN, SLOWLY)),
+        (ETCD, ADOPTED_FROM_ECS),
         (ETCD, OWN),
         (ETCD, WITHOUT_TRANSFER),
     ]

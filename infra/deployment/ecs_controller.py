@@ -61,7 +61,7 @@ class EcsRoles(Construct):
                 *(allow(f"elasticloadbalancing:{verb}", "*") for verb in _MOVES_TRAFFIC),
                 allow("elasticloadbalancing:RegisterTargets", *groups),
                 allow("elasticloadbalancing:DeregisterTargets", *groups),
-                # The ARN of a listener's default rule is not known here.
+                # The ARN of a rule that no stack creates is not known here.
                 allow("elasticloadbalancing:ModifyRule", *(rules or [arns.listener_rules()])),
                 allow(
                     "elasticloadbalancing:ModifyListener",

@@ -33,7 +33,7 @@ from quorumshift.function_specs import (
     COMPARE_METRICS,
     COMPARE_METRICS_BY_ECS,
     END_THE_LEADER,
-    FIND_DEFAULT_RULES,
+    FIND_RULES,
     READ_SECRET,
     SLACK_SPEC,
     SPECS,
@@ -100,7 +100,7 @@ class _Shared:
     ``architecture``: the processor.
     ``environment``: the variables.
     ``own``: function → its variables, where they differ.
-    ``moves``: whether a deployment moves the service from CodeDeploy to ECS.
+    ``brings_hooks``: whether each deployment gives the service our hooks and its rules.
     ``settle_seconds``: how long a function may wait for the cluster.
     ``layers``: function → its layers.
     ``of_nodes``: more actions for functions that reach nodes.
@@ -120,7 +120,7 @@ class _Shared:
     architecture: lambda_.Architecture
     environment: Mapping[str, str]
     own: Mapping[str, Mapping[str, str]]
-    moves: bool
+    brings_hooks: bool
     settle_seconds: float
     layers: Mapping[str, Sequence[lambda_.ILayerVersion]]
     of_nodes: tuple[str, ...]
@@ -169,7 +169,7 @@ class Functions(Construct):
             _ARCHITECTURES[configuration.functions.architecture],
             environment,
             own,
-            configuration.deployment.moved_from_codedeploy,
+            configuration.brings_hooks,
             # The last look may begin just before the deadline and still take the stabilisation
             # time.
             configuration.raft.settle_deadline_seconds
@@ -270,8 +270,8 @@ class Functions(Construct):
             actions += (*NETWORK_INTERFACES, *common.of_nodes)
         if spec.name in common.checking:
             actions += WRITE_EVIDENCE
-        if spec.name == CREATE_DEPLOYMENT and common.moves:
-            actions += FIND_DEFAULT_RULES
+        if spec.name == CREATE_DEPLOYMENT and common.brings_hooks:
+            actions += FIND_RULES
         statements = common.grants.statements(actions)
         streams = arns.log_streams(group)
         statements += [allow(f"logs:{verb}", streams) for verb in _WRITE_LOGS]

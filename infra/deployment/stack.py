@@ -32,7 +32,7 @@ from infra.shared_resources import NetworkResources, ServiceResources, TrafficRe
 from infra.stack_properties import stack_properties
 from quorumshift.config import Configuration
 from quorumshift.domain.description.choices import CODEDEPLOY
-from quorumshift.domain.rollout.moved_service import MovedService
+from quorumshift.domain.rollout.existing_service import ExistingService
 from quorumshift.names import KEEP, RECONCILE, SLACK, WAKE, WATCHDOG, Names
 from quorumshift.settings import Settings, evidence_group
 from quorumshift.states import CREATE_DEPLOYMENT
@@ -77,9 +77,9 @@ class DeploymentStack(Stack):
         waking = Waking(self, configuration)
         # The variables of one function may have 4 KB, and these two ask no checks.
         own = {WAKE: replace(settings, waits=waking.queue.queue_url, checks=())}
-        if roles is not None and configuration.deployment.moved_from_codedeploy:
-            moved = _moved(self, traffic, roles, alarms.names)
-            own[CREATE_DEPLOYMENT] = replace(settings, moved=moved, checks=())
+        if roles is not None and configuration.brings_hooks:
+            existing = _existing(self, traffic, roles, alarms.names)
+            own[CREATE_DEPLOYMENT] = replace(settings, existing=existing, checks=())
         functions = Functions(
             self,
             configuration,
@@ -89,7 +89,7 @@ class DeploymentStack(Stack):
                 arns,
                 service.task_roles,
                 configuration.secrets_of_functions,
-                roles.arns if roles else (),
+                (*roles.arns, *configuration.adopt.hook_roles) if roles else (),
             ),
             artifacts.code,
             settings.environment(),
@@ -102,7 +102,7 @@ class DeploymentStack(Stack):
             notifications.post_to(functions.by_name[SLACK], undelivered)
         machines = StateMachines(self, names, artifacts.workflows, functions.by_name, waking.queue)
         waking.by(functions.by_name[WAKE], arns)
-        if roles is not None and configuration.deployment.created_for_ecs:
+        if roles is not None and configuration.created_for_ecs:
             # ECS asks the hooks as soon as the service is created.
             made = EcsController(self, configuration, arns, network, traffic, roles, alarms.names)
             made.node.add_dependency(functions, machines, evidence)
@@ -120,7 +120,10 @@ class DeploymentStack(Stack):
         kept = configuration.environment.is_kept
         return logs.LogGroup(
             self,
-            "Evidence",
+            # If somebody adopts the service that this very stack has created, CloudFormation would
+            # end it with all its votes. With another id it first has to create this group, finds
+            # the name taken, and rolls back before it removes anything (docs/decisions/0057).
+            "EvidenceOfAnAdoptedService" if configuration.adopted_from_ecs else "Evidence",
             log_group_name=evidence_group(configuration.names.service),
             retention=logs.RetentionDays.THREE_MONTHS,  # as long as CodeDeploy keeps a deployment
             # Not if the stack is rolled back while it is made: the next try needs the name.
@@ -140,10 +143,10 @@ class DeploymentStack(Stack):
             CfnOutput(self, name, value=value)
 
 
-def _moved(
+def _existing(
     scope: Construct, traffic: TrafficResources, roles: EcsRoles, alarms: list[str]
-) -> MovedService:
-    return MovedService(
+) -> ExistingService:
+    return ExistingService(
         traffic_role=roles.infrastructure.role_arn,
         hook_role=roles.hooks.role_arn,
         groups=(target_group(scope, traffic.blue), target_group(scope, traffic.green)),

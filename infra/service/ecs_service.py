@@ -51,7 +51,7 @@ class EcsService(Construct):
         definition = self._task_definition()
         cluster = self._cluster(vpc)
         name = ""
-        if not configuration.deployment.created_for_ecs:
+        if not configuration.created_for_ecs:
             service = self._service(cluster, definition, network)
             service.attach_to_application_target_group(balancing.blue)
             # ECS accepts a target group only after a listener forwards to it. The CDK adds this

@@ -191,7 +191,7 @@ class LoadBalancing(Construct):
         """A rule for all requests; on an adopted listener for those to our host, because others may
         use it too. Returns its ARN; empty for a service that was created for CodeDeploy: there the
         listener's default action moves the traffic, even if ECS deploys it now."""
-        if not self._configuration.deployment.created_for_ecs:
+        if not self._configuration.created_for_ecs:
             return ""
         rule, balancer = elb.CfnListenerRule, self._configuration.load_balancer
         weights = ((self.blue, 100), (self._green, 0))

@@ -36,7 +36,7 @@ _NEEDS_BY_RULE = {**_NEEDS, "production_listener": ("load_balancer",)}
 def check_adopt(configuration: Configuration, origin: Origin) -> None:
     """Raise ``InvalidConfiguration`` for the first rule that does not hold."""
     adopt = configuration.adopt
-    by_rule = configuration.deployment.created_for_ecs
+    by_rule = configuration.created_for_ecs
     for name, needed in (_NEEDS_BY_RULE if by_rule else _NEEDS).items():
         missing = [f"adopt.{each}" for each in needed if not getattr(adopt, each)]
         if getattr(adopt, name) and missing:
@@ -93,6 +93,11 @@ def _check_traffic(configuration: Configuration, origin: Origin) -> None:
 
 
 def _check_service(configuration: Configuration, origin: Origin) -> None:
+    if configuration.adopt.hook_roles and not configuration.brings_hooks:
+        origin.refuse(
+            "adopt.hook_roles",
+            'is for an existing service with deployment.engine = "ecs"; remove the key',
+        )
     if configuration.adopt.service and configuration.scaling.enabled:
         origin.refuse(
             "scaling.enabled",

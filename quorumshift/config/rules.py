@@ -303,7 +303,7 @@ def _check_times(configuration: Configuration, origin: Origin) -> None:
 
 
 def _check_engine(configuration: Configuration, origin: Origin) -> None:
-    deployment, adopt = configuration.deployment, configuration.adopt
+    deployment = configuration.deployment
     if deployment.engine == CODEDEPLOY:
         if not _OF_CODEDEPLOY.fullmatch(deployment.config):
             why = f'is a strategy of ECS, and needs deployment.engine = "{ECS}"'
@@ -325,12 +325,6 @@ def _check_engine(configuration: Configuration, origin: Origin) -> None:
             f'must be up to {_LONGEST_WATCH_MINUTES:,} with deployment.engine = "{ECS}", not '
             f"{deployment.termination_wait_minutes:,}: ECS waits a day for a hook, which also "
             "needs an hour for the votes",
-        )
-    if adopt.service and deployment.created_for_ecs:
-        origin.refuse(
-            "adopt.service",
-            f'cannot be used with deployment.engine = "{ECS}", unless CodeDeploy deploys the '
-            "service today: then set deployment.moved_from_codedeploy = true",
         )
 
 

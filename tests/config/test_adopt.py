@@ -190,12 +190,25 @@ def test_only_ecs_bakes(write: Any) -> None:
     assert "stay for 180 (termination_wait_minutes and bake_minutes)" in said
 
 
-def test_ecs_needs_neither_group_for_its_rule_but_makes_the_service(write: Any) -> None:
+def test_ecs_needs_neither_group_for_its_rule(write: Any) -> None:
     by_ecs = '[deployment]\nengine = "ecs"\n'
     keys = {**VPC, **BALANCER, **PRODUCTION}
     assert load(write(keys, before=by_ecs)).adopt.production_listener
     assert "adopt.production_listener needs adopt.blue_target_group" in refusal(write(keys))
-    assert "adopt.service cannot be used" in refusal(write(ALL, before=by_ecs))
+
+
+def test_a_service_of_ecs_is_adopted_with_its_groups_and_the_roles_of_its_hooks(write: Any) -> None:
+    by_ecs = '[deployment]\nengine = "ecs"\n'
+    keys = {**ALL, "hook_roles": ["arn:aws:iam::123456789012:role/hooks"]}
+    found = load(write(keys, before=by_ecs))
+    assert (found.adopted_from_ecs, found.brings_hooks, found.created_for_ecs) == (
+        True,
+        True,
+        False,
+    )
+    assert "adopt.hook_roles is for an existing service with" in refusal(write(keys))
+    fewer = without(without(ALL, "blue_target_group"), "green_target_group")
+    assert "needs adopt.blue_target_group" in refusal(write(fewer, before=by_ecs))
 
 
 def test_a_service_only_moves_from_codedeploy_to_ecs(write: Any) -> None:

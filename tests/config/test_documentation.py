@@ -124,7 +124,7 @@ EXAMPLES = {
     r"adopt\.load_balancer": ([BALANCER], [LISTENER, BALANCER.replace("/app/", "/net/")]),
     r".*listener": ([LISTENER], [BALANCER]),
     r".*target_group": ([GROUP], [BALANCER]),
-    r".*role": ([arn("iam", "role/team/orders", "")], [arn("iam", "user/ada", "")]),
+    r".*roles?": ([arn("iam", "role/team/orders", "")], [arn("iam", "user/ada", "")]),
     r"adopt\.secrets": (["db", "db#password", f"{SECRET}#password"], ["db#"]),
     r"names\.(?!repository).*": (["Shop_Orders-2"], ["shop/orders", "a" * 101]),
     r"names\.repository": (["shop/orders"], ["Orders", "orders:v1"]),

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from tests.rehearsal.test_every_verb import kept, while_nothing_runs
+from quorumshift.config import load
+from tests.rehearsal.test_every_verb import Stage, found_by_doctor, kept, while_nothing_runs
 from tests.rehearsal.test_rehearsal import ended_as_documented
 
 
@@ -17,3 +19,25 @@ def test_codedeploy_deploys_and_then_ecs_does_under_the_same_load(
         ended_as_documented(None, stage.result)
         assert "controller: ECS" in stage.run(0, "doctor")[0]
         while_nothing_runs(stage, tmp_path)
+        without_our_hooks_it_is_adopted(stage, tmp_path / "drafted.toml")
+
+
+def without_our_hooks_it_is_adopted(stage: Stage, file: Path) -> None:
+    """Then it is what a team has that starts with ECS's own deployments. The stack tells its
+    functions the same of both (tests/infra/deployment/test_moving_to_ecs.py)."""
+    plain = {
+        "strategy": "BLUE_GREEN",
+        "bakeTimeInMinutes": 15,
+        "lifecycleHooks": [],
+        "alarms": {"alarmNames": [], "enable": False, "rollback": False},
+    }
+    stage.client("ecs").update_service(
+        cluster="sample-cluster", service="sample", deploymentConfiguration=plain
+    )
+    stage = replace(stage, described=file)
+    assert stage.run(0, "init", "--from-service", "sample-cluster/sample")[1] == ""
+    assert load(file).adopted_from_ecs
+    assert found_by_doctor(stage) == {"lifecycle hooks"}
+    stage.run(0, "deploy", "--yes")
+    assert stage.run(0, "verify")[0].startswith("Healthy: 3 of 3 voters are healthy")
+    assert "lifecycle hooks" not in found_by_doctor(stage)

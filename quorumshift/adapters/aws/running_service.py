@@ -17,6 +17,7 @@ from quorumshift.domain.description.drafting import (
     RunningService,
 )
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.rollout.existing_service import hook_roles, listener_of, watching
 
 Ask = Callable[[str], Any]
 """AWS service → its client."""
@@ -53,8 +54,15 @@ class _ServiceReader:
             if controller == CODE_DEPLOY
             else {}
         )
-        pair = _pair(found)
-        groups = self._try("the other target group", lambda: self._groups(group, pair), (group,))
+        advanced = balancers[0].get("advancedConfiguration") or {}
+        if other := advanced.get("alternateTargetGroupArn"):
+            pair, groups = _routes(advanced), (group, str(other))
+        else:
+            pair = _pair(found)
+            groups = self._try(
+                "the other target group", lambda: self._groups(group, pair), (group,)
+            )
+        deploys = service.get("deploymentConfiguration") or {}
         listeners = self._try("its listeners", lambda: self._listeners(arn), []) if arn else []
         production = _listener(listeners, pair.get("prodTrafficRoute"), group)
         return RunningService(
@@ -84,6 +92,8 @@ class _ServiceReader:
             test=_listener(listeners, pair.get("testTrafficRoute"), ""),
             application=str(found.get("applicationName") or ""),
             deployment_group=str(found.get("deploymentGroupName") or ""),
+            hook_roles=hook_roles(deploys),
+            alarms=watching(deploys),
             unseen=tuple(self._unseen),
         )
 
@@ -148,6 +158,16 @@ class _ServiceReader:
 def _pair(group: Mapping[str, Any]) -> Mapping[str, Any]:
     pairs = (group.get("loadBalancerInfo") or {}).get("targetGroupPairInfoList") or [{}]
     return dict(pairs[0])
+
+
+def _routes(advanced: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The listeners of the rules that ECS changes, as a deployment group would name them."""
+    rules = {"prodTrafficRoute": "productionListenerRule", "testTrafficRoute": "testListenerRule"}
+    return {
+        route: {"listenerArns": [listener_of(advanced[rule])]}
+        for route, rule in rules.items()
+        if advanced.get(rule)
+    }
 
 
 def _listener(

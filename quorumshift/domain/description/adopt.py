@@ -13,6 +13,7 @@ from quorumshift.domain.description.keys import SECRET, VARIABLE, key
 
 _JSON_KEY = r"[A-Za-z0-9_.-]{1,100}"
 _ADDRESS = r"(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)\.){3}(?:25[0-5]|2[0-4]\d|1?\d?\d)"
+_ROLE = r"arn:aws[a-z-]*:iam::\d{12}:role/[A-Za-z0-9+=,.@_/-]{1,512}"
 _NOT_CHECKED = ("load_balancer_dns_name", "secrets")
 
 
@@ -42,7 +43,7 @@ def _target_group() -> Any:
 
 
 def _role() -> Any:
-    return _arn("iam", "role/[A-Za-z0-9+=,.@_/-]{1,512}", "the ARN of a role")
+    return _optional(_ROLE, "the ARN of a role")
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +86,8 @@ class Adopt:
     """The role of the service's tasks."""
     execution_role: str = _role()
     """The role that ECS starts the tasks with."""
+    hook_roles: tuple[str, ...] = key((), pattern=_ROLE, says="the ARN of a role")
+    """The roles with which ECS calls the lifecycle hooks that the service has of its own."""
     secrets: Mapping[str, str] = key(
         {},
         names=VARIABLE,

@@ -6,6 +6,7 @@ from dataclasses import asdict, dataclass, field
 
 from quorumshift.domain.description.adopt import Adopt
 from quorumshift.domain.description.checks import OwnCheck
+from quorumshift.domain.description.choices import ECS
 from quorumshift.domain.description.deployment import (
     Alarms,
     Deployment,
@@ -45,6 +46,25 @@ class Configuration:
     github: GitHub = field(default_factory=GitHub)
     adopt: Adopt = field(default_factory=Adopt)
     given_names: GivenNames = field(default_factory=GivenNames, metadata={"table": "names"})
+
+    @property
+    def created_for_ecs(self) -> bool:
+        """Whether the stack of deployments creates the service, with its rules and hooks."""
+        return self._always_of_ecs and not self.adopt.service
+
+    @property
+    def adopted_from_ecs(self) -> bool:
+        """Whether somebody else has created the service for ECS's own deployments."""
+        return self._always_of_ecs and self.adopt.service
+
+    @property
+    def brings_hooks(self) -> bool:
+        """Whether each deployment gives the service our hooks, because no stack does."""
+        return self.deployment.engine == ECS and not self.created_for_ecs
+
+    @property
+    def _always_of_ecs(self) -> bool:
+        return self.deployment.engine == ECS and not self.deployment.moved_from_codedeploy
 
     @property
     def redirecting_port(self) -> int | None:

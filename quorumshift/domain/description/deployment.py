@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from quorumshift.domain.description.choices import CODEDEPLOY, ECS, ENGINES
+from quorumshift.domain.description.choices import CODEDEPLOY, ENGINES
 from quorumshift.domain.description.keys import OPTIONAL_SECRET, TIME_ZONE, key, one_of
 from quorumshift.domain.rollout.approval import APPROVALS
 
@@ -44,11 +44,6 @@ class Deployment:
     """When nothing new is deployed (see ``request/freeze.py``)."""
     freeze_time_zone: str = key("UTC", **TIME_ZONE)
     """The time zone of ``freeze``."""
-
-    @property
-    def created_for_ecs(self) -> bool:
-        """Whether the stack of deployments creates the service, with its rules and hooks."""
-        return self.engine == ECS and not self.moved_from_codedeploy
 
     @property
     def minutes_after_traffic(self) -> int:

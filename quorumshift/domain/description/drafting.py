@@ -10,10 +10,11 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
-from quorumshift.domain.description.choices import ETCD_PEER_PORT, ETCD_PORT
+from quorumshift.domain.description.choices import ECS, ETCD_PEER_PORT, ETCD_PORT
 from quorumshift.domain.description.plain_secrets import looks_secret
 from quorumshift.domain.handover.ending_voters import DEPARTURE_SECONDS
 from quorumshift.domain.rollout.appspec import SPOT
+from quorumshift.names import HOOKS, kebab
 
 CODE_DEPLOY = "CODE_DEPLOY"
 _LONGEST_NAME = 25
@@ -90,6 +91,8 @@ class RunningService:
     ``test``: the test listener.
     ``application``: its name in CodeDeploy.
     ``deployment_group``: its name in CodeDeploy.
+    ``hook_roles``: name of each function that ECS asks, and ARN of the role that calls it.
+    ``alarms``: names of those that stop a deployment of ECS.
     ``unseen``: what could not be read, one sentence each.
     """
 
@@ -119,13 +122,27 @@ class RunningService:
     test: RunningListener | None = None
     application: str = ""
     deployment_group: str = ""
+    hook_roles: frozenset[tuple[str, str]] = frozenset()
+    alarms: tuple[str, ...] = ()
     unseen: tuple[str, ...] = ()
 
     @property
     def is_ours_to_deploy(self) -> bool:
-        """Whether this service can be deployed as it is, because CodeDeploy is its controller.
-        Beside any other service a new one is created (docs/migration.md)."""
-        return self.controller == CODE_DEPLOY
+        """Whether this service can be deployed as it is. Beside any other service a new one is
+        created (docs/migration.md)."""
+        return self.controller == CODE_DEPLOY or self.shifts_by_ecs
+
+    @property
+    def shifts_by_ecs(self) -> bool:
+        """Whether ECS itself can move its traffic, and tests do not share the users' listener."""
+        shared = self.test is not None and self.test == self.production
+        return self.controller == "ECS" and len(self.groups) == 2 and not shared
+
+    @property
+    def is_guarded(self) -> bool:
+        """Whether ECS asks functions that are named as all of our hooks are."""
+        names = [name for name, _ in self.hook_roles]
+        return all(any(name.endswith(kebab(hook)) for name in names) for hook in HOOKS)
 
 
 def draft(name: str) -> str:
@@ -144,6 +161,8 @@ def draft_of(seen: RunningService) -> str:
         ("names", _names(seen)),
         ("raft", _raft(seen)),
         ("load_balancer", _balancer(seen)),
+        ("deployment", [_key("engine", ECS)] if seen.shifts_by_ecs else []),
+        ("alarms", [_key("own", seen.alarms)] if seen.alarms else []),
     ]
     return (
         "\n\n".join(
@@ -182,11 +201,7 @@ def _open_points(seen: RunningService) -> Iterator[str]:
         yield "raft.dialect and raft.port: say how nodes are asked; no port is etcd's 2379"
     if seen.production is not None and seen.production.secured:
         yield "load_balancer.host: give the name that users connect to, as in the certificate"
-    if not seen.is_ours_to_deploy:
-        yield (
-            f"names.service: {seen.service} has the controller {seen.controller}, so a "
-            "service with another name is created beside it (docs/migration.md)"
-        )
+    yield from _of_adoption(seen)
     container = seen.container
     for name, value in (container.environment if container else {}).items():
         if looks_secret(name, value):
@@ -199,6 +214,25 @@ def _open_points(seen: RunningService) -> Iterator[str]:
             )
     if len(seen.security_groups) > 1:
         yield "adopt.tasks_security_group: the tasks have several; this is the first one"
+
+
+def _of_adoption(seen: RunningService) -> Iterator[str]:
+    if not seen.is_ours_to_deploy:
+        yield (
+            f"names.service: {seen.service} has the controller {seen.controller}, and no "
+            "blue/green deployments that can be adopted (docs/engines.md), so a service with "
+            "another name is created beside it (docs/migration.md)"
+        )
+    elif seen.is_guarded:
+        yield (
+            "adopt.service: quorumshift seems to deploy this service already; if so, keep the file "
+            "that its stacks came from, and deploy no stack from this one"
+        )
+    elif seen.test is None:
+        yield (
+            "adopt.test_listener: create a listener that forwards to the target group that serves, "
+            "and name it; leave the service as it is"
+        )
 
 
 def _opening(seen: RunningService) -> Iterator[str]:
@@ -254,7 +288,7 @@ def _adopt(seen: RunningService) -> Iterator[str]:
         yield _key("load_balancer_dns_name", seen.balancer_dns)
         if seen.balancer_groups:
             yield _key("load_balancer_security_group", seen.balancer_groups[0])
-    if len(seen.groups) == 2:
+    if len(seen.groups) == 2 and seen.is_ours_to_deploy:
         yield _key("blue_target_group", seen.groups[0])
         yield _key("green_target_group", seen.groups[1])
         if seen.production is not None:
@@ -267,6 +301,8 @@ def _adopt(seen: RunningService) -> Iterator[str]:
             yield _key("task_role", seen.task_role)
         if seen.execution_role:
             yield _key("execution_role", seen.execution_role)
+        if seen.hook_roles:
+            yield _key("hook_roles", tuple(sorted({role for _, role in seen.hook_roles})))
 
 
 def _secrets_to_copy(seen: RunningService) -> Mapping[str, str]:
@@ -308,13 +344,13 @@ def _balancer(seen: RunningService) -> Iterator[str]:
     if seen.production is None:
         return
     yield _key("listener_port", seen.production.port)
-    if seen.test is not None:
+    if seen.test is not None and seen.is_ours_to_deploy:
         yield _key("test_listener_port", seen.test.port)
     if not seen.production.secured:
         yield _key("plain_http", True)
     else:
         yield '# host = "service.example.com"'
-        if seen.production.certificate and seen.test is None:
+        if seen.production.certificate and seen.test in (None, seen.production):
             yield _key("certificate", seen.production.certificate)
 
 

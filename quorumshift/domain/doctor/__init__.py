@@ -31,7 +31,11 @@ def diagnose(expected: Expected, facts: Facts) -> tuple[Group, ...]:
     first = (configuration(expected), account(expected, facts))
     if facts.identity.value is None:
         return first + tuple(_unchecked(name) for name in _REST)
-    stage = stage_of(facts, adopted_balancer=bool(expected.adopt.load_balancer))
+    stage = stage_of(
+        facts,
+        adopted_balancer=bool(expected.adopt.load_balancer),
+        adopted_group=expected.configuration.brings_hooks,
+    )
     return (
         *first,
         network(expected, facts, stage),

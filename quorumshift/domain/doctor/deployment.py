@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 from quorumshift.domain.doctor.checks import Checklist, Fact, Group, because, listed
 from quorumshift.domain.doctor.expected import Expected
 from quorumshift.domain.doctor.facts import DeploymentGroup, Facts, Function
 from quorumshift.domain.doctor.stage import AGAIN, Stage
 from quorumshift.domain.doctor.traffic import listener_on
+from quorumshift.domain.rollout.existing_service import ROLLS
 
 EVENTS = frozenset({"DEPLOYMENT_FAILURE", "DEPLOYMENT_STOP_ON_ALARM", "DEPLOYMENT_STOP_ON_REQUEST"})
 _SERVICE, _LISTENERS, _TARGETS = (
@@ -46,17 +48,49 @@ def _ecs(checks: Checklist, expected: Expected, facts: Facts, stage: Stage) -> N
         checks.skip(why, name, *_OF_ECS[:-1])
         _running(checks, facts)
         return
-    lacking = {stage for stage, _ in expected.asked - found.hooks}
-    checks.require(
-        not lacking,
-        name,
-        f"none of ours at {listed(lacking)}" if lacking else f"{len(expected.asked)} stages",
-        f"{AGAIN}; otherwise nothing guards the Raft cluster there",
-    )
+    adopted = expected.configuration.adopted_from_ecs
+    if adopted and not found.production:
+        checks.ng(name, "the service names no rule and no second target group", ROLLS)
+        checks.skip(because("ECS cannot move its traffic"), *_OF_ECS)
+        return
+    _hooks(checks, name, expected, found, stage)
+    before_first = adopted and not expected.asked & found.hooks
+    if before_first and not found.test:  # the first deployment names the rule
+        found = replace(found, test=frozenset({expected.adopt.test_listener}))
     _listeners(checks, "rules", expected, facts, found)
     _targets(checks, "target groups of the service", facts, found)
-    _alarms(checks, facts, found)
+    if before_first:
+        checks.skip(because("the first deployment brings them along"), "alarms")
+    else:
+        _alarms(checks, facts, found)
     _running(checks, facts)
+
+
+def _hooks(
+    checks: Checklist, name: str, expected: Expected, found: DeploymentGroup, stage: Stage
+) -> None:
+    brought = expected.configuration.brings_hooks
+    lacking = {at for at, _ in expected.asked - found.hooks}
+    if stage.deployment:
+        checks.skip(stage.deployment, name)
+    else:
+        checks.require(
+            not lacking,
+            name,
+            f"none of ours at {listed(lacking)}" if lacking else f"{len(expected.asked)} stages",
+            f"{'run `quorumshift deploy`, which adds them' if brought else AGAIN}; otherwise "
+            "nothing guards the Raft cluster there",
+        )
+    roles = {role for function, role in found.hook_roles if function not in expected.hooks}
+    if brought and roles:
+        unknown = roles - set(expected.adopt.hook_roles)
+        checks.require(
+            not unknown,
+            "roles of its own hooks",
+            listed(unknown or roles),
+            f"add this to adopt.hook_roles, and {AGAIN}: a deployment keeps these hooks, so it "
+            "must be allowed to pass their roles",
+        )
 
 
 def _codedeploy(checks: Checklist, expected: Expected, facts: Facts, stage: Stage) -> None:
@@ -138,7 +172,8 @@ def _listeners(
         not wrong,
         label,
         "; ".join(wrong) or f"production {ports[0]}, test {ports[1]}",
-        f"{AGAIN}; the hook AfterAllowTestTraffic needs a test listener of its own",
+        f"{'correct [adopt]' if expected.configuration.adopted_from_ecs else AGAIN}; the hook "
+        "AfterAllowTestTraffic needs a test listener of its own",
     )
 
 

@@ -12,7 +12,7 @@ from quorumshift.domain.description.configuration import Configuration
 from quorumshift.domain.description.load_balancer import LoadBalancer
 from quorumshift.domain.description.raft import Raft
 from quorumshift.domain.description.service import Service
-from quorumshift.domain.rollout.moved_service import OF_CODEDEPLOY
+from quorumshift.domain.rollout.existing_service import OF_CODEDEPLOY
 from quorumshift.domain.rollout.service_stages import stages_of_hooks
 from quorumshift.function_specs import FUNCTIONS, SPECS
 from quorumshift.names import HOOKS, SLACK, Names
@@ -67,7 +67,12 @@ class Expected:
     @property
     def created_for_ecs(self) -> bool:
         """Whether the stack of deployments creates the service, with rules and hooks."""
-        return self.configuration.deployment.created_for_ecs
+        return self.configuration.created_for_ecs
+
+    @property
+    def by_rule(self) -> bool:
+        """Whether a rule may move the traffic, and not only a listener's default action."""
+        return self.created_for_ecs or self.configuration.adopted_from_ecs
 
     def moves(self, controller: str) -> bool:
         """Whether the next deployment gives a service with this controller to ECS."""

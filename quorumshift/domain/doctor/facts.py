@@ -221,6 +221,7 @@ class DeploymentGroup:
     ``alarms_off``: the alarms are switched off, so they stop nothing.
     ``rules``: ARNs of the load balancer's rules that ECS changes.
     ``hooks``: stage of ECS and name of the function that it asks there.
+    ``hook_roles``: name of such a function and ARN of the role that calls it.
     """
 
     platform: str
@@ -234,6 +235,7 @@ class DeploymentGroup:
     alarms_off: bool = False
     rules: frozenset[str] = frozenset()
     hooks: frozenset[tuple[str, str]] = frozenset()
+    hook_roles: frozenset[tuple[str, str]] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)

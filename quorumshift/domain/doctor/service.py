@@ -15,7 +15,7 @@ from quorumshift.domain.doctor.facts import ClusterFacts, Container, Definition,
 from quorumshift.domain.doctor.stage import AGAIN, Stage
 from quorumshift.domain.handover.ending_voters import DEPARTURE_SECONDS
 from quorumshift.domain.request.self_promotion import lacking
-from quorumshift.domain.rollout.moved_service import OF_CODEDEPLOY
+from quorumshift.domain.rollout.existing_service import OF_CODEDEPLOY
 
 _JSON_KEYS = (1, 4)
 """The first platform version of Fargate that can read one key of a JSON secret (Amazon ECS
@@ -90,6 +90,8 @@ def _service(
 
 def _other_controller(expected: Expected, controller: str) -> str:
     """What to do if the service does not have the controller that it should."""
+    if not expected.by_ecs and expected.adopt.service and controller == "ECS":
+        return 'set deployment.engine = "ecs" (docs/engines.md)'
     if not expected.by_ecs:
         return (
             "create a second service beside this one and move to it (docs/migration.md): a "

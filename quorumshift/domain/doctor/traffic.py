@@ -75,7 +75,7 @@ def _listeners(
         else:
             idle = () if name == _TEST else _idle(found, groups, facts.service.value)
             shifting = bool(facts.active.value)
-            _listener(checks, name, found, known, shifting, idle, by_rule=expected.created_for_ecs)
+            _listener(checks, name, found, known, shifting, idle, by_rule=expected.by_rule)
 
 
 def _wrong_protocol(expected: Expected, is_test: bool, found: Listener) -> str:

@@ -19,6 +19,7 @@ from quorumshift.domain.description.drafting import (
     short_name,
     to_do,
 )
+from quorumshift.names import HOOKS, Names
 
 ARN = "arn:aws:elasticloadbalancing:eu-west-1:123456789012"
 BALANCER = f"{ARN}:loadbalancer/app/orders/50dc6c495c0c9188"
@@ -95,13 +96,43 @@ def test_a_service_under_codedeploy_is_adopted_as_it_is(tmp_path: Path) -> None:
 
 
 def test_beside_a_service_of_another_controller_one_is_made(tmp_path: Path) -> None:
-    seen = replace(RUNS, controller="ECS", test=None, application="", deployment_group="")
+    seen = replace(
+        RUNS,
+        controller="ECS",
+        groups=RUNS.groups[:1],
+        test=None,
+        application="",
+        deployment_group="",
+    )
     found = read(draft_of(seen), tmp_path)
     assert not found.adopt.service
     assert not found.adopt.execution_role
     assert found.service.environment == {"MODE": "fast"}
     assert found.adopt.secrets == {"TOKEN": f"{SECRET}#token"}
     assert any("beside it" in each for each in to_do(seen))
+
+
+OF_ECS = replace(RUNS, controller="ECS", application="", deployment_group="")
+
+
+def test_a_service_whose_traffic_ecs_moves_is_adopted_with_hooks_and_alarms(tmp_path: Path) -> None:
+    role = "arn:aws:iam::123456789012:role/hooks"
+    hooks = frozenset({("smoke", role), ("our-before-install", role)})
+    seen = replace(OF_ECS, hook_roles=hooks, alarms=("errors",))
+    found = read(draft_of(seen), tmp_path)
+    assert found.adopted_from_ecs
+    assert found.adopt == replace(read(draft_of(RUNS), tmp_path).adopt, hook_roles=(role,))
+    assert found.alarms.own == ("errors",)
+    assert to_do(seen) == to_do(RUNS)
+
+
+def test_what_stands_in_the_way_of_an_adoption_is_said(tmp_path: Path) -> None:
+    assert to_do(replace(OF_ECS, test=None))[0].startswith("adopt.test_listener: create")
+    ours = frozenset((Names("any").function(hook), "arn:role") for hook in HOOKS)
+    assert "deploy no stack from this one" in to_do(replace(OF_ECS, hook_roles=ours))[0]
+    shared = replace(OF_ECS, test=RUNS.production)
+    assert "beside it" in to_do(shared)[0]
+    assert not read(draft_of(shared), tmp_path).adopt.blue_target_group
 
 
 def test_a_health_check_on_another_port_leaves_the_trial_to_say() -> None:
@@ -111,7 +142,7 @@ def test_a_health_check_on_another_port_leaves_the_trial_to_say() -> None:
 
 
 def test_no_secret_gets_into_a_draft() -> None:
-    for controller in ("ECS", "CODE_DEPLOY"):
+    for controller in ("ECS", "CODE_DEPLOY", "EXTERNAL"):
         text = draft_of(replace(RUNS, controller=controller))
         assert "hunter2" not in text
         assert "a:b@c" not in text
@@ -157,7 +188,7 @@ def test_a_secret_that_cannot_be_copied_is_left_to_do() -> None:
     assert (
         "KEY: comes from Parameter Store, so it was not copied; put it into Secrets Manager, and "
         "name it in [adopt.secrets]"
-    ) in (left := to_do(replace(RUNS, controller="ECS")))
+    ) in (left := to_do(replace(RUNS, controller="EXTERNAL")))
     assert not any("TOKEN" in each for each in left)
 
 
@@ -199,7 +230,7 @@ WITH_SECRETS = RunningContainer("app", 8000, secrets={"A": SECRET, "B": f"{SECRE
         ({"task_role": "runs"}, "adopt.task_role", "runs"),
         ({"container": WITH_SECRETS}, "adopt.secrets", None),
         (
-            {"container": WITH_SECRETS, "controller": "ECS"},
+            {"container": WITH_SECRETS, "controller": "EXTERNAL"},
             "adopt.secrets",
             {"A": SECRET, "B": f"{SECRET}#b"},
         ),

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from typing import Any
 
-from quorumshift.domain.doctor import Fact
+from quorumshift.domain.doctor import Fact, Facts, diagnose
 from quorumshift.domain.doctor.deployment import deployment
+from quorumshift.domain.doctor.stage import NOT_YET
 from tests.domain.doctor.fit_account import EXPECTED, OBSERVE, bare, fit
 from tests.domain.doctor.pages import DENIED, Case, case, compare
 from tests.domain.doctor.spoilt import function, group
@@ -21,6 +23,30 @@ def by_ecs() -> dict[str, Case]:
         "by ECS, alarms off": case(group(hooks=hooks, alarms_off=True), deployment=ecs),
         "about to move to ECS": case({}, deployment={**ecs, "moved_from_codedeploy": True}),
     }
+
+
+def adopted(facts: Facts | dict[str, Any], **more: Any) -> Case:
+    adopt = {"service": True, "test_listener": "arn:listener/9090", **more}
+    return case(facts, deployment={"engine": "ecs"}, adopt=adopt)
+
+
+def adopted_from_ecs() -> dict[str, Case]:
+    roles = frozenset({("smoke", "arn:its"), (EXPECTED.hooks[0], "arn:ours")})
+    guarded = group(hooks=EXPECTED.asked, hook_roles=roles)
+    return {
+        "adopted, and it rolls": adopted(group(production=frozenset())),
+        "adopted, before the first deployment": adopted(group(test=frozenset(), alarms=())),
+        "adopted, tests on another listener": adopted(group(test=frozenset({"arn:other"}))),
+        "adopted, with a hook of its own": adopted(guarded, hook_roles=("arn:its",)),
+        "adopted, the role of its hook is not named": adopted(guarded),
+    }
+
+
+def test_an_adopted_service_of_ecs_is_no_sign_of_our_stack() -> None:
+    groups = diagnose(*adopted(replace(bare(), group=fit().group)))
+    (checks,) = (one.checks for one in groups if one.name == "deployment")
+    assert [one.name for one in checks if one.state == "ng"] == []
+    assert (checks[0].name, checks[0].seen) == ("lifecycle hooks", NOT_YET)
 
 
 def test_all_that_deploys_must_be_there_and_belong_to_the_service() -> None:
@@ -40,4 +66,4 @@ def test_all_that_deploys_must_be_there_and_belong_to_the_service() -> None:
             {"machines": {**fit().machines, "app-deploy": Fact("DELETING")}}
         ),
     }
-    compare(deployment, cases | by_ecs())
+    compare(deployment, cases | by_ecs() | adopted_from_ecs())

@@ -31,6 +31,9 @@ def test_the_service_must_be_as_configured_unless_it_is_adopted() -> None:
     half = replace(bare(), cluster=fit().cluster, balancer=fit().balancer)
     cases = {
         "adopted, and not there": case(bare(), adopt={"service": True}),
+        "adopted, with the wrong engine": case(
+            spoilt.service(controller="ECS"), adopt={"service": True}
+        ),
         "by ECS": case(spoilt.service(controller="ECS"), deployment=ecs),
         "by ECS, before the second stack": case(half, deployment=ecs),
         "by CodeDeploy, before the second stack": case(half),

@@ -1,4 +1,4 @@
-"""A service that moves from CodeDeploy to ECS's own deployments: the stacks never touch it."""
+"""A service that moves to ECS's own deployments, or is adopted with them: no stack touches it."""
 
 from __future__ import annotations
 
@@ -6,12 +6,20 @@ import json
 from typing import Any
 
 from quorumshift.domain.data import from_json
-from quorumshift.domain.rollout.moved_service import MovedService
+from quorumshift.domain.rollout.existing_service import ExistingService
 from quorumshift.names import Names
 from tests.infra.deployment.test_functions import functions
 from tests.infra.service.test_load_balancing import groups
 from tests.infra.template import Template, merged, stacks
-from tests.synthesized import ADOPTS_EVERYTHING, BY_ECS, ETCD, MOVED, synthesized
+from tests.synthesized import (
+    ADOPTED_FROM_ECS,
+    ADOPTS_EVERYTHING,
+    BY_ECS,
+    ETCD,
+    HOOK_ROLE,
+    MOVED,
+    synthesized,
+)
 
 NAMES = Names("sample")
 MOST_BYTES = 4096
@@ -51,10 +59,10 @@ def test_what_starts_deployments_knows_what_ecs_needs() -> None:
     variables = {
         name: function["Environment"]["Variables"] for name, function in functions(template).items()
     }
-    knowing = [name for name in variables if "QUORUMSHIFT_MOVED" in variables[name]]
+    knowing = [name for name in variables if "QUORUMSHIFT_EXISTING" in variables[name]]
     assert knowing == [NAMES.function("CreateDeployment")]
     told = variables[knowing[0]]
-    moved = from_json(MovedService, json.loads(template.text(told["QUORUMSHIFT_MOVED"])))
+    moved = from_json(ExistingService, json.loads(template.text(told["QUORUMSHIFT_EXISTING"])))
     named = groups(template)
     assert [group.partition("<")[2].partition(".")[0] for group in moved.groups] == [
         named["sample-blue"],
@@ -71,5 +79,31 @@ def test_an_adopted_service_of_codedeploy_moves_too() -> None:
     template = Template(merged(synthesized(ETCD, {**MOVED, **ADOPTS_EVERYTHING})))
     assert not template.of("AWS::ECS::Service")
     told = functions(template)[NAMES.function("CreateDeployment")]["Environment"]["Variables"]
-    moved = from_json(MovedService, json.loads(template.text(told["QUORUMSHIFT_MOVED"])))
+    moved = from_json(ExistingService, json.loads(template.text(told["QUORUMSHIFT_EXISTING"])))
     assert moved.production == ADOPTS_EVERYTHING["adopt.production_listener"]
+
+
+def test_an_adopted_service_of_ecs_is_told_the_same_and_may_keep_its_hooks() -> None:
+    moved, adopted = (
+        Template(merged(synthesized(ETCD, changed)))
+        for changed in ({**MOVED, **ADOPTS_EVERYTHING}, ADOPTED_FROM_ECS)
+    )
+    assert not adopted.of("AWS::ECS::Service")
+    assert not adopted.of("AWS::ElasticLoadBalancingV2::ListenerRule")
+    one, other = (functions(each)[NAMES.function("CreateDeployment")] for each in (moved, adopted))
+    told = [each["Environment"]["Variables"]["QUORUMSHIFT_EXISTING"] for each in (one, other)]
+    assert told[0] == told[1]
+    role = adopted.target(other["Role"])
+    assert set(adopted.granted(role)) == set(moved.granted(role))
+    roles = adopted.of("AWS::IAM::Role")
+    assert [name for name in roles if HOOK_ROLE in json.dumps(roles[name])] == [role]
+
+
+def test_the_service_that_a_stack_has_created_cannot_be_adopted_from_it() -> None:
+    """CloudFormation creates before it removes, and no two log groups have one name."""
+    made, adopted = (
+        Template(merged(synthesized(ETCD, changed))).of("AWS::Logs::LogGroup")
+        for changed in (BY_ECS, ADOPTED_FROM_ECS)
+    )
+    (new,) = adopted.keys() - made.keys()
+    assert adopted[new] in made.values()

@@ -43,7 +43,7 @@ def listeners(
         elbv2 = clients("elbv2")
         describe = elbv2.describe_listeners
         found = every(describe, "Listeners", "NextMarker", "Marker", LoadBalancerArn=arn)
-        ours = _our_groups(expected) if expected.created_for_ecs else frozenset()
+        ours = _our_groups(expected) if expected.by_rule else frozenset()
         return tuple(_listener(elbv2, one, ours) for one in found)
 
     return look_up(ask, *_NO_BALANCER)

@@ -11,6 +11,7 @@ from quorumshift.adapters.aws.listeners import group_name
 from quorumshift.domain.doctor.checks import Fact
 from quorumshift.domain.doctor.expected import Expected
 from quorumshift.domain.doctor.facts import DeploymentGroup
+from quorumshift.domain.rollout.existing_service import hook_roles, listener_of
 
 _RULES = ("productionListenerRule", "testListenerRule")
 
@@ -43,19 +44,15 @@ def _group(service: Mapping[str, Any], name: str) -> DeploymentGroup:
         role=next((str(one.get("roleArn") or "") for one in advanced), ""),
         services=(name,),
         targets=frozenset(map(group_name, groups)),
-        production=frozenset(map(_listener, production)),
-        test=frozenset(map(_listener, test)),
+        production=frozenset(map(listener_of, production)),
+        test=frozenset(map(listener_of, test)),
         rollback=frozenset(),
         alarms=tuple(alarms.get("alarmNames") or ()),
         alarms_off=alarms.get("enable") is False,
         rules=production | test,
         hooks=frozenset(_hooks(has)),
+        hook_roles=hook_roles(has),
     )
-
-
-def _listener(rule: str) -> str:
-    """The ARN of a rule's listener."""
-    return rule.replace(":listener-rule/", ":listener/").rpartition("/")[0]
 
 
 def _hooks(configuration: Mapping[str, Any]) -> Iterator[tuple[str, str]]:

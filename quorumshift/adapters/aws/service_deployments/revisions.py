@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from quorumshift.adapters.aws.service_deployments.listed import ListedDeployments, id_of
-from quorumshift.domain.rollout.moved_service import is_of_codedeploy
+from quorumshift.domain.rollout.existing_service import is_of_codedeploy
 
 _SUCCESSFUL = "SUCCESSFUL"
 _BEFORE = timedelta(hours=1)

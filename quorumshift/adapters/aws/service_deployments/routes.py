@@ -6,7 +6,7 @@ from typing import Any
 
 from quorumshift.adapters.aws.service_deployments.listed import ListedDeployments
 from quorumshift.domain.errors import MissingResource
-from quorumshift.domain.rollout.moved_service import is_of_codedeploy
+from quorumshift.domain.rollout.existing_service import is_of_codedeploy
 
 
 class ServiceRules:

@@ -20,7 +20,7 @@ from quorumshift.adapters.aws.service_deployments.listed import (
     ListedDeployments,
     id_of,
 )
-from quorumshift.adapters.aws.service_deployments.moving import ServiceMove
+from quorumshift.adapters.aws.service_deployments.takeover import ServiceTakeover
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
 from quorumshift.domain.rollout.hook_call import AT, FOR
 from quorumshift.domain.rollout.marks import describe, mark_for
@@ -46,13 +46,13 @@ class ServiceStarter:
         clock: Clock,
         *,
         bake_minutes: int = 0,
-        move: ServiceMove | None = None,
+        takeover: ServiceTakeover | None = None,
     ) -> None:
         """``bake_minutes``: how long blue stays after the votes have left it. Blue of a deployment
-        that cannot be undone is of no use, and ends at once. ``move``: for a service that was
-        created for CodeDeploy."""
+        that cannot be undone is of no use, and ends at once. ``takeover``: for a service that
+        gets our hooks from no stack."""
         self._bake_minutes = bake_minutes
-        self._move = move
+        self._takeover = takeover
         self._ecs = ecs
         self._which = {"cluster": cluster, "service": service}
         self._listed = ListedDeployments(ecs, cluster, service, asked)
@@ -85,7 +85,7 @@ class ServiceStarter:
         self._refuse_other()
         details = {FOR: describe(description, mark), AT: self._clock.now()}
         service = self._listed.service(whole=True)
-        lacking = self._move.lacking(service, task_definition) if self._move else {}
+        lacking = self._takeover.lacking(service, task_definition) if self._takeover else {}
         configuration = self._configuration(
             service.get("deploymentConfiguration") or {},
             details,
@@ -143,12 +143,10 @@ class ServiceStarter:
         """What the service says about its deployments (``has``), with our mark, this deployment's
         way to move traffic, and its alarms on or off. Raises ``DeploymentRefused`` if it has no
         hook of ours, and ``Transient`` if it has our mark already."""
-        told = (_first_hook(has.get("lifecycleHooks") or ()) or {}).get("hookDetails")
-        told = told if isinstance(told, dict) else {}
-        if told.get(FOR) == details[FOR]:
+        if any(_details(one).get(FOR) == details[FOR] for one in has.get("lifecycleHooks") or ()):
             raise Transient(_LISTED_LATE)
-        if self._move:
-            has = {**has, **self._move.guarded()}
+        if self._takeover:
+            has = self._takeover.guarded(has)
         hooks = [dict(one) for one in has.get("lifecycleHooks") or ()]
         first = _first_hook(hooks)
         if first is None:
@@ -156,11 +154,16 @@ class ServiceStarter:
                 f"the service {self._which['service']} has no lifecycle hook at {_FIRST}, so "
                 "nothing would guard its Raft cluster; deploy the stack again. Nothing was deployed"
             )
-        first["hookDetails"] = {**told, **details}
+        first["hookDetails"] = {**_details(first), **details}
         kept = {name: value for name, value in has.items() if name not in _OF_STRATEGY}
         if (alarms := has.get("alarms") or {}).get("alarmNames"):
             kept["alarms"] = {**alarms, "enable": watched}
         return {**kept, **shift, "lifecycleHooks": hooks}
+
+
+def _details(hook: Mapping[str, Any]) -> dict[str, Any]:
+    told = hook.get("hookDetails")
+    return told if isinstance(told, dict) else {}
 
 
 def _first_hook(hooks: Iterable[dict[str, Any]]) -> dict[str, Any] | None:

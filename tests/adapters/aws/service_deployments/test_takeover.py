@@ -1,4 +1,4 @@
-"""A service of CodeDeploy's that ECS takes over, against an ECS that does."""
+"""An existing service, CodeDeploy's or ECS's own, gets our hooks from an ECS that asks them."""
 
 from __future__ import annotations
 
@@ -13,24 +13,26 @@ import pytest
 
 from awsstage.core.world import World
 from awsstage.ecs.deployments.uncertain import Uncertain
+from awsstage.testing.lifecycle_hooks import Hooks, hook
 from awsstage.testing.service import until
 from awsstage.testing.service_deployments import Shifting, service, shifting
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.service import EcsService
+from quorumshift.adapters.aws.running_service import read_running_service
 from quorumshift.adapters.aws.service_deployments.deployments import ServiceDeployments
-from quorumshift.adapters.aws.service_deployments.moving import ServiceMove
 from quorumshift.adapters.aws.service_deployments.revisions import ServiceRevisions
 from quorumshift.adapters.aws.service_deployments.routes import ServiceRules
 from quorumshift.adapters.aws.service_deployments.starter import ServiceStarter
+from quorumshift.adapters.aws.service_deployments.takeover import ServiceTakeover
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.errors import DeploymentRefused, MissingResource
-from quorumshift.domain.rollout.moved_service import MovedService
+from quorumshift.domain.rollout.existing_service import ExistingService
 from quorumshift.domain.rollout.rollout import Progress, Traffic
 from quorumshift.domain.rollout.service_stages import stages_of_hooks
 from quorumshift.names import HOOKS, kebab
 
-__all__ = ["service"]
+__all__ = ["hook", "service"]
 NONE = Traffic(0, 0)
 ANSWER = """
 import os
@@ -42,27 +44,25 @@ def answer(event, context):
 
 
 class Moving:
-    """A service that CodeDeploy deploys, and our side of the way over."""
+    """An existing service, and our side of the way over."""
 
-    def __init__(self, made: Shifting) -> None:
+    def __init__(self, made: Shifting, *, moves: bool = True) -> None:
         self.stage, stage = made, made.stage
-        stage.create()
-        stage.steady()
         self.prefix = f"hook-{uuid.uuid4().hex[:8]}-"
         self._lambda = stage.world.client("lambda")
         package = io.BytesIO()
         with zipfile.ZipFile(package, "w") as archive:
             archive.writestr("hooks.py", ANSWER)
-        for hook in HOOKS:
+        for name in HOOKS:
             self._lambda.create_function(
-                FunctionName=self.prefix + kebab(hook),
+                FunctionName=self.prefix + kebab(name),
                 Role=made.role,
                 Runtime="python3.12",
                 Handler="hooks.answer",
                 Code={"ZipFile": package.getvalue()},
                 Environment={"Variables": {"SAYS": "SUCCEEDED"}},
             )
-        moved = MovedService(
+        moved = ExistingService(
             traffic_role=made.role,
             hook_role=made.role,
             groups=(stage.green, stage.blue),
@@ -71,9 +71,9 @@ class Moving:
             alarms=(),
         )
         self.which: Any = (Client(lambda: stage.ecs), stage.name, stage.name)
-        self.deployments = ServiceDeployments(*self.which, lambda _: {}, moved=True)
+        self.deployments = ServiceDeployments(*self.which, lambda _: {}, moved=moves)
         self.tasks = EcsService(*self.which, "app", ServiceRevisions(*self.which))
-        self._move = ServiceMove(stage.elb, moved, self.prefix)
+        self._move = ServiceTakeover(stage.elb, moved, self.prefix, moves=moves)
 
     def say(self, hook: str, status: str) -> None:
         """What a hook answers from now on."""
@@ -83,7 +83,7 @@ class Moving:
 
     def start(self, revision: str) -> str:
         """Deploy it; the deployment's id."""
-        starter = ServiceStarter(*self.which, lambda _: {}, SystemClock(), move=self._move)
+        starter = ServiceStarter(*self.which, lambda _: {}, SystemClock(), takeover=self._move)
         since, execution = datetime.now(UTC).isoformat(), uuid.uuid4().hex
         return starter.start(revision, "blue-green", "why", execution, since).id
 
@@ -116,6 +116,8 @@ def moving(
         stage.elb.delete_rule(RuleArn=rule)
         action = {"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}
         stage.elb.modify_listener(ListenerArn=listener, DefaultActions=[action])
+    stage.create()
+    stage.steady()
     yield Moving(made)
     stage.end()
 
@@ -155,9 +157,11 @@ def test_the_first_deployment_gives_the_service_hooks_rules_and_controller(
     assert moving.tasks.live() != live
 
 
-def test_the_way_over_changes_no_version(moving: Moving) -> None:
+def test_the_way_over_changes_no_version_and_must_be_asked_for(moving: Moving) -> None:
     with pytest.raises(DeploymentRefused, match="must not change the version"):
         moving.start(moving.stage.stage.definition())
+    with pytest.raises(DeploymentRefused, match="ECS would keep it for good"):
+        Moving(moving.stage, moves=False).start(moving.tasks.live())
     assert moving.stage.stage.described()["deploymentController"] == {"type": "CODE_DEPLOY"}
 
 
@@ -166,3 +170,42 @@ def test_it_waits_until_codedeploy_has_ended_the_old_tasks(moving: Moving) -> No
     moving.stage.stage.add_task_set()
     with pytest.raises(DeploymentRefused, match="has left 2 task sets"):
         moving.start(live)
+
+
+def test_a_service_of_ecs_on_shared_listeners_keeps_its_hook_and_gets_ours(
+    world: World, role: str, service: Shifting, hook: Hooks
+) -> None:
+    made = shifting(world, service.stage.engine, role)
+    stage, balancer = made.stage, made.balancer()
+    elsewhere = {"Type": "fixed-response", "FixedResponseConfig": {"StatusCode": "404"}}
+    for listener in (stage.production, stage.test):
+        stage.elb.modify_listener(ListenerArn=listener, DefaultActions=[elsewhere])
+    del balancer["advancedConfiguration"]["testListenerRule"]
+    its_own = hook("PRE_SCALE_UP", "SUCCEEDED")
+    has = {"strategy": "BLUE_GREEN", "bakeTimeInMinutes": 0, "lifecycleHooks": [its_own]}
+    try:
+        made.end(made.create(loadBalancers=[balancer], deploymentConfiguration=has))
+        seen = read_running_service(world.client, stage.name, stage.name)
+        assert seen.production is not None
+        assert (seen.production.arn, seen.test) == (stage.production, None)
+        assert seen.groups == (stage.blue, stage.green)
+        assert [arn for _, arn in seen.hook_roles] == [its_own["roleArn"]]
+
+        ours = Moving(made, moves=False)
+        live, new = ours.tasks.live(), stage.definition()
+        ours.say("AfterAllowTraffic", "FAILED")
+        first = ours.start(new)
+        until(lambda: ours.deployments.active() is None)
+        found = ours.deployments.describe(first)
+        assert (found.progress, found.founds, ours.tasks.live()) == (Progress.FAILED, False, live)
+
+        ours.say("AfterAllowTraffic", "SUCCEEDED")
+        second = ours.start(new)
+        ours.end(second)
+        assert ours.tasks.live() == new
+        described = stage.described()
+        assert described["loadBalancers"] == [made.balancer()]
+        assert described["deploymentConfiguration"]["lifecycleHooks"][len(HOOKS) :] == [its_own]
+        assert hook.asked()[-1]["resourceArn"].endswith(second)
+    finally:
+        stage.end()

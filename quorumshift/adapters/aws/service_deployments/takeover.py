@@ -1,4 +1,4 @@
-"""Gives a service of CodeDeploy what ECS needs to deploy it."""
+"""Gives an existing service what ECS needs to deploy it under the guard of our hooks."""
 
 from __future__ import annotations
 
@@ -6,17 +6,22 @@ from collections.abc import Mapping
 from typing import Any
 
 from quorumshift.adapters.aws.client import every
-from quorumshift.domain.errors import DeploymentRefused, MissingResource
-from quorumshift.domain.rollout.moved_service import MovedService, is_of_codedeploy
+from quorumshift.adapters.aws.listeners import weights
+from quorumshift.domain.errors import DeploymentRefused
+from quorumshift.domain.rollout.existing_service import ExistingService, is_of_codedeploy
 
 
-class ServiceMove:
+class ServiceTakeover:
     """Completes the calls that start deployments of such a service."""
 
-    def __init__(self, elbv2: Any, moved: MovedService, hook_prefix: str) -> None:
-        """``hook_prefix``: the function of a hook is called ``<hook_prefix><hook-name>``."""
+    def __init__(
+        self, elbv2: Any, existing: ExistingService, hook_prefix: str, *, moves: bool
+    ) -> None:
+        """``hook_prefix``: the function of a hook is called ``<hook_prefix><hook-name>``.
+        ``moves``: the team wants it taken from CodeDeploy, which cannot be undone."""
         self._elbv2 = elbv2
-        self._moved = moved
+        self._existing = existing
+        self._moves = moves
         self._hook_prefix = hook_prefix
 
     def lacking(self, service: Mapping[str, Any], task_definition: str) -> dict[str, Any]:
@@ -28,6 +33,12 @@ class ServiceMove:
         no version to take back.
         """
         if is_of_codedeploy(service):
+            if not self._moves:
+                raise DeploymentRefused(
+                    "CodeDeploy deploys the service, and ECS would keep it for good; if you want "
+                    "that, set deployment.moved_from_codedeploy = true (docs/engines.md). Nothing "
+                    "was deployed"
+                )
             sets = service.get("taskSets") or ()
             if len(sets) != 1:
                 raise DeploymentRefused(
@@ -41,16 +52,16 @@ class ServiceMove:
                     "the version; run `quorumshift deploy` without an image, and deploy this one "
                     "afterwards. Nothing was deployed"
                 )
-        return self._moved.routes(service, self._default_rule)
+        return self._existing.routes(service, self._rules)
 
-    def guarded(self) -> dict[str, Any]:
-        """What stops a bad deployment: the part of ``deploymentConfiguration`` that the stack of
-        other services says."""
-        return self._moved.guarded(self._hook_prefix)
+    def guarded(self, has: Mapping[str, Any]) -> dict[str, Any]:
+        """See ``ExistingService.guarded``."""
+        return self._existing.guarded(has, self._hook_prefix)
 
-    def _default_rule(self, listener: str) -> str:
+    def _rules(self, listener: str) -> list[str]:
         asked = self._elbv2.describe_rules
-        for rule in every(asked, "Rules", "NextMarker", "Marker", ListenerArn=listener):
-            if rule.get("IsDefault"):
-                return str(rule["RuleArn"])
-        raise MissingResource(f"the listener {listener} has no default rule; deploy the stacks")
+        return [
+            str(rule["RuleArn"])
+            for rule in every(asked, "Rules", "NextMarker", "Marker", ListenerArn=listener)
+            if weights(rule["Actions"]).keys() & set(self._existing.groups)
+        ]
