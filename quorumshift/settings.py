@@ -60,6 +60,8 @@ class Settings:
     """The CodeDeploy deployment group."""
     family: str = _described("names.family")
     """The family of the task definitions."""
+    dashboard: str = _described("names.root", "")
+    """The name of the service's dashboard."""
     hook_prefix: str = _described("names.hook_prefix")
     """The function of a hook is called ``<hook_prefix><hook-name>``."""
     container: str = _described("service.container")

@@ -567,10 +567,14 @@ class Wiring:
     @functools.cached_property
     def asking(self) -> Asking:
         """Has a deployment wait for a person."""
+        from quorumshift.domain.messages.console import dashboard_page
         from quorumshift.usecases.checks.approving import Asking
 
-        service, test_url = self.settings.service, self.settings.test_url
-        return Asking(service, test_url, self._evidence(), self.notifier, self.clock)
+        settings = self.settings
+        link = dashboard_page(settings.dashboard, settings.deploy)
+        return Asking(
+            settings.service, settings.test_url, link, self._evidence(), self.notifier, self.clock
+        )
 
     @functools.cached_property
     def approving(self) -> Approving:

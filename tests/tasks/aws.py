@@ -41,6 +41,7 @@ SETTINGS = Settings(
     health_url=":8080/health",
     websocket_path="/ws",
     test_url="https://lb.example:9090",
+    dashboard="shop",
     hook_prefix="sample-",
     deploy=f"{MACHINE}deploy",
     handover=f"{MACHINE}handover",

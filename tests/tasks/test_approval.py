@@ -25,6 +25,10 @@ from tests.tasks.test_hooks import EVENT
 from tests.tasks.test_service_hooks import IN_PROGRESS, ask
 from tests.usecases.service import DEPLOYMENT
 
+LINK = (
+    "Console: https://us-east-1.console.aws.amazon.com/cloudwatch/home?region=us-east-1"
+    "#dashboards/dashboard/shop\n"
+)
 STAGE = "POST_TEST_TRAFFIC_SHIFT"
 
 
@@ -50,6 +54,7 @@ def test_codedeploy_is_answered_by_the_person(
     assert subject == "sample: waits for your approval"
     assert f"quorumshift approve {DEPLOYMENT}" in message
     assert "answers at https://lb.example:9090" in message
+    assert message.endswith(LINK)
     approving.decide(DEPLOYMENT, approved=approved, who="ada", comment="so it is")
     assert aws.answers == [("hook-1", answer)]
     how = "approved" if approved else "rejected"
@@ -109,6 +114,7 @@ def test_a_person_starts_the_handover_and_never_tells_codedeploy_that_blue_may_e
     assert (aws.executions, approving.waits(DEPLOYMENT)) == ({}, "before-handover")
     ((_, message),) = aws.messages
     assert f"quorumshift approve {DEPLOYMENT} --at before-handover" in message
+    assert message.endswith(LINK)
     approving.decide(DEPLOYMENT, approved=approved, who="ada")
     then = (STARTED, []) if approved else ({}, [("hook-2", "Failed")])
     assert (aws.executions, aws.answers) == then

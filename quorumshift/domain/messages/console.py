@@ -45,6 +45,13 @@ def alarm_page(arn: str) -> str:
     return _page(arn, path)
 
 
+def dashboard_page(name: str, beside: str) -> str:
+    """The page of a CloudWatch dashboard. ``beside``: the ARN of anything in its region."""
+    return _page(
+        beside, lambda at: f"cloudwatch/home?region={at.region}#dashboards/dashboard/{name}"
+    )
+
+
 class _ArnParts(NamedTuple):
     """The parts of an ARN after ``arn:<partition>:<service>:``.
 

@@ -49,13 +49,16 @@ def compose(
     text: str,
     commands: Iterable[Command],
     error: str = "",
+    *,
+    link: str = "",
 ) -> Notice:
     """Put a message together.
 
     ``happened``: in a word or two, for the subject. ``state``: the execution's data, as far as it
     is known. ``text``: what happened, in sentences. ``error``: the name of the error, for the
-    subject.
+    subject. ``link``: a page of the console, if not the execution's.
     """
+    link = link or execution_page(_execution(state))
     subject = f"{service}: {happened}" + (f" ({error})" if error else "")
     parts = [
         [subject],
@@ -63,7 +66,7 @@ def compose(
         [text],
         _evidence(state),
         ["Commands:", *(f"  {each.line:<40}  {each.does}" for each in commands)],
-        [f"Console: {link}"] if (link := execution_page(_execution(state))) else [],
+        [f"Console: {link}"] if link else [],
     ]
     message = "\n\n".join("\n".join(lines) for lines in parts if lines)
     return Notice(subject_line(subject), page(message) + "\n")
@@ -99,17 +102,17 @@ def started(service: str, state: Mapping[str, Any]) -> Notice:
     return compose(service, "started", state, text, (watch(state, "follow it"), stop))
 
 
-def approval_wanted(service: str, deployment: str, found: str, test_url: str) -> Notice:
+def approval_wanted(service: str, deployment: str, found: str, test_url: str, link: str) -> Notice:
     """Green is ready, and a person must say whether users get it. ``found``: what the hook
-    found."""
+    found. ``link``: where the person sees how the service is."""
     text = (
         f"Deployment {deployment} waits for you. The new version answers at {test_url}, and no "
         f"user has it yet. {found} If nobody answers within an hour, the deployment is rolled back."
     )
-    return _asks(service, deployment, TRAFFIC, "waits for your approval", text)
+    return _asks(service, deployment, TRAFFIC, "waits for your approval", text, link)
 
 
-def handover_approval_wanted(service: str, deployment: str, *, final: bool) -> Notice:
+def handover_approval_wanted(service: str, deployment: str, link: str, *, final: bool) -> Notice:
     """Green serves, and a person must say whether it gets the votes. ``final``: the deployment
     cannot be undone after that."""
     text = (
@@ -117,10 +120,10 @@ def handover_approval_wanted(service: str, deployment: str, *, final: bool) -> N
         f"still have the votes. If nobody answers within {HANDOVER_MINUTES} minutes, it is "
         "rolled back." + (" Once the votes have moved, it cannot be undone." if final else "")
     )
-    return _asks(service, deployment, HANDOVER, "the handover waits for your approval", text)
+    return _asks(service, deployment, HANDOVER, "the handover waits for your approval", text, link)
 
 
-def _asks(service: str, deployment: str, pause: Pause, title: str, text: str) -> Notice:
+def _asks(service: str, deployment: str, pause: Pause, title: str, text: str, link: str) -> Notice:
     """The commands name the pause, so that whoever reads this late does not answer the next one."""
     commands = (
         Command(f"quorumshift approve {deployment} --at {pause.name}", pause.then),
@@ -128,7 +131,7 @@ def _asks(service: str, deployment: str, pause: Pause, title: str, text: str) ->
         Command("quorumshift watch", "follow it"),
     )
     state = {"deployment": {"id": deployment}}
-    return compose(service, title, state, text, commands)
+    return compose(service, title, state, text, commands, link=link)
 
 
 def resumed(service: str, deployment: str, handover: str) -> Notice:

@@ -25,13 +25,14 @@ from quorumshift.ports import Clock, Evidence, Handovers, HookAnswers, Notifier
 @dataclass(frozen=True, slots=True)
 class Asking:
     """The hooks' side. The ports are described in ``ports``. ``service``: its name. ``test_url``:
-    where green answers.
+    where green answers. ``dashboard``: a link to the service's.
 
     People are told before the wait is noted, so a try that fails in between tells them again.
     """
 
     service: str
     test_url: str
+    dashboard: str
     evidence: Evidence
     notifier: Notifier
     clock: Clock
@@ -48,7 +49,9 @@ class Asking:
             found = check(rollout.id)
             if not found.passed:
                 return found
-            notice = approval_wanted(self.service, rollout.id, found.reason, self.test_url)
+            notice = approval_wanted(
+                self.service, rollout.id, found.reason, self.test_url, self.dashboard
+            )
             self.notifier.publish(notice.subject, notice.message)
             self.evidence.write(rollout.id, asking(found, question))
         return known.answer
@@ -60,7 +63,9 @@ class Asking:
             return True
         known = approval_of(self.evidence.read(rollout.id), HANDOVER)
         if known.question is None:
-            notice = handover_approval_wanted(self.service, rollout.id, final=rollout.irreversible)
+            notice = handover_approval_wanted(
+                self.service, rollout.id, self.dashboard, final=rollout.irreversible
+            )
             self.notifier.publish(notice.subject, notice.message)
             self.evidence.write(rollout.id, asking_for_handover(question, self.clock.now()))
         return known.answer.passed if known.answer else None

@@ -213,7 +213,7 @@ def test_revisions_that_are_not_known_are_called_old_and_new() -> None:
 
 def test_a_message_without_an_executions_data_still_names_what_it_is_about() -> None:
     for said, fact in (
-        (approval_wanted("sample", "d-1", "All is well.", "https://test"), "deployment:  d-1"),
+        (approval_wanted("sample", "d-1", "All is well.", "https://test", ""), "deployment:  d-1"),
         (still_waiting("sample", "d-1", "b1 is silent"), "deployment:  d-1"),
         (cleaned_up("sample", EXECUTION, "blue serves"), f"execution:   {EXECUTION}"),
     ):
