@@ -21,6 +21,8 @@ _OF_CODEDEPLOY = re.compile(
     r"CodeDeployDefault\.ECS(?:(AllAtOnce)|(Linear)(\d+)PercentEvery(\d+)Minutes|"
     r"(Canary)(\d+)Percent(\d+)Minutes)"
 )
+_LIKE_STEPS = re.compile(r"(?ai)(linear|canary)\D*(\d+)\D+?(?:(\d+)[-_]?m|minute)")
+_LIKE_AT_ONCE = re.compile(r"(?i)all.?at.?once|blue.?green")
 _LEAST_PERCENT = {LINEAR: 3, CANARY: 1}
 _MOST_MINUTES = 1440
 _EXAMPLES = "write blue-green, linear:10%/1m or canary:10%/5m"
@@ -98,10 +100,35 @@ def parse_strategy(text: str) -> Strategy:
     elif own := _NAMED.fullmatch(text):
         kind, percent, minutes = own.groups()
     else:
-        raise ValueError(f"ECS has no such strategy; {_EXAMPLES}")
+        raise ValueError(f"ECS has no such strategy; {_advice(text)}")
     kind = kind.upper()
+    nearest = f"the nearest is {_nearest(kind, int(percent), int(minutes))}"
     if not _LEAST_PERCENT[kind] <= int(percent) <= 100:
-        raise ValueError(f"a step must be {_LEAST_PERCENT[kind]} to 100 %, not {percent} %")
+        raise ValueError(
+            f"a step must be {_LEAST_PERCENT[kind]} to 100 %, not {percent} %; {nearest}"
+        )
     if int(minutes) > _MOST_MINUTES:
-        raise ValueError(f"a step may last up to {_MOST_MINUTES:,} minutes, not {int(minutes):,}")
+        raise ValueError(
+            f"a step may last up to {_MOST_MINUTES:,} minutes, not {int(minutes):,}; {nearest}"
+        )
     return Strategy(kind, int(percent), int(minutes))
+
+
+def _advice(name: str) -> str:
+    """What to write for a configuration of CodeDeploy's. A team's own one need not do what its name
+    says, so it is never translated."""
+    if found := _LIKE_STEPS.search(name):
+        nearest = _nearest(found[1].upper(), int(found[2]), int(found[3] or 1))
+    elif _LIKE_AT_ONCE.search(name):
+        nearest = "blue-green"
+    else:
+        return (
+            f"{_EXAMPLES}. For a configuration of your own in CodeDeploy, take type, percentage "
+            "and interval from `aws deploy get-deployment-config`"
+        )
+    return f"going by its name, the nearest is {nearest}"
+
+
+def _nearest(kind: str, percent: int, minutes: int) -> str:
+    percent = min(max(percent, _LEAST_PERCENT[kind]), 100)
+    return f"{kind.lower()}:{percent}%/{min(minutes, _MOST_MINUTES)}m"

@@ -40,9 +40,14 @@ def test_a_strategy_has_a_name(text: str, found: Strategy) -> None:
         ("linear", "write blue-green, linear"),
         ("linear:10%", "write blue-green, linear"),
         ("Our.OwnConfiguration", "write blue-green, linear"),
-        ("linear:2%/1m", "3 to 100 %, not 2 %"),
-        ("canary:101%/1m", "1 to 100 %, not 101 %"),
-        ("canary:10%/1441m", "up to 1,440 minutes, not 1,441"),
+        ("linear:2%/1m", "3 to 100 %, not 2 %; the nearest is linear:3%/1m$"),
+        ("canary:101%/1m", "1 to 100 %, not 101 %; the nearest is canary:100%/1m$"),
+        ("canary:10%/1441m", "up to 1,440 minutes, not 1,441; the nearest is canary:10%/1440m$"),
+        ("Shop.Canary20Percent10Minutes", "by its name, the nearest is canary:20%/10m$"),
+        ("shop-linear-1-percent-every-minute", "the nearest is linear:3%/1m$"),
+        ("CodeDeployDefault.LambdaLinear10PercentEvery2Minutes", "the nearest is linear:10%/2m$"),
+        ("CodeDeployDefault.AllAtOnce", "the nearest is blue-green$"),
+        ("Shop.Canary20Percent2Hours", "interval from `aws deploy get-deployment-config`"),
     ],
 )
 def test_what_ecs_does_not_have_is_refused_in_words(text: str, says: str) -> None:
