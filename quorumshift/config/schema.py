@@ -167,7 +167,8 @@ def _read(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Origin) -> 
         origin.refuse(dotted, f"must be {rule.says or rule.pattern}, not {_shown(value)}")
     low, high = rule.least, rule.most
     if low is not None and high is not None and not low <= value <= high:
-        origin.refuse(dotted, f"must be between {low:,} and {high:,}, not {_shown(value)}")
+        allowed = rule.says or f"between {low:,} and {high:,}"
+        origin.refuse(dotted, f"must be {allowed}, not {_shown(value)}")
     return value
 
 

@@ -178,7 +178,8 @@ def test_a_mistake_is_named_with_its_line(
     [
         ("desired_count = 4\n", 3, ["not 4", "no more failures than 3", "use 3 or 5"]),
         ("desired_count = 2\n", 3, ["3, 5, 7 or 9", "not 2"]),
-        ("desired_count = 11\n", 3, ["between 1 and 9"]),
+        ("desired_count = 11\n", 3, ["must be 3, 5, 7 or 9, not 11"]),
+        ("[raft]\nlock_minutes = 3000\n", 4, ["must be 60 to 2,880, not 3000"]),
         ("[raft]\ntolerance = 2\n", 4, ["raft.tolerance", "at most 1", "3 voters"]),
         ("[raft]\nminimum_voters = 5\n", 4, ["raft.minimum_voters", "desired_count (3)"]),
         ("cpu = 300\n", 3, ["service.cpu", "256, 512, 1024"]),

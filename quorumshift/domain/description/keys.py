@@ -38,7 +38,7 @@ class KeyRule:
     pattern: str | None = None
     """A regular expression that the whole text must match."""
     says: str | None = None
-    """The same in words."""
+    """The same in words; for a number, if a later rule allows less than these limits."""
     numbers: bool = False
     """Whether a text may also be written as a number."""
     names: str | None = None

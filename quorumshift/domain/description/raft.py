@@ -64,7 +64,7 @@ class Raft:
     trailing_entries: int = key(_POLICY.trailing_entries, least=0, most=1_000_000)
     stabilisation_seconds: float = key(_POLICY.stabilisation_seconds, least=0, most=300)
     settle_deadline_seconds: float = key(_POLICY.settle_deadline_seconds, least=1, most=600)
-    lock_minutes: int = key(_POLICY.lock_minutes, least=1, most=2880)
+    lock_minutes: int = key(_POLICY.lock_minutes, least=1, most=2880, says="60 to 2,880")
     bake_before_majority: bool = key(_POLICY.bake_before_majority)
     allow_unlocked: bool = key(_POLICY.allow_unlocked)
     allow_inferred: bool = key(_POLICY.allow_inferred)

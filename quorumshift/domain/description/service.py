@@ -41,7 +41,7 @@ class Service:
     """Answers 200 to 299 on ``port``; the hooks ask green for it."""
     websocket_path: str = key("", **OPTIONAL_PATH)
     """Accepts WebSockets; empty: the service has none."""
-    desired_count: int = key(3, least=1, most=9)
+    desired_count: int = key(3, least=1, most=9, says="3, 5, 7 or 9")
     """The number of tasks."""
     cpu: int = key(256, least=256, most=16384)
     """Of a task, in units of 1/1,024 vCPU."""
