@@ -81,7 +81,7 @@ def network(expected: Expected, facts: Facts, stage: Stage) -> Group:
         why = because("subnets or security groups are not known")
         checks.skip(why, *(name for name, *_ in _CONNECTIONS))
     else:
-        _connections(checks, expected, facts, _Network(places, subnets, groups))
+        _connections(checks, expected, facts, _Network(places, subnets, groups), stage)
     return checks.group()
 
 
@@ -199,7 +199,9 @@ def _way_out(
     )
 
 
-def _connections(checks: Checklist, expected: Expected, facts: Facts, known: _Network) -> None:
+def _connections(
+    checks: Checklist, expected: Expected, facts: Facts, known: _Network, stage: Stage
+) -> None:
     ends = {name: side(place, known.subnets) for name, place in known.places.items()}
     served = {expected.service.port, expected.service.health[0]}
     ports = {
@@ -223,25 +225,31 @@ def _connections(checks: Checklist, expected: Expected, facts: Facts, known: _Ne
             "add rules to these security groups (`aws ec2 authorize-security-group-ingress`, "
             "`-egress`) that allow the other side's group",
         )
-    _test_listener(checks, expected, facts, known, ends.get(_FUNCTIONS))
+    _test_listener(checks, expected, facts, known, stage)
 
 
 def _test_listener(
-    checks: Checklist, expected: Expected, facts: Facts, known: _Network, functions: Side | None
+    checks: Checklist, expected: Expected, facts: Facts, known: _Network, stage: Stage
 ) -> None:
     """The name of an internet-facing load balancer leads to its public addresses, also inside the
     VPC. So the load balancer sees the functions at the public address of their NAT gateway."""
     name, balancer = "functions → test listener", facts.balancer.value
-    if balancer is None or functions is None:
+    if balancer is None or _FUNCTIONS not in known.places:
         checks.skip(because("functions or load balancer are not known"), name)
         return
+    adopt, internal = expected.adopt, balancer.scheme == "internal"
+    by_stack = not adopt.functions_security_group if internal else adopt.outgoing_addresses
+    if by_stack and stage.deployment:  # if a person added the rule, the stack could not
+        checks.skip(stage.deployment, name)
+        return
+    functions = side(known.places[_FUNCTIONS], known.subnets)
     port = expected.load_balancer.test_listener_port
     subnets = (known.subnets.get(one) for one in known.places[_FUNCTIONS].subnets)
     outside = [address for one in subnets if one for address in one.outside]
-    addresses = expected.adopt.outgoing_addresses or outside
+    addresses = outside or adopt.outgoing_addresses
     guards = (known.groups.get(one) for one in balancer.placement.groups)
     rules = [rule for one in guards if one for rule in one.inbound]
-    if balancer.scheme == "internal":
+    if internal:
         source, opened = listed(functions.groups), allows(rules, functions, port)
     elif not addresses:
         why = "the public address of the functions is not known"

@@ -5,9 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+import pytest
+
 from quorumshift.domain.doctor import Fact
 from quorumshift.domain.doctor.network import ENDPOINTS, network
 from quorumshift.domain.doctor.network_facts import NetworkFacts, Placement
+from quorumshift.domain.doctor.stage import NOT_YET, Stage
 from quorumshift.function_specs import READ_SECRET, SPECS, SPECS_BY_ECS
 from tests.domain.doctor.fit_account import BALANCER, NETWORK, OBSERVE, ZONES, bare
 from tests.domain.doctor.pages import DENIED, Case, case, compare
@@ -38,7 +41,9 @@ def adopted() -> dict[str, Case]:
             early, adopt={**adopt, "functions_security_group": "sg-fn"}
         ),
         "another VPC is adopted": case({}, adopt={"vpc": "vpc-2"}),
-        "other outgoing addresses": case({}, adopt={"outgoing_addresses": ("203.0.113.9",)}),
+        "other outgoing addresses": case(
+            routed(outside=()), adopt={"outgoing_addresses": ("203.0.113.9",)}
+        ),
     }
 
 
@@ -69,3 +74,29 @@ def test_there_must_be_an_endpoint_for_all_that_is_called_from_inside_the_vpc() 
     other_names = {"cloudwatch": "monitoring", "ecr": "ecr.api"}
     to_pull_images = {"ecr.dkr", "s3"}
     assert {other_names.get(one, one) for one in called} | to_pull_images == ENDPOINTS
+
+
+@pytest.mark.parametrize(
+    ("scheme", "adopt", "state"),
+    [
+        ("internet-facing", {"outgoing_addresses": ("203.0.113.9",)}, "skip"),
+        ("internet-facing", {}, "ng"),
+        ("internal", {}, "skip"),
+        ("internal", {"functions_security_group": "sg-fn"}, "ng"),
+    ],
+)
+def test_nobody_is_told_to_add_the_rule_that_a_stack_will_add(
+    scheme: str, adopt: dict[str, Any], state: str
+) -> None:
+    """EC2 refuses a rule twice, so the stack would fail."""
+    closed = guarded(BALANCER.placement.groups[0], inbound=())
+    facts = replace(bare(), balancer=Fact(replace(BALANCER, scheme=scheme)), **closed)
+    given = case(facts, adopt={"vpc": "vpc-1", "private_subnets": ZONES, **adopt})
+    last = network(*given, Stage("", NOT_YET)).checks[-1]
+    assert (last.name, last.state) == ("functions → test listener", state)
+
+
+def test_the_test_listener_must_be_open_to_the_address_that_the_gateway_has() -> None:
+    opened = (NETWORK.subnets.value or {})[ZONES[0]].outside
+    given = case(routed(outside=("203.0.113.99",)), adopt={"outgoing_addresses": opened})
+    assert network(*given, Stage("", "")).checks[-1].seen == "port 9090 is closed to 203.0.113.99"
