@@ -18,8 +18,8 @@ class Sandbox(Protocol):
     probe begins, and when it ends."""
 
     def deploy(self, *held: str, bake_minutes: int = 0, alarmed: bool = False) -> str:
-        """Start a deployment of the same again; its ARN. ``held``: the moments, :data:`HANDOVER`
-        or :data:`BACK`, at which the hook asks for more time. ``alarmed``: with the alarm."""
+        """Start a deployment of the same again; its ARN. ``held``: the stages, or :data:`BACK`,
+        at which the hook asks for more time. ``alarmed``: with the alarm."""
 
     def release(self) -> None:
         """From now on the hook says yes."""
@@ -29,6 +29,9 @@ class Sandbox(Protocol):
 
     def asked(self, moment: str) -> bool:
         """Whether the hook of the last deployment was asked at this moment."""
+
+    def shows_details(self) -> bool:
+        """Whether both the service and its last deployment show the details of the hook."""
 
     def tasks(self) -> Set[str]:
         """The ids of those that should run."""

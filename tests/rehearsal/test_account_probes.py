@@ -110,8 +110,8 @@ def account(aws: EmbeddedAws, world: World, monkeypatch: pytest.MonkeyPatch) -> 
 
 SIDE_BY_SIDE = (
     ("protected", "stops_in_clean_up"),
-    ("survivor", "bakes_for_alarms"),
-    ("rollback",),
+    ("survivor", "bakes_for_alarms", "asks_before_shift"),
+    ("rollback", "shows_hook_details"),
     ("alarms_wait_for_hooks",),
 )
 """A service for each, as most of the time is spent waiting. No setting changes what the others

@@ -14,12 +14,15 @@ import pytest
 from quorumshift.domain.account.findings import Evidence, Finding, Seen
 from quorumshift.domain.account.questions import QUESTIONS
 from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.rollout.service_stages import SHIFT
 from quorumshift.ports.sandbox import BACK, HANDOVER
 from quorumshift.usecases.probes.account_probes import AccountProbes
 from tests.domain.cases import TESTDATA
 
 LOOKS = {
     "starts": Seen("IN_PROGRESS", "SCALE_UP", 1, 1, 0),
+    "to-shift": Seen("IN_PROGRESS", SHIFT, 1, 1, 0),
+    "shifted": Seen("IN_PROGRESS", SHIFT, 1, 1, 100),
     "held": Seen("IN_PROGRESS", HANDOVER, 1, 1, 100),
     "bakes": Seen("IN_PROGRESS", "BAKE_TIME", 1, 1, 100),
     "cleans": Seen("IN_PROGRESS", "CLEAN_UP", 1, 1, 100),
@@ -42,7 +45,7 @@ class Account:
 
     def __init__(self, course: str, keeps: tuple[str, ...] = ()) -> None:
         self.course, self.keeps = course.split(), keeps
-        self.seen = LOOKS["starts"]
+        self.seen = LOOKS["done"]
         self.time, self.late, self.alarm_seconds = 1000.0, 0.0, 5.0
         self.measured: dict[bool, float] = {}
         self.deployments = 0
@@ -59,6 +62,7 @@ class Account:
 
     def deploy(self, *held: str, bake_minutes: int = 0, alarmed: bool = False) -> str:
         self.deployments += 1
+        self.seen = LOOKS["starts"]
         self._do("DEPLOY", *held, f"{bake_minutes=}", f"{alarmed=}")
         return f"d-{self.deployments}"
 
@@ -73,6 +77,9 @@ class Account:
 
     def asked(self, moment: str) -> bool:
         return moment == (BACK if self.seen.status == "ROLLBACK_IN_PROGRESS" else self.seen.stage)
+
+    def shows_details(self) -> bool:
+        return self._do("DESCRIBE")
 
     def tasks(self) -> Set[str]:
         return ({"old"}, {"old", "first"}, {"second", *self.keeps})[self.deployments]
@@ -128,6 +135,14 @@ COURSES = {
         "starts cleans STOP turns back": "true",
         "cleans UNPROTECT done": "false",
         "old-left": "",
+    },
+    "shows_hook_details": {"DESCRIBE": "true", "": "false"},
+    "asks_before_shift": {
+        "starts to-shift RELEASE shifted done": "true",
+        "to-shift to-shift shifted RELEASE done": "false",
+        "to-shift moved RELEASE back": "",
+        "done": "",
+        "back": "",
     },
 }
 """Question → course → answer."""

@@ -125,5 +125,30 @@ LATE_STOP = Question(
         ),
     ),
 )
-QUESTIONS = {each.name: each for each in (PROTECTED, ROLLBACK, ALARMS, BAKE, SURVIVOR, LATE_STOP)}
+DETAILS = Question(
+    "shows_hook_details",
+    "A hook is given `hookDetails`. Does ECS show them again, with the service and its deployment?",
+    "They hold the mark by which a step that is repeated finds its own deployment.",
+    (
+        Meaning("true", "The mark is there at once, and hooks of your own keep their details."),
+        Meaning(
+            "false",
+            "The mark is known only when our first hook has been called. Give hooks of your own no "
+            "details: our deployments could not read them, and would take them away.",
+        ),
+    ),
+)
+ORDER = Question(
+    "asks_before_shift",
+    "The traffic is to move to the new tasks. Does ECS ask the hooks of that shift before it does?",
+    "Our checks run one stage earlier. It matters for hooks of your own.",
+    (
+        Meaning("true", "A hook at a shift keeps users from the new tasks until it says yes."),
+        Meaning("false", "Users come first. Put your own checks at PRE_PRODUCTION_TRAFFIC_SHIFT."),
+    ),
+)
+QUESTIONS = {
+    each.name: each
+    for each in (PROTECTED, ROLLBACK, ALARMS, BAKE, SURVIVOR, LATE_STOP, DETAILS, ORDER)
+}
 """Those that matter most to the votes come first."""

@@ -14,13 +14,16 @@ from quorumshift.domain.account.findings import (
 from quorumshift.domain.account.questions import (
     ALARMS,
     BAKE,
+    DETAILS,
     LATE_STOP,
+    ORDER,
     PROTECTED,
     QUESTIONS,
     ROLLBACK,
     SURVIVOR,
 )
 from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.rollout.service_stages import SHIFT
 from quorumshift.ports import Clock
 from quorumshift.ports.sandbox import BACK, HANDOVER, Sandbox
 
@@ -31,6 +34,8 @@ ALARM_SECONDS = 180.0
 """The same of an alarm, which ECS looks at now and then."""
 BAKED_SECONDS = 30.0
 """A bake time of 0 minutes is over by then."""
+SHIFT_SECONDS = 30.0
+"""A rule shows its new weights by then."""
 BAKE_MINUTES = 30
 """Longer than that, so that an alarm counts after the hook has answered."""
 LONGEST_SECONDS = 1200.0
@@ -58,6 +63,8 @@ class AccountProbes:
             BAKE.name: self._bake,
             SURVIVOR.name: self._survivor,
             LATE_STOP.name: self._late_stop,
+            DETAILS.name: self._details,
+            ORDER.name: self._order,
         }[name]()
         return Finding(name, answer, QUESTIONS[name].means(answer), tuple(self._evidence))
 
@@ -148,6 +155,20 @@ class AccountProbes:
         self._sandbox.protect(on=False)
         self._follow(deployment, lambda seen: seen.over)
         return answer
+
+    def _details(self) -> str:
+        shown = self._sandbox.shows_details()
+        self._note(f"the details of the hook are {'shown' if shown else 'missing'}")
+        return str(shown).lower()
+
+    def _order(self) -> str:
+        deployment = self._sandbox.deploy(SHIFT)
+        self._follow(deployment, lambda seen: seen.over or self._sandbox.asked(SHIFT))
+        seen = self._watch(deployment, lambda seen: seen.over or bool(seen.share), SHIFT_SECONDS)
+        self._sandbox.release()
+        self._note("the hook says yes")
+        self._follow(deployment, lambda seen: seen.over)
+        return "" if seen.over or seen.turned else str(not seen.share).lower()
 
     def _at_handover(self, *, bake_minutes: int = 0, alarmed: bool = False) -> str:
         """A deployment whose hook has been asked when all traffic had moved, and asks for more

@@ -9,6 +9,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.ecs import active_service
 from quorumshift.adapters.aws.sandbox import hook
 from quorumshift.adapters.aws.sandbox.balancing import PORT
 from quorumshift.adapters.aws.sandbox.removals import Removals, StillThere
@@ -25,6 +26,7 @@ BEGIN_SECONDS = 60.0
 PAUSE_SECONDS = 5.0
 PROTECTED_MINUTES = 600
 MOST_DESCRIBED = 100
+_DETAILS = {"for": "a probe"}
 _TOO_LATE = ("ConflictException", "InvalidParameterException")
 HOOK_MINUTES = 600
 """Longer than any probe."""
@@ -134,6 +136,15 @@ class EcsSandbox:
         group = f"/aws/lambda/{self._name}"
         return (self._deployment, moment) in hook.asked(self._ask("logs"), group)
 
+    def shows_details(self) -> bool:
+        """See ``ports.Sandbox``."""
+        both = (
+            active_service.describe(self._ecs, *self._which.values()),
+            self._described(self._deployment),
+        )
+        hooks = ((one.get("deploymentConfiguration") or {}).get("lifecycleHooks") for one in both)
+        return all(some and some[0].get("hookDetails") == _DETAILS for some in hooks)
+
     def tasks(self) -> Set[str]:
         """See ``ports.Sandbox``."""
         return self._tasks()
@@ -201,6 +212,7 @@ class EcsSandbox:
             "hookTargetArn": self._around.function,
             "roleArn": self._around.role,
             "lifecycleStages": list(hook.STAGES),
+            "hookDetails": _DETAILS,
             "timeoutConfiguration": {"timeoutInMinutes": HOOK_MINUTES, "action": "ROLLBACK"},
         }
         return {
