@@ -41,6 +41,11 @@ class Question:
         return next((one.means for one in self.answers if one.value == value), "")
 
 
+_UNSAFE = (
+    'do not use engine = "ecs" for a cluster that you need: any rollback after votes have moved, '
+    "also by an alarm, can cost the quorum, and no setting prevents that (docs/engines.md, "
+    '"The one case that is not safe").'
+)
 PROTECTED = Question(
     "protected",
     "A deployment has moved the traffic, and an old task is still protected. Does the deployment "
@@ -53,8 +58,7 @@ PROTECTED = Question(
         Meaning(
             "end",
             "Locks do not hold. That alone costs no vote, because the votes move before old tasks "
-            "end. If `rollback` is move-end-ask too, do not stop a deployment during a handover: "
-            "that would cost the quorum.",
+            f"end. Now run `quorumshift probe rollback`. If it says move-end-ask, {_UNSAFE}",
         ),
     ),
 )
@@ -69,8 +73,8 @@ ROLLBACK = Question(
         Meaning("move-ask-end", "The same, and users are back on the old tasks at once."),
         Meaning(
             "move-end-ask",
-            "Our hook comes too late, and only locks keep the votes of the new tasks alive. So "
-            "`protected` must not be end.",
+            "Our hook comes too late, and only locks keep the votes of the new tasks alive. Now "
+            f"run `quorumshift probe protected`. If it says end, {_UNSAFE}",
         ),
     ),
 )

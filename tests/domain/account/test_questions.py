@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import permutations
 from typing import get_args, get_type_hints
 
 from awsstage.ecs.deployments.uncertain import Uncertain
@@ -18,3 +19,10 @@ def test_a_probe_knows_each_value_of_its_setting_and_what_it_means() -> None:
 
 def test_no_answer_means_nothing() -> None:
     assert PROTECTED.means("") == ""
+
+
+def test_each_half_of_the_unsafe_case_names_the_other_and_what_to_do() -> None:
+    halves = {"protected": "end", "rollback": "move-end-ask"}
+    for name, other in permutations(halves):
+        advice = f"`quorumshift probe {other}`. If it says {halves[other]}, do not use"
+        assert advice in QUESTIONS[name].means(halves[name])
