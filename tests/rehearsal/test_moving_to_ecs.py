@@ -23,8 +23,8 @@ def test_codedeploy_deploys_and_then_ecs_does_under_the_same_load(
 
 
 def without_our_hooks_it_is_adopted(stage: Stage, file: Path) -> None:
-    """Then it is what a team has that starts with ECS's own deployments. The stack tells its
-    functions the same of both (tests/infra/deployment/test_moving_to_ecs.py)."""
+    """Then it is what a team has that starts with ECS's own deployments. Its deployments begin
+    as the move did: tests/adapters/aws/service_deployments/test_takeover.py."""
     plain = {
         "strategy": "BLUE_GREEN",
         "bakeTimeInMinutes": 15,
@@ -38,6 +38,3 @@ def without_our_hooks_it_is_adopted(stage: Stage, file: Path) -> None:
     assert stage.run(0, "init", "--from-service", "sample-cluster/sample")[1] == ""
     assert load(file).adopted_from_ecs
     assert found_by_doctor(stage) == {"lifecycle hooks"}
-    stage.run(0, "deploy", "--yes")
-    assert stage.run(0, "verify")[0].startswith("Healthy: 3 of 3 voters are healthy")
-    assert "lifecycle hooks" not in found_by_doctor(stage)
