@@ -181,11 +181,7 @@ def _alarms(checks: Checklist, facts: Facts, group: DeploymentGroup) -> None:
     if not group.alarms:
         checks.ng("alarms", "no alarm watches the deployments", AGAIN)
         return
-    if group.alarms_off and group.hooks:
-        again = "off until the next deployment of quorumshift"
-        checks.ok("alarms", f"{listed(group.alarms)}: {again}")
-        return
-    if group.alarms_off:
+    if group.alarms_off and not group.hooks:
         off = "they are switched off for deployments, so they stop nothing"
         checks.ng("alarms", f"{off}: {listed(group.alarms)}", AGAIN)
         return
@@ -198,6 +194,9 @@ def _alarms(checks: Checklist, facts: Facts, group: DeploymentGroup) -> None:
     if missing:
         own = "create it, or take it out of `[alarms] own`, if it is yours; then"
         checks.ng("alarms", f"there is no {listed(missing)}", f"{own} {AGAIN}")
+        return
+    if group.alarms_off and not ringing:
+        checks.ok("alarms", f"{listed(group.alarms)}: off until the next deployment of quorumshift")
         return
     checks.require(
         not ringing,

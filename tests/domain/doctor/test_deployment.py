@@ -21,6 +21,10 @@ def by_ecs() -> dict[str, Case]:
         "by ECS, before the stacks": case(bare(), deployment=ecs),
         "by ECS, a hook is gone": case(group(hooks=fewer) | {"service": DENIED}, deployment=ecs),
         "by ECS, alarms off": case(group(hooks=hooks, alarms_off=True), deployment=ecs),
+        "by ECS, alarms off, and one rings": case(
+            group(hooks=hooks, alarms_off=True) | {"alarms": Fact({"slow": "ALARM", "ill": "OK"})},
+            deployment=ecs,
+        ),
         "about to move to ECS": case({}, deployment={**ecs, "moved_from_codedeploy": True}),
     }
 
