@@ -201,8 +201,8 @@ def test_leadership_moves_only_from_a_leader_to_another_voter() -> None:
     alone, leaderless = Nodes("ab"), Nodes("ab")
     alone.cluster.commit({"1": Standing.VOTER, "2": Standing.LEARNER})
     leaderless.distort = reporting("a", leader=None)
-    for nodes in (alone, leaderless):
-        assert told(nodes.check("ab").changes(""))[1].startswith("skip leadership")
+    for nodes, why in ((alone, "there is one voter only"), (leaderless, "no voter leads")):
+        assert told(nodes.check("ab").changes(""))[1:2] == skipped(why, "leadership")
 
 
 def test_a_leader_of_an_earlier_term_does_not_count() -> None:

@@ -98,8 +98,9 @@ def check_health(
     imagined, _ = imagine_green(cluster, Colour.GREEN)
     found = Objective(Colour.GREEN, dialect, policy).plan(imagined)
     least = min((row.tolerance for row in found.path), default=None)
-    possible = found.decision is not PlanDecision.BLOCKED and len(found.path) > 1
-    steps = f"possible in {len(found.path) - 1} steps, tolerance never below {least}"
+    count = len(found.path) - 1
+    possible = found.decision is not PlanDecision.BLOCKED and count > 0
+    steps = f"possible in {count} step{'' if count == 1 else 's'}, tolerance never below {least}"
     if path:
         steps += ": " + ", ".join(row.step.kind for row in found.path if row.step)
     checks.require(

@@ -156,7 +156,7 @@ class RaftCheck:
         other = next((one for one in others if one.raft_id != leader), None)
         first = next((one for one in others if one.raft_id == leader), None)
         if first is None or other is None:
-            checks.skip(because("there is one voter only"), _LEADER)
+            checks.skip(because("there is one voter only" if first else "no voter leads"), _LEADER)
             return
         for whom in (other, first):
 
