@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import sys
 import threading
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -208,6 +210,8 @@ def test_a_node_that_never_starts_is_taken_out_again(
         (["http://10.0.0.1:8081/raft"], "is no URL like"),
         (["http://node-1:8081"], "nodes are named by IP address"),
         (["http://10.0.0.1:1", "http://10.0.0.2:2"], "must have the same scheme and port"),
+        (["http://10.0.0.1", "--grpc"], "--grpc needs --dialect etcd"),
+        (["http://10.0.0.1", "--tls-name", "etcd"], "need https://"),
     ],
 )
 def test_urls_that_cannot_be_used(
@@ -223,3 +227,38 @@ def test_three_voters_are_too_few_without_learners(
     code, found = checked(capsys, cluster, "--without", "learners")
     assert code == 4
     assert "Run at least 4 tasks" in found["handover"][1]
+
+
+@pytest.mark.parametrize(
+    ("url", "written", "said"),
+    [
+        ("https://127.0.0.1", None, "cannot be read (No such file"),
+        ("https://127.0.0.1", "hunter2", "holds no JSON object"),
+        ("https://127.0.0.1", '{"password": "hunter2"}', "has password without username"),
+        ("https://127.0.0.1", '{"ca": "hunter2"}', "are texts in PEM"),
+        ("http://127.0.0.1", '{"ca": "hunter2"}', "need https://"),
+        ("https://127.0.0.1", '{"certificate": "x", "key": "hunter2"}', "only Linux"),
+        ("https://root:hunter2@node", None, "a URL holds a user"),
+    ],
+)
+def test_a_secret_that_cannot_be_used_is_not_quoted(
+    url: str, written: str | None, said: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = tmp_path / "hunter2"
+    if written:
+        file.write_text(written)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.delattr("os.memfd_create")  # as on macOS
+        assert main(["raft", "check", url, "--secret-file", str(file)]) == 2
+    told = capsys.readouterr().err
+    assert said in told
+    assert "hunter2" not in told
+
+
+def test_grpc_names_the_libraries_that_it_lacks(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.delattr("quorumshift.adapters.raft.etcd.grpc", raising=False)
+    monkeypatch.setitem(sys.modules, "quorumshift.adapters.raft.etcd.grpc", None)
+    assert main(["raft", "check", "127.0.0.1", "--dialect", "etcd", "--grpc"]) == 2
+    assert "pip install h2 protobuf" in capsys.readouterr().err

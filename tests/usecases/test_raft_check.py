@@ -118,6 +118,10 @@ def test_reading_changes_nothing_and_counts_each_node_once() -> None:
     [
         ((), "docs/raft-over-http.yaml has every field"),
         (("TLS.", "Set raft.tls."), "TLS. Set raft.tls. (Here: write https:// in the URL.)"),
+        (
+            ("raft.grpc, raft.tls_name",),
+            "raft.grpc, raft.tls_name (Here: give the name with --tls-name; add --grpc.)",
+        ),
     ],
 )
 def test_silent_nodes_are_named_with_what_helps(unworkable: tuple[str, ...], fix: str) -> None:
@@ -141,6 +145,14 @@ def test_the_members_must_be_the_nodes_that_were_named(named: str, leader: str, 
     nodes.distort = reporting("b", leader=leader)
     rest = skipped("the members are not the nodes that were named", *OF_A_CLUSTER)
     assert amiss(nodes.check(named).reads()) == [f"ng members: {seen}", *rest]
+
+
+def test_nodes_that_tell_their_status_and_want_a_user_are_not_asked_for_a_change() -> None:
+    nodes = Nodes()
+    nodes.distort = lambda view: replace(view, unworkable=("Set raft.secret.",))
+    assert told(nodes.check().reads())[0] == "ng status: the nodes do not let us in"
+    nodes.check().changes("d")
+    assert nodes.calls == []
 
 
 def test_without_a_member_list_the_id_of_the_leader_is_not_blamed() -> None:

@@ -6,8 +6,9 @@ import contextlib
 import os
 import ssl
 import time
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field, fields
+from typing import Any, NoReturn
 
 from quorumshift.domain.errors import MissingResource, Transient
 
@@ -34,6 +35,29 @@ class NodeCredentials:
     username: str = ""
     password: str = field(default="", repr=False)
     token: str = field(default="", repr=False)
+
+
+_KEYS = tuple(one.name for one in fields(NodeCredentials))
+_PAIRS = (("certificate", "key"), ("username", "password"))
+SECRET_CONTENT = f"some of {', '.join(_KEYS)}"
+
+
+def read_credentials(
+    values: Mapping[str, Any], refuse: Callable[[str, str], NoReturn]
+) -> NodeCredentials:
+    """Read the nodes' secret. ``refuse``: is told what was seen and what to do, never a value."""
+    known = {key: values[key] for key in _KEYS if values.get(key) is not None}
+    for key, value in known.items():
+        if not isinstance(value, str):
+            refuse(f"has a {key} that is not a string", "write it in quotes")
+    if not any(known.values()):
+        refuse("has none of the keys", f"write {SECRET_CONTENT} into it")
+    for pair in _PAIRS:
+        there = [key for key in pair if known.get(key)]
+        if len(there) == 1:
+            (lacking,) = set(pair) - set(there)
+            refuse(f"has {there[0]} without {lacking}", f"add {lacking}, or remove both")
+    return NodeCredentials(**known)
 
 
 @dataclass(frozen=True, slots=True)

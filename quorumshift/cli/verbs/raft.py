@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import argparse
+import json
 import os
 import threading
+from dataclasses import replace
 from ipaddress import ip_address
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, NoReturn
 from urllib.parse import urlsplit
 
 from quorumshift.cli.errors import add_debug, ended, say
@@ -16,7 +18,10 @@ from quorumshift.cli.signals import answer_with
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.description.admin_api import PAGE, AdminApi
 from quorumshift.domain.description.choices import OPTIONAL
-from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.errors import InvalidRequest, MissingResource
+
+if TYPE_CHECKING:
+    from quorumshift.adapters.raft.security import Access
 
 FIT = 0
 TOKEN = "QUORUMSHIFT_RAFT_TOKEN"  # the variable's name
@@ -58,6 +63,19 @@ def add_to(verb: Any) -> None:
         metavar="FILE",
         help="ask the nodes as the table [raft.http] in this file says (docs/admin-apis.md)",
     )
+    verb.add_argument(
+        "--secret-file",
+        type=Path,
+        metavar="FILE",
+        help="JSON as in raft.secret: ca, certificate and key, username and password, token",
+    )
+    verb.add_argument(
+        "--tls-name",
+        metavar="NAME",
+        default="",
+        help="what the nodes' certificates must name, as in raft.tls_name (default: the address)",
+    )
+    verb.add_argument("--grpc", action="store_true", help="ask etcd over gRPC, as in raft.grpc")
     verb.add_argument(
         "--change",
         action="store_true",
@@ -103,10 +121,12 @@ def _run(options: argparse.Namespace) -> int:
         raise InvalidRequest("--spare needs --change, because the node is admitted and removed")
     if options.without and options.dialect != "http":
         raise InvalidRequest("--without needs --dialect http: what etcd can is known")
+    if options.grpc and options.dialect != "etcd":
+        raise InvalidRequest("--grpc needs --dialect etcd")
     spare = _address(options.spare, options.spare) if options.spare else ""
     secure, port, addresses = _read(options.nodes)
     api = _api(options) if options.api else None
-    raft = _raft(options.dialect, options.without, port, api, secure=secure)
+    raft = _raft(options, port, api, _access(options, secure=secure))
     policy = Policy(settle_deadline_seconds=options.patience)
     stopped = threading.Event()
     check = RaftCheck(raft, SystemClock(), policy, addresses, stopped.is_set, api)
@@ -130,23 +150,57 @@ def _api(options: argparse.Namespace) -> AdminApi:
     return AdminApi(raft.http, (*raft.without, *options.without))
 
 
-def _raft(
-    dialect: str, without: list[str], port: int, api: AdminApi | None, *, secure: bool
-) -> Any:
-    from quorumshift.adapters.raft.security import Access, NodeCredentials
+def _access(options: argparse.Namespace, *, secure: bool) -> Access:
+    """How the nodes let us in. Raises ``InvalidRequest``."""
+    from quorumshift.adapters.raft.security import Access, NodeCredentials, read_credentials
 
-    known = NodeCredentials(token=os.environ.get(TOKEN, ""))
-    access = Access(lambda: known, tls=secure)
-    if dialect == "etcd":
+    file = options.secret_file
+    known = read_credentials(_secret(file), _refuse_secret) if file else NodeCredentials()
+    known = replace(known, token=known.token or os.environ.get(TOKEN, ""))
+    if not secure and (known.ca or known.certificate or options.tls_name):
+        # A password beside them would go out unencrypted.
+        raise InvalidRequest("certificates and --tls-name need https:// in the URLs")
+    if known.certificate and not hasattr(os, "memfd_create"):
+        _refuse_secret("has a key, which only Linux can keep in memory", "run the command there")
+    access = Access(lambda: known, tls=secure, name=options.tls_name)
+    try:
+        access.refresh()
+    except MissingResource as error:
+        raise InvalidRequest(f"--secret-file: {error}") from None
+    return access
+
+
+def _secret(file: Path) -> dict[str, Any]:
+    try:
+        values = json.loads(file.read_bytes())
+    except OSError as error:
+        _refuse_secret(f"cannot be read ({error.strerror})", "name a file, or /dev/stdin")
+    except ValueError:
+        values = None
+    if not isinstance(values, dict):
+        _refuse_secret("holds no JSON object", "see TLS and users in docs/configuration.md")
+    return values
+
+
+def _refuse_secret(seen: str, advice: str) -> NoReturn:
+    """The file is not named: somebody may have given the secret itself in its place."""
+    raise InvalidRequest(f"--secret-file {seen}; {advice}") from None
+
+
+def _raft(options: argparse.Namespace, port: int, api: AdminApi | None, access: Access) -> Any:
+    if options.dialect == "etcd":
         from quorumshift.adapters.raft.etcd.client import EtcdClient
         from quorumshift.adapters.raft.etcd.control import EtcdRaft
 
-        return EtcdRaft(EtcdClient(port, access))
+        try:
+            return EtcdRaft(EtcdClient(port, access, grpc=options.grpc))
+        except ModuleNotFoundError:
+            raise InvalidRequest("--grpc needs two libraries: pip install h2 protobuf") from None
     from quorumshift.adapters.raft import dialects
     from quorumshift.adapters.raft.http.control import HttpRaft
     from quorumshift.adapters.raft.http.mapped import MappedRaft
 
-    can = dialects.dialect(dialect, api.without if api else without)
+    can = dialects.dialect(options.dialect, api.without if api else options.without)
     if api:
         return MappedRaft(api, port, access, dialect=can)
     return HttpRaft(port, access, dialect=can)
@@ -166,6 +220,8 @@ def _read(nodes: list[str]) -> tuple[bool, int, list[str]]:
     """Whether they speak TLS, their port, their addresses. Raises ``InvalidRequest``."""
     found = []
     for text in nodes:
+        if "@" in text:
+            raise InvalidRequest("a URL holds a user; put user and password into --secret-file")
         try:
             url = urlsplit(text if "//" in text else f"http://{text}")
             port = url.port or _PORTS[url.scheme]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 
 from quorumshift.domain.cluster.matching import combine
@@ -32,6 +33,13 @@ _ADMIT, _AGAIN, _PROMOTE, _REMOVE = "admission", "repetition", "promotion", "rem
 _OF_A_SPARE = (_ADMIT, _AGAIN, _PROMOTE)
 _LATE_SECONDS = 1.0
 """How much later than its request a change may be made: a node gives up after that time."""
+_HERE = {
+    "tls": "write https:// in the URL",
+    "secret": "give the secret with --secret-file",
+    "tls_name": "give the name with --tls-name",
+    "grpc": "add --grpc",
+}
+"""A key of ``[raft]`` that some advice names → what the command has in its place."""
 _NOT_SHOWN = "it was answered as done, and the leader's member list does not show it"
 
 
@@ -62,10 +70,12 @@ class RaftCheck:
         checks = Checklist("what the nodes tell")
         silent = self._silent()
         view = self._raft.observe(self._addresses)
-        if silent:
-            known = " ".join(view.unworkable) or f"{self._fields} has every field"
-            here = " (Here: write https:// in the URL.)" if "raft.tls" in known else ""
-            checks.ng(_STATUS, "; ".join(silent), known + here)
+        known = " ".join(view.unworkable)
+        here = [_HERE[key] for key in _HERE if re.search(rf"raft\.{key}\b", known)]
+        if silent or here:
+            fix = known or f"{self._fields} has every field"
+            fix += f" (Here: {'; '.join(here)}.)" if here else ""
+            checks.ng(_STATUS, "; ".join(silent) or "the nodes do not let us in", fix)
             checks.skip(because("a node does not answer as agreed"), _MEMBERS, *_OF_A_CLUSTER)
             return checks.group()
         checks.ok(_STATUS, f"all {len(self._addresses)} nodes answer as agreed")
@@ -88,8 +98,8 @@ class RaftCheck:
         admitted and removed; empty: there is none."""
         checks = Checklist("what the nodes do")
         view = self._raft.observe(self._addresses)
-        confirmed = view.membership is Membership.CONFIRMED
-        if self._silent() or not confirmed or _odd_members(view, self._addresses):
+        usable = view.membership is Membership.CONFIRMED and not view.unworkable
+        if self._silent() or not usable or _odd_members(view, self._addresses):
             why = because("the cluster is not well, and may not stand a change")
             why = because("no change through this API is safe") if self._gaps else why
             checks.skip(why, _UNKNOWN, _LEADER, *_OF_A_SPARE, _REMOVE)

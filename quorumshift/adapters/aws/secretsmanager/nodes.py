@@ -6,10 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.adapters.aws.secretsmanager.json_secret import JsonSecret
-from quorumshift.adapters.raft.security import NodeCredentials
-
-_KEYS = ("ca", "certificate", "key", "username", "password", "token")
-_PAIRS = (("certificate", "key"), ("username", "password"))
+from quorumshift.adapters.raft.security import SECRET_CONTENT, NodeCredentials, read_credentials
 
 
 class NodeSecret:
@@ -21,19 +18,9 @@ class NodeSecret:
             name,
             whose="the nodes' secret",
             key="raft.secret",
-            content=f"some of {', '.join(_KEYS)}",
+            content=SECRET_CONTENT,
         )
 
     def __call__(self) -> NodeCredentials:
         """What the secret says now. Raises ``MissingResource``; the error never quotes it."""
-        secret = self._secret
-        values = secret.read()
-        known = {key: secret.text(values, key) for key in _KEYS if values.get(key) is not None}
-        if not any(known.values()):
-            secret.refuse("has none of the keys", f"write {secret.content} into it")
-        for pair in _PAIRS:
-            there = [key for key in pair if known.get(key)]
-            if len(there) == 1:
-                (lacking,) = set(pair) - set(there)
-                secret.refuse(f"has {there[0]} without {lacking}", f"add {lacking}, or remove both")
-        return NodeCredentials(**known)
+        return read_credentials(self._secret.read(), self._secret.refuse)

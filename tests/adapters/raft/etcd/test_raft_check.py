@@ -1,0 +1,39 @@
+"""``quorumshift raft check`` against a real etcd with TLS, certificates and a user."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from dataclasses import asdict
+from pathlib import Path
+
+import pytest
+
+from quorumshift.adapters.raft.etcd.control import EtcdRaft
+from quorumshift.adapters.raft.security import NodeCredentials
+from quorumshift.cli.main import main
+from tests.adapters.raft.etcd.cluster import CLIENT, ROOT_USER, EtcdBench
+
+
+def test_the_command_gets_in_as_the_functions_do(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """One member, so that a busy machine causes no election."""
+    file = tmp_path / "secret.json"
+
+    def page(known: NodeCredentials, *more: str) -> str:
+        file.write_text(json.dumps(asdict(known)))
+        url = f"https://{bench.voters[0]}:{CLIENT}"
+        main(["raft", "check", url, "--dialect", "etcd", "--secret-file", str(file), *more])
+        return " ".join(capsys.readouterr().out.split())
+
+    with contextlib.closing(EtcdBench(tmp_path / "etcd", size=1, secured=True)) as bench:
+        bench.wait_ready()
+        monkeypatch.setattr(EtcdRaft.__init__, "__defaults__", (None, 30.0))
+        assert bench.authority is not None
+        user, named = bench.authority.credentials(**ROOT_USER), bench.authority.credentials("root")
+        assert "OK member list: confirmed" in page(user)
+        assert "OK member list: confirmed" in page(named, "--grpc")
+        assert "(Here: add --grpc.)" in page(named)
+        assert "(Here: give the secret with" in page(bench.authority.credentials())
+        assert "not valid for 'etcd.example'" in page(user, "--tls-name", "etcd.example")
