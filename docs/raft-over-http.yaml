@@ -144,7 +144,9 @@ components:
             properties:
               id: { $ref: "#/components/schemas/Id" }
               address: { $ref: "#/components/schemas/Address" }
-              role: { enum: [voter, learner] }
+              role:
+                enum: [voter, learner, witness]
+                description: A witness votes without the data. Never call it a voter. A cluster with one is refused.
         membersCommitted:
           type: boolean
           description: >-
@@ -156,6 +158,11 @@ components:
             Only if this node leads: whether a quorum has confirmed that during this request, as for a linearizable
             read. Answer `false` if no quorum does within half a second. Without this key, the terms of the voters are
             asked for once more instead.
+        groups:
+          $ref: "#/components/schemas/Index"
+          description: >-
+            Of how many Raft groups this node is a member; 1 if it is left out. A service that can ever have more must
+            tell it. With more, every deployment is refused, because only the votes of one group would move.
         connections:
           $ref: "#/components/schemas/Index"
           description: How many users are connected to this node (raft.drain_connections).

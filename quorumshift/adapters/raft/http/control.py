@@ -84,6 +84,7 @@ class HttpRaft(Changes):
         apart = founders(statuses)
         statuses = [one for one in statuses if one.address not in apart]
         limits = () if statuses else (*tls_troubles(silent), *_refusals(silent))
+        limits += tuple(_unfit_shapes(statuses))
         if len({one.cluster for one in statuses}) > 1:
             doubt = several_clusters(statuses)
             return RaftView((), Membership.UNKNOWN, reports(statuses), (doubt,), limits, apart)
@@ -248,6 +249,23 @@ def _addresses(status: NodeStatus) -> dict[str, str]:
 
 def _member(raft_id: str) -> str:
     return f"{MEMBERS}/{quote(raft_id, safe='')}"
+
+
+def _unfit_shapes(statuses: Sequence[HttpStatus]) -> Iterator[str]:
+    """What the nodes tell of that no handover is safe with, and what to do."""
+    if several := [one.address for one in statuses if one.groups > 1]:
+        yield (
+            f"There are several Raft groups on {', '.join(several)}. A handover moves the votes of "
+            "one group, and the others would lose their quorum when the old tasks end. Give each "
+            "group a service of its own, or replace the tasks one at a time without quorumshift."
+        )
+    # A witness that was removed may list itself for ever, so only a leader's list counts.
+    leaders = [one for one in statuses if one.report.leader == one.report.raft_id]
+    for address in sorted({at for one in leaders for at in one.witnesses}):
+        yield (
+            f"{address} is a witness: it votes without the data, and a handover counts on a copy "
+            "with every vote. Make it a full voter, or remove it from the Raft configuration."
+        )
 
 
 def _refusals(silent: Sequence[NoStatus]) -> tuple[str, ...]:

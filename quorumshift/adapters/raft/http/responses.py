@@ -19,7 +19,7 @@ from quorumshift.adapters.raft.statuses import NodeStatus, ip_address
 from quorumshift.domain.cluster.observation import RaftMember, Report, Standing
 from quorumshift.domain.errors import ChangeRefused, Transient
 
-ROLES = {"voter": Standing.VOTER, "learner": Standing.LEARNER}
+ROLES = {"voter": Standing.VOTER, "learner": Standing.LEARNER, "witness": Standing.VOTER}
 UNKNOWN_CALLS = (
     http.client.NOT_FOUND,
     http.client.METHOD_NOT_ALLOWED,
@@ -40,10 +40,14 @@ _NOT_YET = (http.client.TOO_EARLY, http.client.TOO_MANY_REQUESTS, http.client.SE
 class HttpStatus(NodeStatus):
     """``settled``: whether the configuration that it tells is committed, as far as it knows.
     ``confirmed``: whether a quorum has confirmed to this node, during the request, that it leads;
-    ``None``: the service does not tell."""
+    ``None``: the service does not tell.
+    ``groups``: of how many Raft groups the node is a member.
+    ``witnesses``: addresses of the members that vote without the data."""
 
     settled: bool = False
     confirmed: bool | None = None
+    groups: int = 1
+    witnesses: tuple[str, ...] = ()
 
 
 def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
@@ -74,7 +78,10 @@ def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
     settled = body.get("membersCommitted")
     if not isinstance(settled, bool):
         raise ValueError("`membersCommitted` is not true or false")
-    return HttpStatus(address, cluster, report, None if learns else members, settled, confirmed)
+    groups = _number(body, "groups") if "groups" in body else 1
+    witnesses = tuple(one["address"] for one in body["members"] if one["role"] == "witness")
+    listed = None if learns else members
+    return HttpStatus(address, cluster, report, listed, settled, confirmed, groups, witnesses)
 
 
 def _members(body: Mapping[str, Any]) -> tuple[RaftMember, ...]:

@@ -11,7 +11,10 @@ import pytest
 from awsstage.core.block import take_block
 from quorumshift.adapters.raft.http.control import HttpRaft
 from quorumshift.adapters.raft.security import Access, NodeCredentials
-from quorumshift.domain.cluster.observation import Membership, RaftView
+from quorumshift.domain.cluster.health import Decision, assess
+from quorumshift.domain.cluster.matching import combine
+from quorumshift.domain.cluster.observation import Colour, Membership, RaftView, Task
+from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused
 from tests.adapters.raft.http.cluster import PATIENCE, PORT, Answer, serve
 
@@ -121,3 +124,32 @@ def test_a_token_that_no_header_may_have_is_not_quoted(start: Start) -> None:
 def test_no_is_no_whatever_the_body(start: Start) -> None:
     with pytest.raises(ChangeRefused, match="which means never"):
         HttpRaft(PORT, timeout=PATIENCE).promote("9", [start(1, (409, None))])
+
+
+@pytest.mark.parametrize(
+    ("groups", "role", "decision", "said"),
+    [
+        (1, "voter", Decision.PROCEED, "3 of 3 voters are healthy"),
+        (2, "voter", Decision.ABORT, "There are several Raft groups on {last}. "),
+        (1, "witness", Decision.ABORT, "{last} is a witness: it votes without the data"),
+    ],
+)
+def test_several_groups_and_a_witness_are_refused(
+    start: Start, groups: int, role: str, decision: Decision, said: str
+) -> None:
+    members: list[dict[str, str]] = []
+    for number, more in enumerate(({}, {}, {"groups": groups}), 1):
+        address = start(number, status(number, "123", **more) | {"members": members})
+        members.append({"id": str(number), "address": address, "role": role if more else "voter"})
+    where = [one["address"] for one in members]
+    view = HttpRaft(PORT, timeout=PATIENCE).observe(where)
+    tasks = [Task(at, at, Colour.BLUE, ready=True) for at in where]
+    verdict = assess(combine(at=0, tasks=tasks, desired=3, view=view), Policy())
+    assert verdict.decision is decision
+    assert said.format(last=where[-1]) in verdict.sentence
+
+
+def test_a_witness_that_was_removed_is_in_nobodys_way(start: Start) -> None:
+    removed = status(4, "1234")
+    removed["members"][-1]["role"] = "witness"
+    assert confirmed(start, removed)[0].unworkable == ()
