@@ -190,8 +190,9 @@ def _judge_voters(
         return _judge_without_leader(voters, reading)
     reasons = []
     if len(voters) < policy.minimum_voters:
+        count = "1 voter" if len(voters) == 1 else f"{len(voters)} voters"
         reasons.append(
-            f"The cluster has {len(voters)} voters ({comma_list(n.address for n in voters)}), the "
+            f"The cluster has {count} ({comma_list(n.address for n in voters)}), the "
             f"policy requires at least {policy.minimum_voters}. Add voters, then start again."
         )
     tolerance = reading.tolerance(len(voters))

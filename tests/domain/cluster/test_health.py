@@ -21,6 +21,7 @@ from quorumshift.domain.cluster.policy import LimitedContract, Policy
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover.guard import termination_guard
 from tests.domain import cases
+from tests.domain.cluster_builder import cluster
 from tests.domain.strategies import NOW, fleet, observations, policies
 
 
@@ -274,3 +275,9 @@ class TestGuard:
     def test_without_nodes_it_is_not_safe(self) -> None:
         observation = replace(fleet(0, 0), membership=Membership.CONFIRMED)
         assert termination_guard(observation, Colour.BLUE, Policy()).decision is Decision.ABORT
+
+
+def test_one_voter_is_refused() -> None:
+    verdict = assess(cluster(blue=["b1"]), Policy())
+    assert verdict.decision is Decision.ABORT
+    assert verdict.sentence.startswith("The cluster has 1 voter (b1), the policy requires at least")
