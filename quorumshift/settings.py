@@ -94,6 +94,8 @@ class Settings:
     """Where a task can be asked to start its member again alone; 0: nowhere."""
     raft_grpc: bool = _described("raft.grpc", default=False)
     """Whether etcd is asked over gRPC."""
+    raft_max_learners: int = _described("raft.max_learners", 1)
+    """How many learners etcd takes."""
     raft_tls: str = _described("raft.tls", TLS_OFF)
     """How to connect to etcd."""
     raft_tls_name: str = _described("raft.tls_name", "")

@@ -211,6 +211,8 @@ def _check_access(configuration: Configuration, origin: Origin) -> None:
         origin.refuse("raft.snapshot_days", f'needs raft.dialect = "etcd": {why}')
     if raft.grpc and raft.dialect != "etcd":
         origin.refuse("raft.grpc", 'needs raft.dialect = "etcd": the others have no choice')
+    if raft.max_learners > 1 and raft.dialect != "etcd":
+        origin.refuse("raft.max_learners", 'needs raft.dialect = "etcd": it is an option of etcd')
     if raft.without and raft.dialect != "http":
         origin.refuse("raft.without", 'needs raft.dialect = "http": what the others can is known')
     if raft.dialect == "snaketron":

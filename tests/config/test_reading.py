@@ -271,6 +271,7 @@ def test_a_mistake_is_named_with_its_line(
         ('[raft]\nwithout = ["learners"]\n', 4, ['raft.without needs raft.dialect = "http"']),
         ('[raft]\ndialect = "http"\nwithout = ["removal"]\n', 5, ["old votes would stay for ever"]),
         ('[raft]\ndialect = "http"\nwithout = ["learners"]\n', 5, ["least 4 voters", "not 3"]),
+        ('[raft]\ndialect = "http"\nmax_learners = 2\n', 5, ["raft.max_learners needs raft.dia"]),
         ('[raft]\ndialect = "http"\ngrpc = true\n', 5, ['raft.grpc needs raft.dialect = "etcd"']),
         (
             COMPARED.replace("1", "FILL(green.u, 0)") + 'metrics = {t = "A B Sum", u = "C D Sum"}',

@@ -18,7 +18,9 @@ def _etcd(settings: Settings, _registry: NodeRegistry | None, access: Access | N
     from quorumshift.adapters.raft.etcd.control import EtcdRaft
 
     client = EtcdClient(settings.raft_port, access, grpc=settings.raft_grpc)
-    return EtcdRaft(client, peer_port=settings.raft_peer_port)
+    return EtcdRaft(
+        client, peer_port=settings.raft_peer_port, max_learners=settings.raft_max_learners
+    )
 
 
 def _http(settings: Settings, _registry: NodeRegistry | None, access: Access | None) -> RaftControl:

@@ -20,7 +20,6 @@ ETCD = Dialect(
     leadership_transfer=True,
     removal=True,
     joins_need_every_voter=True,
-    learners_in_all=1,  # only 3.6 and later can take more, and do not tell whether they do
 )
 
 HTTP = Dialect(

@@ -42,6 +42,8 @@ class Raft:
     """Where a task can be asked to start its member again alone (docs/recovery.md); 0: nowhere."""
     grpc: bool = key(False)
     """Whether etcd is asked over gRPC, and not through its JSON gateway."""
+    max_learners: int = key(1, least=1, most=99)
+    """What every member of etcd has as ``--max-learners``."""
     tls: str = key(TLS_OFF, **one_of(TLS))
     """How the functions connect to etcd."""
     tls_name: str = key("", pattern=r"|[A-Za-z0-9*.-]{1,253}", says="a host name, or empty")

@@ -225,7 +225,8 @@ class TestMembersOutsideTheService:
     def test_learners_in_every_place_are_a_doubt(self, addresses: str, who: str, them: str) -> None:
         assert self.seen(addresses, Standing.LEARNER, 1).unknown == (
             f"{who} outside the service, and this Raft takes no more than 1 at a time. So no task "
-            f"can get the vote of a lost one: remove {them} from the Raft configuration.",
+            f"can get the vote of a lost one: remove {them} from the Raft configuration, or see "
+            '"Which clusters fit" in docs/handover.md.',
         )
 
 

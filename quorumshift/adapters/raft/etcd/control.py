@@ -19,6 +19,7 @@ lost. After a lost reply we look at the cluster before we raise anything.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from quorumshift.adapters.raft.calls import url_host
 from quorumshift.adapters.raft.changes import Change, Changes
@@ -46,6 +47,7 @@ class EtcdRaft(Changes):
 
     ``client``: asks them. ``timeout``: seconds for one call to one node; :meth:`observe` takes at
     most two of them, however many nodes are silent. ``peer_port``: the same on every node.
+    ``max_learners``: how many learners they take, which no server tells (decision 0055).
     """
 
     dialect: Dialect = ETCD
@@ -56,7 +58,9 @@ class EtcdRaft(Changes):
         timeout: float = 1.0,
         *,
         peer_port: int = ETCD_PEER_PORT,
+        max_learners: int = 1,
     ) -> None:
+        self.dialect = replace(ETCD, learners_in_all=max_learners)
         self._nodes = EtcdNodes(client or EtcdClient(ETCD_PORT), timeout)
         self._peer_port = peer_port
 

@@ -28,7 +28,8 @@ _NOT_YET = {
     "not leader": f"Another node leads now. {LOOK_AGAIN}",
 }
 _NO = {
-    "too many learner": "Promote or remove the present learner first",
+    "too many learner": "Promote or remove the present learner first. If it is a read replica, "
+    "every member needs a higher --max-learners (docs/etcd.md)",
     "member not found": "The member list has changed. Look again, then plan anew",
     "already exist": "Another member is listed at that address, and is not the node there. Remove "
     "it first",

@@ -33,6 +33,11 @@ ROOT_USER = {"username": "root", "password": "not-a-secret"}
 """The tests' own."""
 
 
+def server_version() -> str:
+    """Of the server that is tested, such as ``3.5.1``."""
+    return subprocess.check_output([ETCD, "--version"], text=True).split()[2]
+
+
 class Authority:
     """Signs the certificates of one cluster and of its clients."""
 

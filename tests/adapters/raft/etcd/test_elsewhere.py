@@ -2,16 +2,27 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Callable, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
 
 from quorumshift.adapters.clock import SystemClock
+from quorumshift.adapters.raft.control import raft_control
+from quorumshift.adapters.raft.etcd.control import EtcdRaft
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import Transient
+from quorumshift.domain.handover.planned import TurnDecision
+from quorumshift.domain.rollout.rollout import Progress
 from quorumshift.ports import Roster
 from quorumshift.usecases.observer import Observer
-from tests.adapters.raft.bench import until
-from tests.adapters.raft.etcd.cluster import EtcdBench
+from tests.adapters.raft.bench import persist, until
+from tests.adapters.raft.etcd.cluster import EtcdBench, server_version
+from tests.adapters.raft.etcd.test_way_back import Service
+from tests.tasks.aws import SETTINGS
 
 
 class Tasks:
@@ -45,8 +56,42 @@ def test_a_learner_and_a_voter_elsewhere_stay_and_stop_every_change(etcd: EtcdBe
     assert told.startswith(
         f"{other} learns outside the service, and this Raft takes no more than 1"
     )
+    roomy = raft_control(replace(SETTINGS, raft_max_learners=2))
+    look = Observer(Tasks(etcd.voters), roomy, SystemClock(), Policy()).look
+    until(
+        etcd, "no doubt", lambda: ((now := look(None)).read_replicas, now.unknown) == ((other,), ())
+    )
 
     members = {one.address: one.raft_id for one in etcd.control.observe(etcd.voters).members}
     until(etcd, "its vote", lambda: tries(etcd.control.promote, members[other]))
     (told,) = observer.look(None).unknown
     assert told.startswith(f"{other} votes and answers, but is no task of the service")
+
+
+@pytest.mark.parametrize(("takes", "end"), [("2", Colour.GREEN), ("1", Colour.BLUE)])
+def test_a_read_replica_outlasts_a_handover(tmp_path: Path, takes: str, end: Colour) -> None:
+    """The description says two learners, rightly or not."""
+    if server_version().startswith("3.5."):
+        pytest.skip("--max-learners is new in 3.6: name such a server in QUORUMSHIFT_TEST_ETCD")
+    with contextlib.closing(EtcdBench(tmp_path, secured=True, max_learners=takes)) as etcd:
+        etcd.wait_ready()
+        raft = etcd.control = EtcdRaft(etcd.client, max_learners=2)
+        replica, *green = (etcd.spare(number) for number in range(4))
+        persist(etcd, lambda: raft.admit(replica, etcd.voters))
+        etcd.boot(replica)
+        until(etcd, "its answer", lambda: replica in raft.observe(etcd.addresses()).reports)
+        service = Service(etcd, etcd.voters, green, Progress.RUNNING)
+        planned = service.run(Colour.GREEN)
+
+        assert (planned.decision, planned.goal) == (TurnDecision.DONE, end)
+        voters = green if end is Colour.GREEN else etcd.voters
+        assert service.voters() == set(voters)
+        assert any("--max-learners" in one for one in service.reasons) == (end is Colour.BLUE)
+        assert service.handover.look("d-1").cluster.read_replicas == (replica,)
+        assert etcd.write("key", "value", voters[0])
+        read = {"key": "a2V5", "serializable": True}  # "key"
+        until(
+            etcd,
+            "its copy",
+            lambda: "kvs" in etcd.client.post(replica, "/v3/kv/range", read, 30).body,
+        )

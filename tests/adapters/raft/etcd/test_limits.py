@@ -6,7 +6,6 @@ import base64
 import contextlib
 import json
 import socket
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -35,7 +34,7 @@ from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift_rehearsal.database.authority import certificate
 from tests.adapters.raft.bench import until
-from tests.adapters.raft.etcd.cluster import CLIENT, ETCD, ROOT_USER, EtcdBench
+from tests.adapters.raft.etcd.cluster import CLIENT, ROOT_USER, EtcdBench, server_version
 from tests.adapters.raft.etcd.strangers import answer, listening, request
 
 POLICY = Policy(tolerance=0, minimum_voters=1)
@@ -129,7 +128,7 @@ def test_a_listener_that_speaks_tls_alone_is_called_that(tmp_path: Path) -> None
 @pytest.mark.parametrize("grpc", [False, True])
 def test_a_real_server_is_judged_by_the_version_that_it_tells(tmp_path: Path, grpc: bool) -> None:
     """``make etcds`` runs this against 3.4 too."""
-    version = subprocess.check_output([ETCD, "--version"], text=True).split()[2]
+    version = server_version()
     with one_etcd(tmp_path / "etcd") as bench:
         until(bench, "a write", lambda: bench.write("ready", "yes", bench.voters[0]))
         view = EtcdRaft(EtcdClient(CLIENT, grpc=grpc), timeout=30).observe(bench.voters)
