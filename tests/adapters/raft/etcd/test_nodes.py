@@ -28,7 +28,7 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused, InvalidConfiguration, Transient
 from quorumshift.settings import Settings
-from tests.adapters.raft.bench import ids, until
+from tests.adapters.raft.bench import ids, leader, persist, until
 from tests.adapters.raft.etcd.cluster import EtcdBench
 from tests.adapters.raft.etcd.strangers import answer, listening, request
 from tests.tasks.aws import SETTINGS
@@ -178,6 +178,17 @@ def test_a_frozen_voter_is_not_heard_and_does_not_keep_us_from_the_others(etcd: 
     assert ids(view) == members
     with pytest.raises(ChangeRefused, match="not found"):
         etcd.control.promote("77", etcd.voters)  # the frozen one is asked first
+
+
+def test_etcd_lets_a_living_voter_go_beside_a_frozen_one(etcd: EtcdBench) -> None:
+    """That costs the quorum. So its yes proves nothing, and the planner must count by itself."""
+    raft = EtcdRaft(timeout=30)
+    persist(etcd, lambda: raft.admit(etcd.spare(0), etcd.voters))  # the connections are old enough
+    view = raft.observe(etcd.voters)
+    frozen, living, last = sorted(etcd.voters, key=lambda one: one == leader(view))
+    etcd.freeze(frozen)
+    persist(etcd, lambda: raft.remove(ids(view)[living], [last]))
+    assert not etcd.write("key", "value", last)
 
 
 def test_two_clusters_are_not_taken_for_one(tmp_path: Path) -> None:
