@@ -7,7 +7,8 @@ How its server changes members (``server/etcdserver/server.go``, and seen on 3.5
   off counts as connected. So etcd's yes does not prove that a change is safe; the planner's own
   rule for the tolerance does. A dead voter is removed at once, a living one only if enough others
   are connected. We believe the first node that refuses: asking the others until one agrees would go
-  around a safety rule.
+  around a safety rule. Newer servers admit beside a dead voter if enough others are connected
+  (docs/etcd.md); the path that the older ones need fits them too.
 - Only the leader can move leadership. It drops proposals until the move is done or an election
   timeout has passed, so we do not move it to a node that does not answer.
 

@@ -4,7 +4,7 @@ How etcd's server behaves, and what this adapter makes of it:
 
 - ``raftIndex`` is the index that a node knows to be *committed*, not the end of its log.
   ``raftTerm`` is the term of the last entry that it has *applied*; the header has the same value.
-- A learner answers its status, its own member list and serializable reads, and refuses the rest.
+- A learner answers its status and serializable reads, and refuses the rest.
 - ``linearizable`` in a request for the member list is new in 3.5. Older versions answer from
   memory, which confirms nothing, so this adapter cannot work with such a cluster.
 - With authentication on, before 3.5.28 everybody may read the member list and the status. Every

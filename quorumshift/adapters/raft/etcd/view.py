@@ -21,7 +21,8 @@ from quorumshift.domain.cluster.observation import RaftMember, Report, Standing
 OLDEST = (3, 5)
 """The first version that confirms a member list by a quorum: ``linearizable`` is new in it."""
 _NO_LEADER = "etcdserver: no leader"
-_ALARM = re.compile(r"memberID:(\d+) alarm:(\w+)")
+_ALARM = re.compile(r"memberID:(\d+) +alarm:(\w+)")
+"""The protobuf library of 3.7 writes one space or two, by a hash of the binary."""
 _REMEDIES = {
     "NOSPACE": "its space is used up; compact and defragment, then `etcdctl alarm disarm`",
     "CORRUPT": "its data differ from the others'; replace that member, then `etcdctl alarm disarm`",

@@ -1,0 +1,57 @@
+"""Answers that differ between versions of etcd. Each case says where it is from."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorumshift.adapters.raft.etcd.responses import is_done
+from quorumshift.adapters.raft.etcd.view import read_status
+from quorumshift.adapters.raft.json_http import JsonResponse
+from quorumshift.domain.errors import ChangeRefused, Transient
+
+VOTES = "can only promote a learner member"
+BEHIND = f"{VOTES} which is in sync with leader"
+UNSTARTED = "re-configuration failed due to not enough started members"
+LEARNS = "etcdserver: rpc not supported for learner"
+
+
+@pytest.mark.parametrize(
+    ("status", "text", "error", "advice"),
+    [
+        pytest.param(412, BEHIND, Transient, "catching up", id="seen: 3.4.23"),
+        pytest.param(400, BEHIND, Transient, "catching up", id="seen: 3.5.1, 3.6.14, 3.7.1"),
+        pytest.param(500, UNSTARTED, Transient, "never started", id="seen: 3.5.1"),
+        pytest.param(400, "Peer URLs already exists", ChangeRefused, "listed", id="seen: 3.6.14"),
+        pytest.param(400, "member ID already exist", ChangeRefused, "listed", id="seen: 3.7.1"),
+    ],
+)
+def test_the_text_tells_no_from_not_yet(
+    status: int, text: str, error: type[Exception], advice: str
+) -> None:
+    with pytest.raises(error, match=advice):
+        is_done("change", (VOTES,), "a", JsonResponse(status, {"message": f"etcdserver: {text}"}))
+
+
+@pytest.mark.parametrize(
+    ("status", "text"),
+    [
+        pytest.param(503, LEARNS, id="seen: 3.5.1, 3.5.30"),
+        pytest.param(400, LEARNS, id="seen: 3.6.14, 3.7.1"),
+        pytest.param(500, "context deadline exceeded", id="seen: 3.5.1, a write without a quorum"),
+    ],
+)
+def test_a_node_that_cannot_tell_has_not_refused(status: int, text: str) -> None:
+    assert not is_done("change", (), "a", JsonResponse(status, {"message": text}))
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        pytest.param("memberID:7 alarm:NOSPACE ", id="seen: 3.5.1, 3.5.30, 3.6.14"),
+        pytest.param("memberID:7 alarm:NOSPACE", id="seen: 3.7.1"),
+        pytest.param("memberID:7  alarm:NOSPACE", id="only read in the source: 3.7.1"),
+    ],
+)
+def test_an_alarm_has_its_remedy(text: str) -> None:
+    status = read_status("a", {"header": {"member_id": "7"}, "errors": [text]}, None)
+    assert "compact and defragment" in status.report.alarms[0]
