@@ -15,6 +15,12 @@ from quorumshift.domain.handover.steps import Step, StepKind
 from tests.domain.strategies import fleet
 
 
+def test_only_tasks_are_remembered() -> None:
+    blind = replace(fleet(3, 3), membership=Membership.UNKNOWN)
+    gone = Step(StepKind.REMOVE, "b4", "4", None, "")
+    assert updated_memory(blind, None, gone, "", Policy()).voted == ()
+
+
 def locked_blindly(seen: ClusterObservation, lost: str = "", step: Step | None = None) -> set[str]:
     """Who is locked when no node answers after this look and this step, and a task is lost."""
     nodes = tuple(
