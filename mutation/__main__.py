@@ -16,6 +16,7 @@ from pathlib import Path
 from mutation import run, traces
 from mutation.places import CACHE, MUTATED
 from mutation.run import Outcome
+from mutation.since import is_new
 from mutation.sites import Mutant
 from mutation.survivors import compare, explained
 
@@ -34,7 +35,11 @@ def main() -> int:
     choice = run.Choice(traces.measure([file.resolve() for file in options.tests]))
     before: dict[str, list[str]] = json.loads(LAST.read_text()) if LAST.exists() else {}
 
+    known = explained()
+
     def wanted(mutant: Mutant) -> bool:
+        if options.since:
+            return (mutant.path, mutant.id) in known or is_new(mutant, options.since)
         return not options.again or mutant.id in before.get(mutant.path, ())
 
     outcomes: list[Outcome] = []
@@ -46,7 +51,7 @@ def main() -> int:
     wrong = compare(outcomes, files, whole=not options.only)
     print(*wrong, sep="\n")
     print(_table(outcomes))
-    few = not options.again and _killed(outcomes) < GOAL
+    few = not (options.again or options.since) and _killed(outcomes) < GOAL
     if few:
         print(f"Fewer than {GOAL:g} % were killed.", file=sys.stderr)
     return 1 if wrong or few else 0
@@ -86,7 +91,9 @@ def _options() -> argparse.Namespace:
     parser.add_argument(
         "--tests", nargs="+", type=Path, default=[], metavar="FILE", help="only these test files"
     )
-    parser.add_argument("--again", action="store_true", help="only what survived the last time")
+    some = parser.add_mutually_exclusive_group()
+    some.add_argument("--since", metavar="COMMIT", help="only changed code, and what is explained")
+    some.add_argument("--again", action="store_true", help="only what survived the last time")
     parser.add_argument("--jobs", type=int, default=1, help="processes at a time (default 1)")
     return parser.parse_args()
 
