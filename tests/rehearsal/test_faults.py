@@ -12,8 +12,9 @@ from quorumshift.domain.handover.steps import StepKind
 from quorumshift_rehearsal.faults.matrix import all_faults, expected, handover_steps
 from quorumshift_rehearsal.faults.moments import Moment, Phase, read_moment
 from quorumshift_rehearsal.faults.table import FAULTS, Deed, Fault, parse_fault, table
+from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.result import Outcome
-from quorumshift_rehearsal.samples import ROOT
+from quorumshift_rehearsal.samples import ETCD, ROOT
 
 PAGE = ROOT / "docs" / "rehearsal.md"
 
@@ -164,3 +165,15 @@ def test_the_help_names_every_fault_and_its_moment() -> None:
     assert "\n  kill-green             during     a green task dies" in text
     assert max(map(len, text.splitlines())) < 80
     assert "%" not in text  # argparse would read it as a format
+
+
+@pytest.mark.parametrize(
+    ("fault", "engine", "minutes"),
+    [("stop@handed-over", "ecs", 5), ("stop@after", "ecs", None), ("stop@handed-over", None, None)],
+)
+def test_ecs_keeps_blue_for_a_fault_after_the_handover(
+    fault: str, engine: str | None, minutes: int | None
+) -> None:
+    """It ended blue at once: the alarm came too late, and the stop broke the rehearsal."""
+    options = Options(3, 1, 50, 60, parse_fault(fault), ETCD.configuration, engine=engine)
+    assert options.overrides.get("deployment.bake_minutes") == minutes

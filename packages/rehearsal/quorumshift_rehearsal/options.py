@@ -15,10 +15,11 @@ from awsstage.core.preflight import CannotStart
 from quorumshift.config import Configuration, OwnCheck, load, override
 from quorumshift.domain.data import to_json
 from quorumshift.domain.description.checks import function_name
-from quorumshift.domain.description.choices import TLS_OFF
+from quorumshift.domain.description.choices import ECS, TLS_OFF
 from quorumshift.domain.rollout.checks.metrics import BALANCER, parse_metric
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT, SCHEDULED, VERSION_2, Way
+from quorumshift_rehearsal.faults.moments import Moment, Phase
 from quorumshift_rehearsal.faults.table import INTERRUPTS, Deed, Fault
 from quorumshift_rehearsal.greenfield import greenfield, in_the_clear
 from quorumshift_rehearsal.samples import (
@@ -32,6 +33,8 @@ from quorumshift_rehearsal.samples import (
 from quorumshift_rehearsal.service.node import EXTENDED, LEGACY
 
 _NEED_ETCD = (Deed.MOVE_LEADER, Deed.LOSE_QUORUM)
+_BAKE_MINUTES = 5
+"""For a fault after the handover: without a bake time, ECS leaves no such moment."""
 _FOUNDERS = "CLUSTER_SIZE"
 _DATA = "/kv"
 """The path of every sample's data."""
@@ -138,9 +141,11 @@ class Options:
             else ""
         )
 
-    def _deployment(self, plain: Configuration) -> dict[str, str]:
+    def _deployment(self, plain: Configuration) -> dict[str, str | int]:
         """What the command line says of ``[deployment]`` otherwise than the file."""
-        said = {"engine": self.engine, "config": self.strategy}
+        said: dict[str, str | int | None] = {"engine": self.engine, "config": self.strategy}
+        if self.fault and self.fault.moment == Moment(Phase.HANDED_OVER) and self._engine == ECS:
+            said["bake_minutes"] = plain.deployment.bake_minutes or _BAKE_MINUTES
         return {
             key: value
             for key, value in said.items()
