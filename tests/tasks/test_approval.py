@@ -10,6 +10,7 @@ import pytest
 from quorumshift.adapters.aws.account import Account
 from quorumshift.cli.main import main
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.messages.notice import handover_approval_wanted
 from quorumshift.domain.rollout.approval import (
     HANDOVER,
     TRAFFIC,
@@ -81,7 +82,7 @@ def test_nobody_is_asked_about_a_version_that_does_not_answer(
     after_allow_test_traffic.handler(EVENT, None)
     assert aws.answers == [("hook-1", "Failed")]
     assert aws.messages == []
-    with pytest.raises(InvalidRequest, match="does not wait for an approval"):
+    with pytest.raises(InvalidRequest, match="does not wait for an approval; "):
         approving.decide(DEPLOYMENT, approved=True, who="ada")
 
 
@@ -181,3 +182,8 @@ def test_the_command_starts_what_the_hook_would_have_started(
     after_allow_traffic.handler(LAST, None)
     by_the_command, by_the_hook = started
     assert by_the_command == by_the_hook
+
+
+@pytest.mark.parametrize(("final", "end"), [(False, "rolled back.\n"), (True, "be undone.\n")])
+def test_who_approves_the_handover_reads_whether_it_is_final(final: bool, end: str) -> None:
+    assert end in handover_approval_wanted("shop", DEPLOYMENT, "", final=final).message

@@ -22,15 +22,16 @@ def pace(woken: dict[str, Any]) -> Pace:
 
 
 @pytest.mark.parametrize(
-    ("woken", "waited", "early"),
+    ("after", "waited", "early"),
     [
-        (woken_after(7.4), 7, 1),
-        (woken_after(-2), 0, 1),
-        (woken_after(31), 30, 0),
-        ({"Error": "States.Timeout", "Cause": None}, 30, 0),
+        (7.4, 7, 1),
+        (-2, 0, 1),
+        (31, 30, 0),
+        (None, 30, 0),
     ],
 )
-def test_a_wait_counts_as_long_as_it_lasted(woken: dict[str, Any], waited: int, early: int) -> None:
+def test_a_wait_counts_as_long_as_it_lasted(after: float | None, waited: int, early: int) -> None:
+    woken = {"Error": "States.Timeout", "Cause": None} if after is None else woken_after(after)
     counted = pace(woken).counted(BEGINNING, 0)
     assert (counted.waited, counted.early) == (waited, early)
     assert pace(woken).counted(BEGINNING, 2).waited == waited + 60, "after two failed looks"

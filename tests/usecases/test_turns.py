@@ -13,7 +13,7 @@ from quorumshift.domain.cluster.observation import Colour, Task, quorum
 from quorumshift.domain.cluster.policy import Dialect, Policy
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
-from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_turn
 from quorumshift.domain.rollout.event_budget import BRISK_TURNS, least_pause
 from quorumshift.domain.rollout.rollout import Progress
@@ -273,6 +273,16 @@ def test_no_pause_follows_a_step_that_was_waited_for_unless_it_is_refused() -> N
     assert (step.decision, step.settle_seconds) == (TurnDecision.STEP, 0)
     again = next_turn(look, Colour.GREEN, step, StepResult("no"), dialect, POLICY)
     assert (again.decision, again.settle_seconds) == (TurnDecision.STEP, 3)
+
+
+def test_a_task_is_ended_by_its_id(monkeypatch: pytest.MonkeyPatch) -> None:
+    service, ended = MemoryService(), []
+    monkeypatch.setattr(service, "end_task", lambda task, _: ended.append(task))
+    look = machine(service).look(DEPLOYMENT)
+    planned = next_turn(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
+    end = Step(StepKind.END, "b1", "1", "arn:task/cluster/0a1b", "")
+    machine(service).act(replace(planned, plan=replace(planned.plan, step=end)), look, DEPLOYMENT)
+    assert ended == ["0a1b"]
 
 
 def test_it_rests_if_the_policy_requires_it_and_then_goes_on() -> None:

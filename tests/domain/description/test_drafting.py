@@ -135,6 +135,15 @@ def test_what_stands_in_the_way_of_an_adoption_is_said(tmp_path: Path) -> None:
     assert not read(draft_of(shared), tmp_path).adopt.blue_target_group
 
 
+def test_a_draft_takes_as_much_as_was_seen(tmp_path: Path) -> None:
+    assert replace(OF_ECS, test=None, production=None).shifts_by_ecs
+    assert "\nblue_target_group" not in draft_of(replace(RUNS, groups=RUNS.groups[:1]))
+    roles = tuple(f"arn:aws:iam::123456789012:role/{name}" for name in "abcdefgh")
+    seen = replace(OF_ECS, hook_roles=frozenset(("smoke", role) for role in roles))
+    found = read(draft_of(seen), tmp_path)
+    assert (found.adopt.hook_roles, found.raft.admin_api) == (roles, None)
+
+
 def test_a_health_check_on_another_port_leaves_the_trial_to_say() -> None:
     seen = replace(RUNS, health_port=8001)
     assert "health_port = 8001" in draft_of(seen)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+import pytest
+
 from quorumshift.domain.doctor import Fact, Facts, diagnose
 from quorumshift.domain.doctor.deployment import deployment
 from quorumshift.domain.doctor.stage import NOT_YET
@@ -25,6 +27,10 @@ def by_ecs() -> dict[str, Case]:
             group(hooks=hooks, alarms_off=True) | {"alarms": Fact({"slow": "ALARM", "ill": "OK"})},
             deployment=ecs,
         ),
+        "by ECS, stripped of rules and of our hooks": case(
+            group(production=frozenset(), test=frozenset(), hook_roles=frozenset({("a", "arn")})),
+            deployment=ecs,
+        ),
         "about to move to ECS": case({}, deployment={**ecs, "moved_from_codedeploy": True}),
     }
 
@@ -43,7 +49,28 @@ def adopted_from_ecs() -> dict[str, Case]:
         "adopted, tests on another listener": adopted(group(test=frozenset({"arn:other"}))),
         "adopted, with a hook of its own": adopted(guarded, hook_roles=("arn:its",)),
         "adopted, the role of its hook is not named": adopted(guarded),
+        "adopted, one of two roles is named": adopted(
+            group(hooks=EXPECTED.asked, hook_roles=roles | {("more", "arn:more")}),
+            hook_roles=("arn:its",),
+        ),
+        "adopted, the test rule is gone": adopted(group(hooks=EXPECTED.asked, test=frozenset())),
     }
+
+
+@pytest.mark.parametrize(
+    ("deploys", "service", "of_ecs", "by_rule"),
+    [
+        ({}, True, False, False),
+        ({"engine": "ecs"}, False, False, True),
+        ({"engine": "ecs"}, True, True, True),
+        ({"engine": "ecs", "moved_from_codedeploy": True}, True, False, False),
+    ],
+)
+def test_rules_move_the_traffic_of_a_service_that_was_always_of_ecs(
+    deploys: dict[str, Any], service: bool, of_ecs: bool, by_rule: bool
+) -> None:
+    expected, _ = case({}, deployment=deploys, adopt={"service": service})
+    assert (expected.configuration.adopted_from_ecs, expected.by_rule) == (of_ecs, by_rule)
 
 
 def test_an_adopted_service_of_ecs_is_no_sign_of_our_stack() -> None:

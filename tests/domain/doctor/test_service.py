@@ -34,6 +34,10 @@ def test_the_service_must_be_as_configured_unless_it_is_adopted() -> None:
         "adopted, with the wrong engine": case(
             spoilt.service(controller="ECS"), adopt={"service": True}
         ),
+        "of ECS, with the wrong engine": case(spoilt.service(controller="ECS")),
+        "adopted, of neither engine": case(
+            spoilt.service(controller="EXTERNAL"), adopt={"service": True}
+        ),
         "by ECS": case(spoilt.service(controller="ECS"), deployment=ecs),
         "by ECS, before the second stack": case(half, deployment=ecs),
         "by CodeDeploy, before the second stack": case(half),

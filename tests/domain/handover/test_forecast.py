@@ -15,7 +15,14 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour, S
 from quorumshift.domain.cluster.policy import Dialect, Policy
 from quorumshift.domain.cluster.reading import read
 from quorumshift.domain.data import from_json
-from quorumshift.domain.handover.forecast import Objective, Outlook, TaskLoss, forecast, reached
+from quorumshift.domain.handover.forecast import (
+    Objective,
+    Outlook,
+    TaskLoss,
+    caught_up,
+    forecast,
+    reached,
+)
 from quorumshift.domain.handover.path import present_row
 from quorumshift.domain.handover.planned import Planned, TurnDecision
 from quorumshift.domain.handover.prospect import Prospect, look_ahead
@@ -27,6 +34,7 @@ from tests.domain.handover import lessons
 from tests.domain.handover.sketch import Sketch
 from tests.domain.strategies import (
     ETCD,
+    NEITHER,
     TERM,
     dialects,
     fleet,
@@ -345,3 +353,20 @@ def test_a_lost_voter_is_no_silent_one_for_which_the_tolerance_is_given_up() -> 
     course = Objective(Colour.BLUE, ETCD, Policy(tolerance=2))
     (losses,) = forecast(seen, ahead(seen).plan.path[:1], course)
     assert losses[-1] == TaskLoss("g1", Standing.VOTER, 0, False, Outlook.STUCK)
+
+
+def test_a_new_voter_catches_up_and_a_leader_that_was_ended_is_silent() -> None:
+    seen, objective = fleet(5, 5), Objective(Colour.GREEN, NEITHER, Policy())
+    rows = {row.step.kind: row for row in objective.plan(seen).path if row.step}
+    admitted, ended = rows[StepKind.ADMIT], rows[StepKind.END]
+    assert (len(admitted.unhealthy), caught_up(admitted).unhealthy) == (1, ())
+    assert caught_up(ended).unhealthy == ("b1",)
+    then = reached(seen, ended, objective)
+    assert [one.address for one in then.voters if one.report is None] == ["b1"]
+
+
+@pytest.mark.parametrize("dialect", [ETCD, NEITHER], ids=["learners", "none"])
+def test_only_without_learners_an_admission_gives_a_vote(dialect: Dialect) -> None:
+    found = Objective(Colour.GREEN, dialect, Policy()).plan(fleet(5, 5))
+    admits = next(row.step for row in found.path if row.step and row.step.kind is StepKind.ADMIT)
+    assert replace(found, step=admits).admits_voter is (dialect is NEITHER)

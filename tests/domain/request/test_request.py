@@ -188,3 +188,8 @@ def test_with_ecs_the_traffic_must_move_in_a_way_that_it_knows_and_before_the_de
     for config, says in (("canary:10%/5m", "it takes 5 minutes"), ("Ours", "ECS has no such")):
         with pytest.raises(InvalidRequest, match=f"^deploymentConfig: '{config}' .*; {says}"):
             read(config)
+
+
+def test_a_pause_that_does_not_exist_is_refused() -> None:
+    with pytest.raises(InvalidRequest, match=r"^approval: .*before-lunch.*before-handover"):
+        parse_request({"approval": ["before-lunch"]}, "CodeDeployDefault.ECSAllAtOnce")

@@ -218,7 +218,7 @@ def test_an_ended_rollout_is_explained_by_what_ended_it() -> None:
     room = make_room("two", "ada", "image v2")
     for look, error, says in (
         (ended(EndedBy.CHECK, checks=(said_no,)), "CheckFailed", "RuntimeError: boom"),
-        (ended(EndedBy.CHECK, checks=(asked,)), "NotApproved", "nobody approved"),
+        (ended(EndedBy.CHECK, checks=(asked,)), "NotApproved", "never got the new version"),
         (ended(EndedBy.CHECK, checks=(asked, rejected)), "Rejected", "rejected by ada: too red"),
         (ended(EndedBy.REQUEST, checks=(asked,)), "StoppedByRequest", "somebody stopped"),
         (ended(EndedBy.ALARM, alarms=(ringing,)), "AlarmRang", "2 datapoints over 1.0"),
