@@ -256,7 +256,7 @@ def _cluster(document: Document) -> Iterator[Finding]:
 def _meaning(meaning: Document) -> Iterator[Finding]:
     if meaning.get("error"):
         advice = f". {meaning['advice']}" if meaning.get("advice") else ""
-        text = f"{meaning['error']}: {meaning.get('cause')}{advice}"
+        text = f"{meaning['error']}: {str(meaning.get('cause')).removesuffix('.')}{advice}"
         yield Finding("error", "meaning", text, dict(meaning))
 
 

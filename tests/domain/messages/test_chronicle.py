@@ -56,6 +56,11 @@ def test_news_of_a_deployment_are_in_the_chapter_of_its_stage() -> None:
     assert chapters["VerifyRollback"] == "Raft cluster after"
 
 
+def test_a_cause_that_is_a_sentence_gets_no_second_full_stop() -> None:
+    meaning = {"decision": "danger", "error": "Ill", "cause": "b1 is silent.", "advice": "Look."}
+    assert [one.text for one in poll(meaning=meaning)] == ["Ill: b1 is silent. Look."]
+
+
 def test_what_goes_wrong_is_told() -> None:
     alarm = {"name": "slow", "ringing": True, "reason": "too slow"}
     failure = {"task": "arn:aws:ecs:r:1:task/c/77", "reason": "exited", "exitCode": 3}
