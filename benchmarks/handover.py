@@ -20,7 +20,7 @@ PACE = 1.0
 """The same while it does: AWS's own."""
 MOST_STALL_MS = 150.0
 MOST_OF_A_KILL = 0.1
-MOST_OF_THE_SCRIPT = 1.5
+MOST_OF_THE_SCRIPT = 1.1
 
 
 @dataclass(frozen=True, slots=True)

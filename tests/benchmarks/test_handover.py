@@ -116,7 +116,7 @@ def measured(*repetitions: Repetition, failed: int = 0, lost: int = 0) -> Measur
 GOOD = (
     repetition(Arm.PRODUCT, 15.0, 20.0),
     repetition(Arm.PRODUCT, 14.0, 30.0),
-    repetition(Arm.BARE, 12.0, 15.0),
+    repetition(Arm.BARE, 13.5, 15.0),
     repetition(Arm.KILL, 2.0, 1500.0),
 )
 
@@ -124,7 +124,7 @@ GOOD = (
 def test_what_was_reached_is_not_missed_and_is_told() -> None:
     section = report(measured(*GOOD), "a command")
     assert section.missed == ()
-    for told in ("2 / 1 / 0 / 1", "20.0 / 25.0 / 30.0", "0.020, 0.017", "1.208", "0 of 4,000"):
+    for told in ("2 / 1 / 0 / 1", "20.0 / 25.0 / 30.0", "0.020, 0.017", "1.074", "0 of 4,000"):
         assert told in section.text, told
 
 
@@ -135,7 +135,7 @@ def test_what_was_reached_is_not_missed_and_is_told() -> None:
         (measured(*GOOD, lost=3), "3 acknowledged writes were lost"),
         (measured(*GOOD, repetition(Arm.PRODUCT, 15, 151)), "stalled 151 ms"),
         (measured(*GOOD[:3], repetition(Arm.KILL, 2, 299)), "0.100 of a killed leader's"),
-        (measured(*GOOD[:1], repetition(Arm.BARE, 9.9, 9), GOOD[3]), "1.515 times as long"),
+        (measured(*GOOD[:1], repetition(Arm.BARE, 13.5, 9), GOOD[3]), "1.111 times as long"),
         (measured(*GOOD, repetition(Arm.PRODUCT, 90, 0, "FAILED: why")), "1 repetitions had"),
         (measured(*GOOD, replace(GOOD[0], without_quorum=0.1)), "the quorum was lost in a hand"),
     ],
