@@ -157,6 +157,14 @@ def test_no_stop_of_ours_ends_a_vote_that_a_lost_task_has_made_needed(who: str) 
     assert ran.wrong == ()
 
 
+@pytest.mark.parametrize("after", ["promote", "remove"])
+def test_the_way_back_ends_no_voter_when_a_person_has_taken_the_place_of_a_lock(after: str) -> None:
+    """The person protects a green task that does not vote, and then stops the deployment."""
+    second = [call.at - BEGAN for call in plain().calls if call.operation == after][1]
+    ran = run(read(f"protect@64+3000#5 stop:deployment@{second + 0.3:.1f}"))
+    assert (ran.ends["deploy/one"], ran.wrong) == ("RolledBack", ())
+
+
 @pytest.mark.parametrize("api", ["lambda", "codedeploy"])
 def test_a_lost_lock_is_replaced_as_soon_as_the_handover_can_look(api: str) -> None:
     ran = run(lost_while_out(api, last_call("remove", 3)))

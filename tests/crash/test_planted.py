@@ -164,7 +164,7 @@ def locks_last_two_hours(patch: Patch) -> None:
 
 def the_way_back_unlocks_voters(patch: Patch) -> None:
     """2.3: a voter of green ends because its lock is given back."""
-    patch.setattr("quorumshift.domain.handover.search.space.ENDED_VOTER", 0)
+    patch.setattr("quorumshift.domain.handover.search.space.Space._may_release", lambda *_: True)
     patch.setattr(VoteLocks, "lock_all", lambda self, seen: None)
 
 

@@ -97,7 +97,7 @@ class Puzzle:
                 yield state._replace(locked=state.locked | {node})
         for node in state.locked:
             after = state._replace(locked=state.locked - {node})
-            if self.missing(after) <= self.missing(state):
+            if self.missing(after) <= self.missing(state) and not self.ends_too_many(node, after):
                 yield after
         if self.missing(state) > self.unlockable(state):
             return
@@ -118,6 +118,14 @@ class Puzzle:
                 and (useful or state.leader not in self.fully_capable)
             ):
                 yield state._replace(leader=node)
+
+    def ends_too_many(self, node: str, after: State) -> bool:
+        """Whether the node ends without its lock, though the policy needs its vote."""
+        if not self.has_transfer and after.voters ^ self.goal == {node} == {after.leader}:
+            return False
+        stay = len(after.voters & self.fit & (self.goal | after.locked))
+        few = stay < self.minimum or stay - self.need(after) < self.tolerance
+        return few and self.ending and node in after.voters & self.fit - self.goal
 
     def middle(self, state: State, after: State) -> tuple[Puzzle, State] | None:
         """The moment between two states at which a node votes and is of no use, if there is one."""
@@ -157,29 +165,26 @@ class Puzzle:
     def price(self, state: State, after: State) -> Cost:
         """What the operation costs that leads from one state to the other, the most important part
         first."""
-        price = dict.fromkeys(range(11 + LEVELS), 0)
+        price = dict.fromkeys(range(10 + LEVELS), 0)
         price[0] = int(self.missing(state) > 0)
-        price[10 + LEVELS] = 1
+        price[9 + LEVELS] = 1
         if state.voters != after.voters:
-            price[2] = int(self.mixed(after))
-            price[3 + min(LEVELS - 1, self.spare(after) - self.weakest)] = 1
-            price[3 + LEVELS] = int(any(node.startswith("n") for node in state.voters))
-            price[5 + LEVELS] = int(self.may_vanish(state, state.leader[0]))
-            price[6 + LEVELS] = int(state.leader in self.goal)
+            price[1] = int(self.mixed(after))
+            price[2 + min(LEVELS - 1, self.spare(after) - self.weakest)] = 1
+            price[2 + LEVELS] = int(any(node.startswith("n") for node in state.voters))
+            price[4 + LEVELS] = int(self.may_vanish(state, state.leader[0]))
+            price[5 + LEVELS] = int(state.leader in self.goal)
         if middle := self.middle(state, after):
             weaker, then = middle
-            price[3 + min(LEVELS - 1, weaker.spare(then) - self.weakest)] += 1
+            price[2 + min(LEVELS - 1, weaker.spare(then) - self.weakest)] += 1
         if state.leader != after.leader:
-            price[4 + LEVELS] = 1
-            price[7 + LEVELS] = LEVELS - self.spare(state)
+            price[3 + LEVELS] = 1
+            price[6 + LEVELS] = LEVELS - self.spare(state)
         if state.locked == after.locked:
-            price[9 + LEVELS] = int(state.leader not in state.locked)
+            price[8 + LEVELS] = int(state.leader not in state.locked)
         for node in (state.locked - after.locked) & state.voters & self.fit - self.goal:
             if node in after.voters:
-                price[8 + LEVELS] = LEVELS - self.spare(state)
-                left = len(state.voters & self.fit - {node})
-                too_few = self.spare(state) - 1 < self.tolerance or left < self.minimum
-                price[1] = int(self.ending and too_few)
+                price[7 + LEVELS] = LEVELS - self.spare(state)
         return tuple(price.values())
 
 
@@ -196,7 +201,7 @@ def solve(puzzle: Puzzle, start: State) -> tuple[int, Cost] | None:
 def cost_of(puzzle: Puzzle, weakest: int, rows: tuple[PathRow, ...]) -> Cost:
     """What a planned path costs. Raises ``AssertionError`` if one of its steps is not allowed."""
     puzzle = replace(puzzle, weakest=weakest)
-    total: Cost = (0,) * (11 + LEVELS)
+    total: Cost = (0,) * (10 + LEVELS)
     states = list(_states(rows))
     assert puzzle.solved(states[-1]), "the path does not end at the goal"
     for state, after in pairwise(states):
@@ -228,7 +233,7 @@ def _states(rows: tuple[PathRow, ...]) -> Iterator[State]:
 
 def _cheapest(puzzle: Puzzle, start: State) -> Cost | None:
     order = count()
-    zero: Cost = (0,) * (11 + LEVELS)
+    zero: Cost = (0,) * (10 + LEVELS)
     frontier = [(zero, next(order), start)]
     done = set()
     while frontier:

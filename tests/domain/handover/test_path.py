@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from itertools import pairwise
+from itertools import combinations, pairwise
 from typing import Any
 
 import pytest
@@ -27,6 +27,7 @@ from quorumshift.domain.handover.situation import Situation, healthy_others
 from quorumshift.domain.handover.steps import Goal, PathRow, Plan, PlanDecision
 from tests.domain.handover import lessons
 from tests.domain.handover.oracle import Puzzle, State, cost_of, solve
+from tests.domain.handover.sketch import Sketch
 from tests.domain.strategies import ETCD, LACKING, fleet, under_way
 
 SMALL = Policy(tolerance=0, minimum_voters=1)
@@ -119,6 +120,31 @@ def test_no_way_back_is_better_than_ours_and_no_released_voter_ends(voters: str)
     for before, after in pairwise(rows):
         unlocked = {at for at in before.locked if at.startswith("g")} - set(after.locked)
         assert unlocked.isdisjoint(after.voters), route(rows)
+
+
+def _subsets(addresses: str, *sizes: int) -> list[str]:
+    return [" ".join(some) for size in sizes for some in combinations(addresses.split(), size)]
+
+
+@pytest.mark.parametrize("pinned", ["b1", "b3", "g1", "g3"])
+def test_no_place_for_a_lock_is_freed_by_ending_one_of_too_few_voters(pinned: str) -> None:
+    """Somebody else protects a task, so two places are left. The way back gave up a green voter's
+    lock to lock a blue one, and ECS ended it: two voters were left (seed 129028)."""
+    starts = (
+        (voters, locks)
+        for voters in _subsets("b1 b2 b3 g1 g2 g3", 3, 4)
+        for locks in _subsets(voters, 2)
+    )
+    for voters, locks in starts:
+        line = f"to blue; voters {voters}; leader {voters[:2]}; locked {locks}; pinned {pinned}"
+        for allowed in ("false", "true"):
+            it = Sketch(f"{line}; allow_unlocked {allowed}")
+            rows = plan(it.seen, goal_for(it.seen, it.to), it.dialect, it.policy).path
+            for before, after in pairwise(rows):
+                if any(at[0] == "g" for at in {*before.locked} - {*after.locked} & {*after.voters}):
+                    stay = [at for at in after.voters if at[0] == "b" or at in after.locked]
+                    assert len(stay) > after.quorum, line
+        assert rows[-1].voters == ("b1", "b2", "b3"), "the last resort gets home"
 
 
 def puzzle_of(

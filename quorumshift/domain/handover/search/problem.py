@@ -117,7 +117,7 @@ LEVELS = 8
 """How many tolerances are told apart, from the lowest up. Seventeen voters tolerate eight."""
 
 _BITS = 8  # of one component: a path has far fewer than 256 operations
-_COMPONENTS = 11 + LEVELS
+_COMPONENTS = 10 + LEVELS
 
 
 def _unit(position: int) -> int:
@@ -126,28 +126,25 @@ def _unit(position: int) -> int:
 
 UNLOCKED_QUORUM = _unit(0)
 """An operation while less than a quorum of the voters is locked."""
-ENDED_VOTER = _unit(1)
-"""A healthy voter that ends because its lock is given back, when fewer are left than the policy
-requires (see ``Problem.ending``)."""
-MIXED = _unit(2)
+MIXED = _unit(1)
 """A mixed configuration: the loss of either colour would cost the quorum."""
-AT_TOLERANCE = tuple(_unit(3 + level) for level in range(LEVELS))
+AT_TOLERANCE = tuple(_unit(2 + level) for level in range(LEVELS))
 """A configuration at the lowest tolerance of the path, at the next one, and so on."""
-DEAD_VOTER = _unit(3 + LEVELS)
+DEAD_VOTER = _unit(2 + LEVELS)
 """A change while a voter whose task has ended still votes."""
-TRANSFER = _unit(4 + LEVELS)
+TRANSFER = _unit(3 + LEVELS)
 """A move of leadership."""
-EXPOSED_LEADER = _unit(5 + LEVELS)
+EXPOSED_LEADER = _unit(4 + LEVELS)
 """A change under a leader whose colour may vanish."""
-AFTER_TRANSFER = _unit(6 + LEVELS)
+AFTER_TRANSFER = _unit(5 + LEVELS)
 """A change under a leader that stays. So leadership moves late, and a handover that turns back is
 less likely to have to move it again."""
-WEAK_TRANSFER = _unit(7 + LEVELS)
+WEAK_TRANSFER = _unit(6 + LEVELS)
 """The tolerance that is missing while leadership moves."""
-WEAK_RELEASE = _unit(8 + LEVELS)
+WEAK_RELEASE = _unit(7 + LEVELS)
 """The tolerance that is missing when a voter that should leave loses its lock: its task may end at
 once."""
-UNLOCKED_LEADER = _unit(9 + LEVELS)
+UNLOCKED_LEADER = _unit(8 + LEVELS)
 """A change while the leader's task is not locked."""
-OPERATION = _unit(10 + LEVELS)
+OPERATION = _unit(9 + LEVELS)
 """Any operation."""

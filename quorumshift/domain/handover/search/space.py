@@ -11,6 +11,9 @@ edge is one operation that leads to another state. There is no edge for what may
 - More tasks are locked than the service wants, which ECS answers with ``DEPLOYMENT_BLOCKED``, or a
   configuration needs that many locks. There may be more from before.
 - A lock of somebody else is given back.
+- A voter's lock is given back, its task ends for that (``Problem.ending``), and fewer voters or
+  less tolerance stay than the policy requires. The last leader that cannot hand over has to end
+  all the same.
 - A node is admitted while a voter is unhealthy, if the Raft refuses that.
 - A step is done that was refused for long, while the same nodes vote as then.
 - The leader is removed, or a healthy voter while an unhealthy one may leave instead.
@@ -39,7 +42,6 @@ from quorumshift.domain.handover.search.problem import (
     AFTER_TRANSFER,
     AT_TOLERANCE,
     DEAD_VOTER,
-    ENDED_VOTER,
     EXPOSED_LEADER,
     LEVELS,
     MIXED,
@@ -184,18 +186,25 @@ class Space(Layout):
                 yield Operation(Move.RELEASE, at), state - self.lock_other[at], price
             if locked:
                 after = state - self.lock_voter[at]
-                if self.uncovered(after) <= uncovered:
-                    loose = self._price_of_release(group, self.votes(state & self.voters_mask))
+                if self.uncovered(after) <= uncovered and self._may_release(at, after):
+                    loose = _price_of_release(group, self.votes(state & self.voters_mask))
                     yield Operation(Move.RELEASE, at, voting=True), after, price + loose
 
-    def _price_of_release(self, group: NodeGroup, votes: Votes) -> int:
-        """What it costs, besides the operation, that a voter loses its lock."""
-        if group.goal or not group.healthy:
-            return 0
-        problem = self.problem
-        few = votes.tolerance <= problem.tolerance or votes.healthy <= problem.minimum_voters
-        ended = ENDED_VOTER if problem.ending and few else 0
-        return _missing_tolerance(votes) * WEAK_RELEASE + ended
+    def _may_release(self, at: int, after: int) -> bool:
+        """Whether enough voters stay if one of this group loses its lock."""
+        problem, group = self.problem, self.groups[at]
+        if group.goal or not group.healthy or not problem.ending:
+            return True
+        voters = after & self.voters_mask
+        last = voters == self.goal_voters + (1 << self.voters_at[at])
+        if last and at == self.leader(after) and not problem.transfer:
+            return True
+        staying = sum(
+            after >> (self.voters_at if one.goal else self.locked_at)[each] & COUNTER
+            for each, one in enumerate(self.groups)
+            if one.healthy
+        )
+        return staying >= max(problem.minimum_voters, self.votes(voters).quorum + problem.tolerance)
 
     def _change_edges(self, state: int, weakest: int) -> Iterator[Edge]:
         """The changes of members and leader, with the locks of the nodes that they concern."""
@@ -356,6 +365,11 @@ class Space(Layout):
                     best = OPERATION + price + rest
         self._plain[key] = best
         return best
+
+
+def _price_of_release(group: NodeGroup, votes: Votes) -> int:
+    """What it costs, besides the operation, that a voter loses its lock."""
+    return 0 if group.goal or not group.healthy else _missing_tolerance(votes) * WEAK_RELEASE
 
 
 def _price_of_transfer(votes: Votes) -> int:

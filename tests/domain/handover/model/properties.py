@@ -8,6 +8,7 @@ from quorumshift.domain.handover.steps import LockCover, Plan, PlanDecision, Ste
 from tests.domain.handover.model.worlds import (
     BITS,
     BLUE,
+    FREE,
     GREEN,
     LEARNER,
     LOCKING,
@@ -42,6 +43,7 @@ class Properties:
         """One step of the plan. ``after``: the nodes after it."""
         self._check_writes(world, step)
         self._check_votes(world, step, after)
+        self._check_released_votes(world, step, after)
         self._check_one_change(world, step, after)
         self._check_number_of_locks(world, step, after)
         if cover is LockCover.NONE:
@@ -79,6 +81,21 @@ class Properties:
         self.require(spare(after) >= floor, "the promised tolerance is broken", world, step)
         least = min(policy.minimum_voters, fit(before))
         self.require(fit(after) >= least, "fewer voters are left than the minimum", world, step)
+
+    def _check_released_votes(self, world: World, step: Step, after: Nodes) -> None:
+        """On the way back a green task ends when its lock is given back. No vote that the policy
+        needs ends so, unless it is that of a leader that cannot hand over."""
+        if step.kind is not StepKind.RELEASE or world.goal != BLUE:
+            return
+        pairs = zip(world.nodes, after, strict=True)
+        ended = [n for was, n in pairs if n.votes and n.colour == GREEN and was.lock != n.lock]
+        if not ended or (not self.rules.dialect.leadership_transfer and ended[0].leads):
+            return
+        policy = self.rules.policy
+        tolerance = 0 if world.last_resort and silent_votes(after) else policy.tolerance
+        stay = sum(n.votes and (n.colour == BLUE or n.lock != FREE) for n in after)
+        enough = stay >= max(policy.minimum_voters, majority(after) + tolerance)
+        self.require(enough, "a vote that is needed ends without its lock", world, step)
 
     def _check_one_change(self, world: World, step: Step, after: Nodes) -> None:
         """Voters change one at a time, and there are not too many learners."""
