@@ -140,7 +140,7 @@ def parse_request(
     _refuse_unknown(value, KEYS, "")
     _refuse_several(value)
     _refuse_unwatched(value)
-    _refuse_unsaved(value)
+    _only_to_go_back(value, "skipSnapshot", "decide to go without a snapshot")
     return Request(
         deployment_config=_config(value, engine, minutes) or default_config,
         source=_source(value),
@@ -300,40 +300,28 @@ def _refuse_several(value: Mapping[str, Any]) -> None:
 
 
 def _refuse_unwatched(value: Mapping[str, Any]) -> None:
-    """Alarms may only be ignored to go back to a revision that served, while a person watches. A
-    new revision, or a scheduled deployment, must obey them."""
-    if not _flag(value, "ignoreAlarms"):
-        return
-    if "taskDefinition" not in value:
-        raise InvalidRequest(
-            "ignoreAlarms: is for going back to a revision that served before; name it in "
-            "taskDefinition, for example previous, or leave out ignoreAlarms"
-        )
-    if value.get("whenBusy") == SKIP:
-        raise InvalidRequest(
-            "ignoreAlarms and whenBusy skip: a person must watch a deployment that no alarm stops, "
-            "but skip is for schedules; keep one of them"
-        )
-    if _flag(value, "irreversible"):
+    _only_to_go_back(value, "ignoreAlarms", "watch a deployment that no alarm stops")
+    if _flag(value, "ignoreAlarms") and _flag(value, "irreversible"):
         raise InvalidRequest(
             "ignoreAlarms and irreversible: only going back ignores alarms, and an irreversible "
             "deployment does not go back; keep one of them"
         )
 
 
-def _refuse_unsaved(value: Mapping[str, Any]) -> None:
-    """Like the alarms, the snapshot gives way only to a person who goes back."""
-    if not _flag(value, "skipSnapshot"):
+def _only_to_go_back(value: Mapping[str, Any], key: str, duty: str) -> None:
+    """A safeguard gives way only to a person who goes back to a revision that served. A new
+    revision, or a scheduled deployment, must obey it."""
+    if not _flag(value, key):
         return
     if "taskDefinition" not in value:
         raise InvalidRequest(
-            "skipSnapshot: is for going back to a revision that served before; name it in "
-            "taskDefinition, for example previous, or leave out skipSnapshot"
+            f"{key}: is for going back to a revision that served before; name it in "
+            f"taskDefinition, for example previous, or leave out {key}"
         )
     if value.get("whenBusy") == SKIP:
         raise InvalidRequest(
-            "skipSnapshot and whenBusy skip: a person must decide to go without a snapshot, but "
-            "skip is for schedules; keep one of them"
+            f"{key} and whenBusy skip: a person must {duty}, but skip is for schedules; keep one "
+            "of them"
         )
 
 
