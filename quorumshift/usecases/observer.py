@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import TypeVar
 
 from quorumshift.domain.cluster.health import Decision, Verdict, assess, steady
 from quorumshift.domain.cluster.matching import combine
@@ -13,6 +14,7 @@ from quorumshift.domain.cluster.restless import wait_after_scale_in
 from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled, Transient
 from quorumshift.ports import Clock, RaftControl, TaskDiscovery
 
+_T = TypeVar("_T")
 PAUSE = 0.5
 """The pause between two looks, in seconds."""
 
@@ -23,6 +25,18 @@ class Seen:
 
     observation: ClusterObservation
     verdict: Verdict
+
+
+def patiently(ask: Callable[[], _T], clock: Clock, deadline: float) -> _T:
+    """Ask again while ``ask`` raises ``Transient``. After ``deadline`` (epoch seconds) this raises
+    it too."""
+    while True:
+        try:
+            return ask()
+        except Transient:
+            if clock.now() >= deadline:
+                raise
+            clock.sleep(PAUSE)
 
 
 class HealthWait:
@@ -89,13 +103,7 @@ class HealthWait:
         return assess(seen, self._policy, self._contract)
 
     def _try(self, deployment: str | None, deadline: float) -> ClusterObservation:
-        while True:
-            try:
-                return self._look(deployment)
-            except Transient:
-                if self._clock.now() >= deadline:
-                    raise
-                self._clock.sleep(PAUSE)
+        return patiently(lambda: self._look(deployment), self._clock, deadline)
 
 
 class Observer(HealthWait):

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Membership
 from quorumshift.domain.cluster.policy import Policy
@@ -17,10 +15,9 @@ from quorumshift.domain.recovery.lone_restart import (
     plan_restore,
 )
 from quorumshift.ports import Clock, MemberRestart, SnapshotStore
-from quorumshift.usecases.observer import PAUSE, Observer
+from quorumshift.usecases.observer import PAUSE, Observer, patiently
 from quorumshift.usecases.reconciling import Reconciling
 
-_T = TypeVar("_T")
 _TO_FINISH = 30.0
 """Seconds that are kept after a restore, to see the member lead and have the others join."""
 
@@ -87,15 +84,16 @@ class Recovering:
             pieces = self.snapshots.read(second.snapshot.location)
             left = restored_by - self.clock.now()
             self.restart.restore(second.address, second.snapshot.size, pieces, left)
+        # A second call of the function would find a quorum, and do nothing. So wait for AWS here.
         self._wait_until_alone(second)
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
-        joining = self._patiently(self.reconciling.look, deadline)
+        joining = patiently(self.reconciling.look, self.clock, deadline)
         return Recovered(second, done=True, next=joining.reason)
 
     def _wait_until_alone(self, plan: RecoveryPlan) -> None:
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         while not _is_alone(
-            self._patiently(lambda: self.observer.look(None), deadline), plan.address
+            patiently(lambda: self.observer.look(None), self.clock, deadline), plan.address
         ):
             if self.clock.now() >= deadline:
                 raise Transient(
@@ -103,17 +101,6 @@ class Recovering:
                     "one yet. Read that task's log, then start `quorumshift recover` again"
                 )
             self.clock.sleep(PAUSE)
-
-    def _patiently(self, ask: Callable[[], _T], deadline: float) -> _T:
-        """Once the task has been asked, a second call of the function cannot finish the work: it
-        finds a quorum. So AWS is waited for here."""
-        while True:
-            try:
-                return ask()
-            except Transient:
-                if self.clock.now() >= deadline:
-                    raise
-                self.clock.sleep(PAUSE)
 
 
 def _is_alone(seen: ClusterObservation, address: str) -> bool:
