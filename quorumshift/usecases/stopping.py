@@ -48,11 +48,13 @@ class Stopped:
     ``deed``: what was stopped.
     ``text``: what was done and what comes next, for people.
     ``deployment``: the id of the deployment, if there is one.
+    ``replaces``: the id of the one that the execution had stopped to make room, if it has none.
     """
 
     deed: StopEffect
     text: str
     deployment: str | None = None
+    replaces: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +102,8 @@ class Stopping:
         text = f"no deployment existed: the execution {execution.name} was stopped"
         other = stopped_before(before.document)
         rest = f"{other}, which was stopped for it, is rolled back all the same" if other else ""
-        return Stopped(StopEffect.STOPPED_EXECUTION, f"{text}; {rest or 'nothing was touched'}")
+        text += f"; {rest or 'nothing was touched'}"
+        return Stopped(StopEffect.STOPPED_EXECUTION, text, replaces=other or None)
 
     def _once_created(self, execution: Execution) -> Stopped:
         patience = CREATION_SECONDS if execution.running else IN_FLIGHT_SECONDS

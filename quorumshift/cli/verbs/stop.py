@@ -69,7 +69,7 @@ def _with_what_goes_on(service: Service, done: Stopped) -> Stopped:
     try:
         with readable_errors(service.names):
             other = service.deployments.active()
-            if other is None or other in done.text:  # its own, or one that it has stopped
+            if other in (None, done.deployment, done.replaces):
                 return done
             if service.deployments.describe(other).undoes:
                 return done
