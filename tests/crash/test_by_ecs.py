@@ -10,6 +10,9 @@ import pytest
 from quorumshift.usecases.votes_first import VotesFirst
 from tests.crash.by_ecs import BY_ECS
 from tests.crash.campaign import plain, run, tally_of_seeds
+from tests.crash.faults import read
+from tests.crash.source import SOURCE
+from tests.crash.world import World
 
 SCHEDULES = 240
 PARTS = 6
@@ -34,3 +37,15 @@ def test_schedules_of_several_end_safely(
 def test_a_yes_before_the_votes_have_moved_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(VotesFirst, "_handed_over", lambda self, deployment: True)
     assert run((), engine="ecs").wrong
+
+
+@pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
+def test_an_alarm_stops_a_deployment_that_cannot_be_undone_before_it_is_too_late(
+    engine: str,
+) -> None:
+    """The engine's own watch is switched off for it. With ECS nobody else watched."""
+    world = World(read("events@0 alarm@0+900"), engine=engine)
+    world.request = {"source": SOURCE, "irreversible": True}
+    ran = world.run()
+    assert next(iter(world.engine.all.values())).ignores_alarms
+    assert (ran.ends["deploy/one"], ran.wrong) == ("RolledBack", ())

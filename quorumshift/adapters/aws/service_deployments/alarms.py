@@ -17,7 +17,8 @@ class ServiceAlarms:
         self._cloudwatch = cloudwatch
 
     def describe(self) -> tuple[Alarm, ...]:
-        """All of them. A deployment that ignores them switches them off until the next one."""
+        """All of them. None counts as off, although the service may say so: that only tells whether
+        ECS watches the last deployment, and each of ours sets it anew."""
         has = (self._listed.service().get("deploymentConfiguration") or {}).get("alarms") or {}
         names = tuple(has.get("alarmNames") or ())
-        return alarms_of(self._cloudwatch, AlarmConfiguration(names, has.get("enable") is False))
+        return alarms_of(self._cloudwatch, AlarmConfiguration(names, off=False))

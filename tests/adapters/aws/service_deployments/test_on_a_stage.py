@@ -321,7 +321,7 @@ def test_alarms_are_off_for_one_deployment_alone(guard: Callable[..., Ours]) -> 
     for ignored in (True, False):
         deployment = ours.start(uuid.uuid4().hex, ignore_alarms=ignored)
         (alarm,) = alarms.describe()
-        assert (alarm.name, alarm.off) == (ALARM, ignored)
+        assert (alarm.name, alarm.off) == (ALARM, False)
         assert ours.deployments.describe(deployment).ignores_alarms is ignored
         ours.end(deployment)
 
