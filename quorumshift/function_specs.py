@@ -406,9 +406,10 @@ def _translated(actions: tuple[str, ...]) -> tuple[str, ...]:
 
 def _with_ecs(spec: FunctionSpec) -> FunctionSpec:
     """ECS waits for what a hook returns. So its last hook also looks whether the votes have moved,
-    and in a rollback has them moved back."""
+    and whether an alarm rings. In a rollback it has the votes moved back."""
     waits = spec.name == HOOKS[-1]
-    actions = (*spec.actions, *((*_OBSERVE, *_RESUME_HANDOVER) if waits else ()))
+    more = (*_OBSERVE, *_RESUME_HANDOVER, "cloudwatch:DescribeAlarms")
+    actions = (*spec.actions, *(more if waits else ()))
     return replace(spec, actions=_translated(actions), reaches_nodes=spec.reaches_nodes or waits)
 
 

@@ -519,6 +519,7 @@ class Wiring:
             self.settings.termination_wait_minutes,
             self.votes_may_move,
             self.asking.before_handover,
+            self.alarms,
         )
 
     @functools.cached_property

@@ -17,7 +17,7 @@ from quorumshift.domain.recovery.rollback import members_to_remove
 from quorumshift.domain.rollout.hook_call import HookCall, HookReply, HookStatus
 from quorumshift.domain.rollout.rollout import Progress, Rollout
 from quorumshift.domain.rollout.service_stages import GUARDED, RECONCILE
-from quorumshift.ports import Clock, DeploymentReader, Handovers
+from quorumshift.ports import AlarmReader, Clock, DeploymentReader, Handovers
 from quorumshift.usecases.arriving import describe_asked
 from quorumshift.usecases.observer import Observer
 
@@ -31,6 +31,8 @@ _AGAIN_SECONDS = 5
 """When ECS asks again after that, in AWS's time."""
 _PERSON_SECONDS = 15
 """When ECS asks again while a person is waited for, in AWS's time."""
+_ALARM_SECONDS = 15
+"""When ECS asks again while an alarm rings, in AWS's time."""
 _WATCH_SECONDS = 60
 """How long green is watched between two calls, in AWS's time."""
 
@@ -48,6 +50,7 @@ class VotesFirst:
     watch_minutes: int
     votes_may_move: Callable[[Rollout], bool]
     approved: Callable[[Rollout], bool | None]
+    alarms: AlarmReader
 
     def answer(self, call: HookCall) -> HookReply:
         """What to return to ECS. Raises ``Transient``."""
@@ -68,8 +71,26 @@ class VotesFirst:
             return watched.again(_PERSON_SECONDS)
         if not approved:
             return HookReply(HookStatus.FAILED)
+        return self._hand_over(watched, rollout)
+
+    def _hand_over(self, call: HookCall, rollout: Rollout) -> HookReply:
+        """While an alarm rings, no handover begins and blue does not end. ECS may not heed alarms
+        while it asks a hook, and the poll waits a minute before it stops the deployment."""
+        if self._alarm_rings(rollout):
+            return call.again(_ALARM_SECONDS)
         self.handovers.start(call.deployment, RETURNED, Colour.GREEN)
-        return self._hold(watched, lambda: self._handed_over(call.deployment))
+        reply = self._hold(call, lambda: self._handed_over(call.deployment))
+        if reply.status is HookStatus.SUCCEEDED and self._alarm_rings(rollout):
+            return call.again(_ALARM_SECONDS)
+        return reply
+
+    def _alarm_rings(self, rollout: Rollout) -> bool:
+        """Only for a deployment that the poll would stop. Any other would wait until ECS gives up
+        on the hook, and rolls it back."""
+        ours = rollout.revision is not None
+        if not ours or rollout.ignores_alarms or rollout.irreversible:
+            return False
+        return any(alarm.ringing for alarm in self.alarms.describe())
 
     def _watched(self, call: HookCall) -> HookCall:
         """The call, with how long green has been watched. Each round takes a little longer than was

@@ -34,10 +34,11 @@ DEPLOYMENTS = SERVICE.replace(":service/", ":service-deployment/")
 RULE = f"arn:aws:elasticloadbalancing:us-east-1:{ACCOUNT}:listener-rule/app/sample/1/{{}}/1"
 AGAIN_SECONDS = 30.0
 """Until a hook that said IN_PROGRESS is asked again, unless it says when."""
-CLEAN_UP = "CLEAN_UP"
-BY_ECS = ("ecs", "ecs:again", "ecs:early", "ecs:again,early")
+LAST_STAGE, CLEAN_UP = "POST_PRODUCTION_TRAFFIC_SHIFT", "CLEAN_UP"
+BY_ECS = ("ecs", "ecs:again", "ecs:early,deaf", "ecs:again,early")
 """Engines of a run. ``again``: while Lambda is out of order hooks are asked again, and do not fail.
-``early``: a rollback ends green's tasks before it asks."""
+``early``: a rollback ends green's tasks before it asks. ``deaf``: no alarm counts while the last
+hook is asked."""
 _REASONS = {
     HOOK_FAILED: "Service deployment rolled back because lifecycle hook(s) failed.",
     "MANUAL_STOP": "Service deployment rolled back by user.",
@@ -71,6 +72,7 @@ class OwnDeployments(Engine):
         super().__init__(hub, service, lambda stage, event: None)
         self._own: dict[str, ServiceDeployment] = {}
         self.asks_again, self._ends_early = "again" in engine, "early" in engine
+        self._deaf = "deaf" in engine
         self._start = start
         self.configuration: dict[str, Any] = {
             "strategy": "LINEAR",
@@ -264,12 +266,16 @@ class OwnDeployments(Engine):
             self._enter(one, "PRODUCTION_TRAFFIC_SHIFT", production=share)
             self._lead(one, blue, share)
             self._pause(one, SHIFT_SECONDS)
-        self._enter(one, "POST_PRODUCTION_TRAFFIC_SHIFT")
+        self._enter(one, LAST_STAGE)
         one.answers[f"{one.id}/AfterAllowTraffic"] = "Succeeded"  # from now on blue may end
         one.stage, one.final = CLEAN_UP, True
         service.primary = green
         service.drain(blue)
         self._wait(one, lambda: blue not in service.sets, FOREVER, "")
+
+    def _heeds_alarms(self, one: Deployment) -> bool:
+        assert isinstance(one, ServiceDeployment)
+        return super()._heeds_alarms(one) and not (self._deaf and one.stage == LAST_STAGE)
 
     def _lead(self, one: ServiceDeployment, blue: TaskSet, share: int) -> None:
         one.production = share

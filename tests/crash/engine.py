@@ -185,6 +185,9 @@ class Engine:
             raise Over("Failed", HOOK_FAILED)
         one.stages[stage] = "Succeeded"
 
+    def _heeds_alarms(self, one: Deployment) -> bool:
+        return not (one.ignores_alarms or one.final)
+
     def _pause(self, one: Deployment, seconds: float) -> None:
         self._wait(one, lambda: False, seconds, "")
 
@@ -195,7 +198,7 @@ class Engine:
         while True:
             if one.stopped and not one.final:
                 raise Over("Stopped", "MANUAL_STOP")
-            if self.rings() and not (one.ignores_alarms or one.final):
+            if self.rings() and self._heeds_alarms(one):
                 raise Over("Stopped", "ALARM_ACTIVE")
             if holds():
                 return

@@ -12,7 +12,7 @@ from tests.crash.by_ecs import BY_ECS
 from tests.crash.campaign import plain, run, tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.source import SOURCE
-from tests.crash.world import World
+from tests.crash.world import BEGAN, World
 
 SCHEDULES = 240
 PARTS = 6
@@ -37,6 +37,22 @@ def test_schedules_of_several_end_safely(
 def test_a_yes_before_the_votes_have_moved_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(VotesFirst, "_handed_over", lambda self, deployment: True)
     assert run((), engine="ecs").wrong
+
+
+def _moment(operation: str) -> float:
+    return next(one.at for one in plain(engine="ecs").calls if one.operation == operation) - BEGAN
+
+
+@pytest.mark.parametrize(
+    ("before", "seconds", "end"),
+    [("admit", 300, "RolledBack"), ("transfer", 300, "RolledBack"), ("transfer", 20, "Deployed")],
+)
+def test_the_handover_does_not_outrun_an_alarm_that_ecs_does_not_hear(
+    before: str, seconds: int, end: str
+) -> None:
+    """The poll gives ECS a minute to act on an alarm. A handover is quicker."""
+    ran = run(read(f"alarm@{_moment(before) - 5:.1f}+{seconds}"), engine="ecs:deaf")
+    assert (ran.ends["deploy/one"], ran.wrong) == (end, ())
 
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])

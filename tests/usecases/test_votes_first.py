@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
+from typing import Any
 
 import pytest
 
@@ -12,7 +13,7 @@ from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.domain.recovery.keeper import GRACE_SECONDS
 from quorumshift.domain.recovery.rollback import HandBack
 from quorumshift.domain.rollout.hook_call import HookCall, HookReply, HookStatus
-from quorumshift.domain.rollout.rollout import Progress
+from quorumshift.domain.rollout.rollout import Alarm, Progress
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.votes_first import VotesFirst, awaits_answer
 from tests.usecases.service import DEPLOYMENT, MemoryService
@@ -45,6 +46,17 @@ class MemoryHandovers:
         self.started.append(Colour.BLUE.value)
 
 
+@dataclass
+class MemoryAlarms:
+    """``ringing``: at each look; after the last one the alarm is quiet."""
+
+    ringing: list[bool] = field(default_factory=list)
+
+    def describe(self) -> tuple[Alarm, ...]:
+        rings = bool(self.ringing) and self.ringing.pop(0)
+        return Alarm("quiet", ringing=False), Alarm("errors", rings)
+
+
 @pytest.fixture
 def service() -> MemoryService:
     return MemoryService()
@@ -58,7 +70,7 @@ def handovers() -> MemoryHandovers:
 @pytest.fixture
 def votes(service: MemoryService, handovers: MemoryHandovers) -> VotesFirst:
     observer = Observer(service, service.raft, service.clock, Policy())
-    return VotesFirst(observer, service, handovers, service.clock, 5, bool, bool)  # ty: ignore[invalid-argument-type] # what it does not call is missing
+    return VotesFirst(observer, service, handovers, service.clock, 5, bool, bool, MemoryAlarms())  # ty: ignore[invalid-argument-type] # what it does not call is missing
 
 
 def test_green_is_watched_before_the_votes_move(
@@ -95,6 +107,35 @@ def test_ecs_hears_how_the_handover_ended(votes: VotesFirst, handovers: MemoryHa
     handovers.ends = False
     assert votes.answer(LAST) == NO
     assert {*handovers.started} == {"green"}
+
+
+@pytest.mark.parametrize("ringing", [[True], [False, True]])
+def test_an_alarm_holds_back_the_votes_and_the_yes(
+    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers, ringing: list[bool]
+) -> None:
+    service.rollout, handovers.ends = replace(service.rollout, revision=2), True
+    votes = replace(votes, alarms=MemoryAlarms([*ringing]))
+    reply = votes.answer(LAST)
+    assert (reply.status, reply.waited, reply.again) == (HookStatus.IN_PROGRESS, 300, 15)
+    assert bool(handovers.started) is not ringing[0]
+    assert votes.answer(LAST) == YES
+
+
+def test_an_alarm_holds_back_no_no(
+    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers
+) -> None:
+    service.rollout, handovers.ends = replace(service.rollout, revision=2), False
+    assert replace(votes, alarms=MemoryAlarms([False, True])).answer(LAST) == NO
+
+
+@pytest.mark.parametrize(
+    "how", [{"revision": None}, {"ignores_alarms": True}, {"irreversible": True}]
+)
+def test_no_alarm_holds_a_deployment_that_the_poll_might_not_stop(
+    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers, how: dict[str, Any]
+) -> None:
+    service.rollout, handovers.ends = replace(service.rollout, **{"revision": 2} | how), True
+    assert replace(votes, alarms=MemoryAlarms([True, True])).answer(LAST) == YES
 
 
 def test_a_new_service_has_no_votes_to_move(
