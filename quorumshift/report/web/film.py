@@ -23,6 +23,7 @@ from quorumshift.domain.messages.chronicle import Event, EventType
 from quorumshift.domain.messages.findings import (
     Document,
     alarms,
+    rollout,
     stages,
     table,
     texts,
@@ -108,6 +109,7 @@ class Film:
         found: dict[str, Any] = {}
         if known := stages(document):
             found["stages"] = [{"name": one["name"], "status": one["status"]} for one in known]
+        if rollout(document):  # ECS tells no stages of what it rolls back
             found["says"] = self._says_of(document, known)
         if weights := traffic(document):
             found["traffic"] = {colour: weights[colour] for colour in ("blue", "green")}

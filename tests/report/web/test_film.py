@@ -8,8 +8,10 @@ from typing import Any
 
 import pytest
 
+from quorumshift.adapters.aws.service_deployments import reading
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.data import to_json
 from quorumshift.domain.messages.chronicle import Event, EventType
 from quorumshift.names import HOOKS
 from quorumshift.report.web.film import STAGES_SAY, Film
@@ -152,3 +154,20 @@ def test_votes_that_wait_for_metrics_are_not_said_to_move() -> None:
     film = Film(Policy())
     film.take(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
     assert film.frames[-1]["says"] == "Green has all users, and the votes wait for its metrics"
+
+
+def test_a_rollback_that_ecs_began_is_told() -> None:
+    """ECS tells no stages of a deployment that it rolls back."""
+    found = {"serviceDeploymentArn": "arn:/one", "status": "ROLLBACK_IN_PROGRESS"}
+    stopped = {
+        "observation": {"rollout": to_json(reading.rollout(found, None))},
+        "stop": {"wasRunning": False, "progress": "failed"},
+    }
+    followed = {**stopped, "rollback": {"reason": "the votes are being handed back to blue"}}
+    film = Film(Policy())
+    film.take(Event(1, 0.0, EventType.LEFT, "StopDeployment", stopped))
+    film.take(Event(2, 1.0, EventType.LEFT, "PollRollback", followed))
+    assert [frame["says"] for frame in film.frames] == [
+        "The deployment is being rolled back",
+        "Rolling back: the votes are being handed back to blue",
+    ]
