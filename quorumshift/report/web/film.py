@@ -23,6 +23,7 @@ from quorumshift.domain.messages.chronicle import Event, EventType
 from quorumshift.domain.messages.findings import (
     Document,
     alarms,
+    nodes,
     rollout,
     stages,
     table,
@@ -132,6 +133,8 @@ class Film:
             "waits"
         ):
             return "Green has all users, and the votes wait for its metrics"
+        if running == _VOTES_MOVE and self._planned is None and _only_blue_is_in(document):
+            return "Green has all users, and blue still has the votes"
         return STAGES_SAY.get(running, str(self._shown.get("says", "")))
 
     def _cluster_of(self, document: Document) -> dict[str, Any]:
@@ -227,6 +230,12 @@ def _node(
         "locked": is_locked(node, seen.at),
         "ended": node.task is None and not node.ready,
     }
+
+
+def _only_blue_is_in(document: Document) -> bool:
+    """Whether all members are blue. ECS has green watched in the last stage, before votes move."""
+    members = (node for node in nodes(document) if node["standing"] in ("voter", "learner"))
+    return {node["colour"] for node in members} == {"blue"}
 
 
 def _first_sentence(text: str) -> str:

@@ -171,3 +171,24 @@ def test_a_rollback_that_ecs_began_is_told() -> None:
         "The deployment is being rolled back",
         "Rolling back: the votes are being handed back to blue",
     ]
+
+
+@pytest.mark.parametrize(
+    ("green", "says"),
+    [
+        ("outside", "Green has all users, and blue still has the votes"),
+        ("learner", "The votes move to green"),
+        ("voter", "The votes move to green"),
+    ],
+)
+def test_votes_are_not_said_to_move_while_green_is_only_watched(green: str, says: str) -> None:
+    """With ECS the last stage runs for all of ``termination_wait_minutes`` before they do."""
+    last = {"stages": [{"name": "AfterAllowTraffic", "status": "running"}]}
+    known = [
+        {"address": "b1", "colour": "blue", "standing": "voter"},
+        {"address": "g1", "colour": "green", "standing": green},
+    ]
+    seen = {"observation": {"rollout": last, "cluster": {"nodes": known}}}
+    film = Film(Policy())
+    film.take(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
+    assert film.frames[-1]["says"] == says
