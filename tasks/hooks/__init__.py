@@ -17,7 +17,7 @@ from quorumshift.domain.rollout.rollout import WAS_STOPPED, HookResult, Progress
 from quorumshift.domain.rollout.service_stages import RECONCILE
 from quorumshift.domain.shown import one_line
 from quorumshift.usecases.arriving import describe_asked
-from quorumshift.usecases.checks.questions import Question, ask
+from quorumshift.usecases.checks.questions import Question, ask, log
 from quorumshift.wiring import Wiring
 from tasks.wiring import evidence, hook_answers, patience, wiring
 
@@ -41,7 +41,7 @@ def hook(
     def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         if (call := HookCall.read(event)) is not None:
             return _returned(
-                call, lambda: on_ecs(wiring(), call) if on_ecs else _ask(call, context)
+                stage, call, lambda: on_ecs(wiring(), call) if on_ecs else _ask(call, context)
             )
         return _answer(Question.read(event), context)
 
@@ -77,15 +77,20 @@ def hook(
     return handler
 
 
-def _returned(call: HookCall, decide: Callable[[], HookReply]) -> dict[str, Any]:
+def _returned(name: str, call: HookCall, decide: Callable[[], HookReply]) -> dict[str, Any]:
     """The return value for ECS. An exception would end the deployment at once, or its rollback. So
     whatever goes wrong while tasks wait for their votes to leave, and whatever may pass, is asked
-    again."""
+    again. A no gets its reason into the evidence, under the hook's ``name``."""
     try:
         reply = decide()
     except Exception as error:  # noqa: BLE001 # see above
-        print(one_line(f"{call.stage}: {type(error).__name__}: {error}"), file=sys.stderr)
+        reason = f"{type(error).__name__}: {error}"
+        print(one_line(f"{call.stage}: {reason}"), file=sys.stderr)
         waits = call.back is not False or call.stage == RECONCILE  # tasks, for their votes to leave
-        passes = waits or isinstance(error, Transient)
-        reply = call.again(_AGAIN_SECONDS) if passes else HookReply(HookStatus.FAILED)
+        if waits or isinstance(error, Transient):
+            reply = call.again(_AGAIN_SECONDS)
+        else:
+            found = HookResult(name, False, reason)
+            log(Question(call.deployment, ""), found, evidence, patience(None))
+            reply = HookReply(HookStatus.FAILED)
     return reply.document(call.asked)

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 import tasks.wiring
+from quorumshift.domain.rollout.service_stages import stage_of_hook
 from quorumshift.function_specs import SPECS_BY_ECS
 from quorumshift.names import snake
 from tasks.hooks import (
@@ -101,9 +102,12 @@ def test_a_deployment_that_aws_does_not_show_yet_is_no_reason_to_say_no(
 
 
 @EACH
-def test_every_error_is_a_no(aws: MemoryAws, stage: str) -> None:
+def test_every_error_is_a_no_with_its_reason(aws: MemoryAws, stage: str) -> None:
     aws.apis["codedeploy"].answers["get_deployment"] = RuntimeError("boom")
     assert ask(stage) == "FAILED"
+    (said,) = map(json.loads, aws.evidence)  # ECS keeps no reason
+    assert stage_of_hook(said["name"]) == stage
+    assert (said["passed"], said["reason"]) == (False, "RuntimeError: boom")
 
 
 @EACH
