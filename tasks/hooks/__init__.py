@@ -7,12 +7,11 @@ function returns.
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Mapping
-from dataclasses import replace
+from collections.abc import Callable
 from typing import Any
 
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.rollout.hook_call import ASKED, HookCall, HookReply, HookStatus
+from quorumshift.domain.rollout.hook_call import HookCall, HookReply, HookStatus
 from quorumshift.domain.rollout.rollout import WAS_STOPPED, HookResult, Progress
 from quorumshift.domain.rollout.service_stages import RECONCILE
 from quorumshift.domain.shown import one_line
@@ -46,21 +45,13 @@ def hook(
         return _answer(Question.read(event), context)
 
     def _ask(call: HookCall, context: object) -> HookReply:
-        found = _answer(Question(call.deployment, "", call.green), context, call.asked)
+        found = _answer(Question(call.deployment, "", call.green, call.asked), context)
         if not found["answered"]:
             return call.again(_AGAIN_SECONDS)
         return HookReply(HookStatus.SUCCEEDED if found["passed"] else HookStatus.FAILED)
 
-    def _answer(
-        question: Question, context: object, asked: Mapping[str, Any] | None = None
-    ) -> dict[str, Any]:
+    def _answer(question: Question, context: object) -> dict[str, Any]:
         def look(deployment: str) -> HookResult | None:
-            found = _check(deployment)
-            if found is None or not asked:
-                return found
-            return replace(found, evidence={**found.evidence, ASKED: dict(asked)})
-
-        def _check(deployment: str) -> HookResult | None:
             w = wiring()
             rollout = describe_asked(w.deployments, deployment)
             if rollout.undoes or rollout.founds:

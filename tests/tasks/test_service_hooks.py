@@ -32,6 +32,7 @@ HANDLERS = {
 }
 EACH = pytest.mark.parametrize("stage", HANDLERS)
 IN_PROGRESS = "IN_PROGRESS"
+TOLD = {"quorumshift": "why [quorumshift 0123456789ab r2]", "at": 5.0}
 
 
 def ask(stage: str, green: int | None = None, **more: Any) -> str:
@@ -65,9 +66,24 @@ def test_a_no_before_a_later_step_of_the_traffic_counts(aws: MemoryAws) -> None:
 
 def test_what_the_deployment_is_for_is_kept_with_the_evidence(aws: MemoryAws) -> None:
     """ECS may not show it again."""
-    told = {"quorumshift": "why [quorumshift 0123456789ab r2]", "at": 5.0}
-    ask("PRE_SCALE_UP", hookDetails={**told, "theirs": 1})
-    assert json.loads(aws.evidence[0])["evidence"]["asked"] == told
+    ask("PRE_SCALE_UP", hookDetails={**TOLD, "theirs": 1})
+    assert json.loads(aws.evidence[0])["evidence"]["asked"] == TOLD
+
+
+def test_it_is_kept_if_the_check_raises(aws: MemoryAws) -> None:
+    """Else nobody would know whose deployment ECS rolls back."""
+    aws.apis["ecs"].answers["describe_services"] = RuntimeError("boom")
+    assert ask("PRE_SCALE_UP", hookDetails=TOLD) == "FAILED"
+    assert json.loads(aws.evidence[0])["evidence"]["asked"] == TOLD
+
+
+def test_a_deployment_does_not_go_on_until_it_is_kept(aws: MemoryAws) -> None:
+    """It says where a person must approve, and whether the deployment can be undone."""
+    aws.apis["logs"].answers["put_log_events"] = refusal("InternalError", status=500)
+    assert ask("PRE_SCALE_UP", hookDetails=TOLD) == IN_PROGRESS
+    assert ask("PRE_SCALE_UP") == "SUCCEEDED"
+    aws.service.kill("b3")
+    assert ask("PRE_SCALE_UP", hookDetails=TOLD) == "FAILED"
 
 
 def test_the_last_hook_waits_for_the_handover(aws: MemoryAws) -> None:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.rollout.answers import at_step
+from quorumshift.domain.rollout.hook_call import ASKED
 from quorumshift.domain.rollout.rollout import HookResult
 from quorumshift.domain.shown import as_json, one_line
 from quorumshift.ports import Evidence, HookAnswers
@@ -21,11 +22,13 @@ _EVIDENCE_SECONDS = 30.0
 @dataclass(frozen=True, slots=True)
 class Question:
     """One hook call: the ids of the deployment and of CodeDeploy's call, which is empty if there is
-    none. ``green``: percent of the users that green has, if ECS asks between two steps."""
+    none. ``green``: percent of the users that green has, if ECS asks between two steps. ``asked``: what
+    ECS says that the deployment is for, which it may not show again."""
 
     deployment: str
     execution: str
     green: float = 0.0
+    asked: Mapping[str, Any] = field(default_factory=dict)
 
     @classmethod
     def read(cls, event: Any) -> Question:
@@ -65,7 +68,8 @@ def ask(
         found = HookResult(name, False, f"{type(error).__name__}: {error}")
     if found is None:
         return {"deployment": question.deployment, "answered": False}
-    found = replace(found, evidence={**found.evidence, **at_step(question.green)})
+    kept = {ASKED: dict(question.asked)} if question.asked else {}
+    found = replace(found, evidence={**found.evidence, **kept, **at_step(question.green)})
     answer(question, found, answers, evidence, patience)
     return {"deployment": question.deployment, "answered": True, **to_json(found)}
 
@@ -77,8 +81,10 @@ def answer(
     evidence: Callable[[], Evidence],
     patience: Patience,
 ) -> None:
-    """Log the evidence, then answer CodeDeploy."""
-    log(question, found, evidence, patience)
+    """Log the evidence, then answer CodeDeploy. Raises ``Transient``, also if a yes would lose what
+    the deployment is for: then no later hook would ask for an approval."""
+    if not log(question, found, evidence, patience) and found.passed and question.asked:
+        raise Transient(f"what {question.deployment} is for could not be logged; ask again")
     if question.execution:
         asked, of = question.execution, question.deployment
         patience.keep(lambda: answers.answer(of, asked, found.passed))
@@ -86,9 +92,9 @@ def answer(
 
 def log(
     question: Question, found: HookResult, evidence: Callable[[], Evidence], patience: Patience
-) -> None:
-    """Log the evidence. Never raises: the answer matters more, so this is only tried for half a
-    minute."""
+) -> bool:
+    """Log the evidence, and return whether that worked. Never raises: the answer matters more, so
+    this is only tried for half a minute."""
     line = {"deployment": question.deployment, **to_json(found)}
     print(as_json(line, indent=None))  # so that it is also in the log of the function
     try:
@@ -100,3 +106,5 @@ def log(
             one_line(f"the evidence was not logged: {type(error).__name__}: {error}"),
             file=sys.stderr,
         )
+        return False
+    return True
