@@ -19,6 +19,7 @@ from quorumshift.domain.description.choices import CODEDEPLOY
 
 _SHORTEST_SECONDS = 60
 """SQS, Lambda and EventBridge keep nothing for a shorter time."""
+_STATES_OF_ECS = ("IN_PROGRESS", "COMPLETED", "FAILED")
 
 
 class Waking(Construct):
@@ -40,7 +41,8 @@ class Waking(Construct):
         accept(self.queue, "SQS3", "most tokens are never used, and none is of use later")
 
     def by(self, function: lambda_.IFunction, arns: Arns) -> None:
-        """Have EventBridge call the function ``Wake``."""
+        """Have EventBridge call the function ``Wake``. It does so at the start of a deployment too:
+        then the first hook's answer does not wait for two cold starts."""
         soon = Duration.seconds(_SHORTEST_SECONDS)
         function.configure_async_invoke(retry_attempts=0, max_event_age=soon)
         by_codedeploy = self._configuration.deployment.engine == CODEDEPLOY
@@ -66,7 +68,7 @@ def _of_codedeploy(arns: Arns) -> dict[str, events.EventPattern]:
             detail={
                 "application": [names.application],
                 "deploymentGroup": [names.deployment_group],
-                "state": ["SUCCESS", "FAILURE", "STOP"],
+                "state": ["START", "SUCCESS", "FAILURE", "STOP"],
             },
         ),
         "handover": events.EventPattern(
@@ -86,7 +88,7 @@ def _of_ecs(arns: Arns) -> dict[str, events.EventPattern]:
             source=["aws.ecs"],
             detail_type=["ECS Deployment State Change"],
             resources=[arns.service()],
-            detail={"eventName": ["SERVICE_DEPLOYMENT_COMPLETED", "SERVICE_DEPLOYMENT_FAILED"]},
+            detail={"eventName": [f"SERVICE_DEPLOYMENT_{state}" for state in _STATES_OF_ECS]},
         ),
         "hook": events.EventPattern(
             source=["aws.ecs"],
