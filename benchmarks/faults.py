@@ -46,8 +46,22 @@ MIGRATION = "(migration)"
 SERVES = {Outcome.DEPLOYED: "2", Outcome.ROLLED_BACK: "1"}
 """The version that serves afterwards. After ``Failed`` it may be either."""
 _BY_ECS = f"--engine {ECS}"
-_VARIANTS = ("", _BY_ECS, "--service http", "--service snaketron --players 30")
+_SNAKETRON = "--service snaketron --players 30"
+_VARIANTS = ("", _BY_ECS, "--service http", _SNAKETRON, f"{_BY_ECS} {_SNAKETRON}")
 """What may follow a fault in the name of a row: options of ``rehearse``."""
+_DEPLOYS = ("move-leader@promote-2",)
+_GOES_BACK = ("stop@remove-2", "alarm@remove-2")
+"""By then blue alone has no quorum."""
+UNCERTAIN = {
+    "protected=leave asks_before_shift=false resets_weights=false": (*_DEPLOYS, *_GOES_BACK),
+    "protected=end alarms_wait_for_hooks=true shows_hook_details=false": (*_DEPLOYS, *_GOES_BACK),
+    "rollback=move-ask-end protects_in_rollback=false": _GOES_BACK,
+    "rollback=move-end-ask": _GOES_BACK,
+    "guards_rollback=false": _GOES_BACK,
+    "guards_rollback=false protected=leave": _GOES_BACK,
+    "survivor=completed": ("preempt@promote-2",),
+}
+"""Settings of the embedded ECS on which the quorum may depend → the faults that meet them."""
 _AT_A_STEP = re.compile(r"@[a-z]+-")
 _ETCD = ("--service", "etcd")
 _MIGRATES = ("--service", "snaketron", "--players", "60", "--contract", "migration")
@@ -78,7 +92,13 @@ def measure(match: str, jobs: int, missing: bool, command: str, keep: Told) -> p
 def all_names() -> list[str]:
     """What there is to rehearse."""
     names = (f"{one} {more}" for more in _VARIANTS for one in all_faults(engine=_engine(more)))
-    return [*map(str.strip, names), MIGRATION]
+    return [*map(str.strip, names), *_uncertain(), MIGRATION]
+
+
+def _uncertain() -> Iterator[str]:
+    for settings, its in UNCERTAIN.items():
+        options = " ".join(f"--uncertain {one}" for one in settings.split())
+        yield from (f"{fault} {_BY_ECS} {options}" for fault in its)
 
 
 def _engine(name: str) -> str:
