@@ -123,9 +123,10 @@ class Puzzle:
         """Whether the node ends without its lock, though the policy needs its vote."""
         if not self.has_transfer and after.voters ^ self.goal == {node} == {after.leader}:
             return False
-        stay = len(after.voters & self.fit & (self.goal | after.locked))
+        wanted = {one for one in self.goal if not one.startswith("g")}
+        stay = len(after.voters & self.fit & (wanted | after.locked))
         few = stay < self.minimum or stay - self.need(after) < self.tolerance
-        return few and self.ending and node in after.voters & self.fit - self.goal
+        return few and self.ending and node in after.voters & self.fit - wanted
 
     def middle(self, state: State, after: State) -> tuple[Puzzle, State] | None:
         """The moment between two states at which a node votes and is of no use, if there is one."""

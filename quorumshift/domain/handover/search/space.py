@@ -37,6 +37,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.handover.search.layout import COUNTER, TOTAL, Layout
 from quorumshift.domain.handover.search.problem import (
     AFTER_TRANSFER,
@@ -193,14 +194,14 @@ class Space(Layout):
     def _may_release(self, at: int, after: int) -> bool:
         """Whether enough voters stay if one of this group loses its lock."""
         problem, group = self.problem, self.groups[at]
-        if group.goal or not group.healthy or not problem.ending:
+        if _stays_unlocked(group) or not group.healthy or not problem.ending:
             return True
         voters = after & self.voters_mask
         last = voters == self.goal_voters + (1 << self.voters_at[at])
         if last and at == self.leader(after) and not problem.transfer:
             return True
         staying = sum(
-            after >> (self.voters_at if one.goal else self.locked_at)[each] & COUNTER
+            after >> (self.voters_at if _stays_unlocked(one) else self.locked_at)[each] & COUNTER
             for each, one in enumerate(self.groups)
             if one.healthy
         )
@@ -365,6 +366,11 @@ class Space(Layout):
                     best = OPERATION + price + rest
         self._plain[key] = best
         return best
+
+
+def _stays_unlocked(group: NodeGroup) -> bool:
+    """On the way back. A green voter that stands in for a missing blue one does not."""
+    return group.goal and group.colour is not Colour.GREEN
 
 
 def _price_of_release(group: NodeGroup, votes: Votes) -> int:
