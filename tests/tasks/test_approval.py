@@ -178,8 +178,10 @@ def test_an_answer_that_cannot_be_read_back_is_not_said_to_count(
 ) -> None:
     after_allow_test_traffic.handler(EVENT, None)
     lagging(aws, 90)
+    began = approving.clock.now()
     with pytest.raises(Transient, match="not known whether it counts"):
         approving.decide(DEPLOYMENT, approved=False, who="ada")
+    assert approving.clock.now() - began == pytest.approx(60)
     assert aws.answers == []
     assert approving.decide(DEPLOYMENT, approved=False, who="bob")[1].reason == "rejected by ada"
     assert aws.answers == [("hook-1", "Failed")]

@@ -355,6 +355,7 @@ def test_a_snapshot_is_saved_only_for_a_service_that_has_a_bucket(
     monkeypatch.setenv("QUORUMSHIFT_SNAPSHOTS", "sample-snapshots")
     wired.cache_clear()
     assert validated({})["snapshot"] is True
+    assert "snapshot" not in validated({"taskDefinition": "previous", "skipSnapshot": True})
 
 
 def test_baking_and_the_analysis_use_up_the_deadline_too(aws: MemoryAws) -> None:

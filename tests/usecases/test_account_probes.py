@@ -140,6 +140,7 @@ COURSES = {
         "held PROTECT STOP RELEASE ended-first UNPROTECT back": "false",
         "held PROTECT STOP RELEASE asks UNPROTECT back": "",
         "held PROTECT STOP RELEASE failed": "",
+        "held PROTECT STOP RELEASE new-gone UNPROTECT failed": "",
     },
     "alarms_wait_for_hooks": {
         "held MEASURE held asks RELEASE moved back": "false",

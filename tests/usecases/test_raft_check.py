@@ -107,6 +107,8 @@ def test_a_labelled_replica_is_not_taken_for_a_task() -> None:
         view, members=tuple(replace(one, replica=one.address == "d") for one in view.members)
     )
     assert amiss(nodes.check("abcd").reads()) == []
+    nodes.dialect = replace(nodes.dialect, learners_in_all=1)
+    assert "d learns outside the service" in " ".join(amiss(nodes.check("abcd").reads()))
 
 
 def test_reading_changes_nothing_and_counts_each_node_once() -> None:

@@ -288,7 +288,9 @@ def test_the_others_join_although_aws_misses_an_answer_after_the_restart(
         return roster(deployment)
 
     monkeypatch.setattr(lost, "roster", throttled)
-    assert recovering(lost, tasks, executions).recover("2", 900).done
+    found = recovering(lost, tasks, executions).recover("2", 900)
+    assert found.done
+    assert found.next, "a person reads what happens now"
     assert (fails, len(executions.started)) == ([], 1)
 
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from quorumshift.domain.doctor import Fact
 from quorumshift.domain.doctor.facts import Role
-from quorumshift.domain.doctor.roles import roles
+from quorumshift.domain.doctor.roles import hook_callers, roles
 from tests.domain.doctor.fit_account import EXPECTED, GROUP, bare, fit
 from tests.domain.doctor.pages import Case, case, compare
 
@@ -44,3 +44,11 @@ def test_each_role_must_trust_its_service_and_be_allowed_its_work() -> None:
         "only a hook of the service's own": by_ecs({"smoke": "arn:its"}),
     }
     compare(roles, cases)
+
+
+def test_roles_and_their_hooks_are_named_in_the_same_order_each_time() -> None:
+    first, *others = sorted(EXPECTED.hooks)
+    given = frozenset({(first, "arn:z"), *((one, "arn:a") for one in others)})
+    facts = replace(fit(), group=Fact(replace(GROUP, hook_roles=given)))
+    found = hook_callers(EXPECTED, facts)
+    assert found == {"hook": ("arn:a", others), "hook 2": ("arn:z", [first])}

@@ -241,6 +241,9 @@ def test_the_way_past_a_snapshot_is_named_only_where_it_can_be_meant(
     saving["request"] = {"deploymentConfig": "CodeDeployDefault.ECSAllAtOnce", **asked}
     said = failed("sample", saving, "Nothing was touched", touched=False).message
     assert ("--no-snapshot" in said) is hints
+    unverified = {key: value for key, value in saving.items() if key != "verification"}
+    for other in (unverified, {**saving, "saved": {}}):
+        assert "--no-snapshot" not in failed("sample", other, "As it was", touched=False).message
 
 
 def test_a_success_says_what_serves_and_where_the_votes_are() -> None:

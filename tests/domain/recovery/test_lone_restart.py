@@ -169,7 +169,8 @@ def test_whoever_agrees_to_a_snapshot_reads_who_saved_it() -> None:
     reason = restore().reason
     assert "The execution one saved it, before it deployed anything." in reason
     assert "If that was a rollback, it holds the data as the bad version left them" in reason
-    own = replace(SNAPSHOT, location=f"s3://kept/2026-12-21/{snapshot_name('040000', 'b1')}.db")
+    assert snapshot_name("040000", "b1") == "recover-040000-b1", "as earlier versions saved it"
+    own = replace(SNAPSHOT, location="s3://kept/2026-12-21/recover-040000-b1.db")
     reason = restore(newest=own).reason
     assert "An earlier `quorumshift recover` saved it." in reason
     assert "execution" not in reason

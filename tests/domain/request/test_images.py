@@ -10,6 +10,7 @@ from quorumshift.domain.request.images import (
     as_pulled,
     complete,
     is_allowed,
+    is_archived,
     is_own,
     private_registry,
     refuse_stranger,
@@ -166,3 +167,8 @@ def test_a_stranger_is_told_what_would_be_taken() -> None:
         refuse_stranger(as_pulled(image), image, OWN, ())
     with pytest.raises(InvalidRequest, match=f"images from {OWN}, a.io/b, c.io/d; push"):
         refuse_stranger(as_pulled(image), image, OWN, ("a.io/b", "c.io/d"))
+
+
+def test_an_image_cannot_be_pulled_until_it_is_restored() -> None:
+    statuses = ("ACTIVE", "ARCHIVED", "ACTIVATING", "")
+    assert [one for one in statuses if is_archived(one)] == ["ARCHIVED", "ACTIVATING"]

@@ -49,6 +49,10 @@ def test_nothing_at_all_redeploys_the_current_revision() -> None:
         ({"initiator": ""}, {"initiator": ""}),
         ({"whenBusy": "fail"}, {"when_busy": "fail"}),
         ({"whenBusy": "replace"}, {"when_busy": "replace"}),
+        (
+            {"taskDefinition": ARN, "skipSnapshot": True},
+            {"task_definition": ARN, "skip_snapshot": True},
+        ),
         ({"overrideFreeze": "a hotfix"}, {"override_freeze": "a hotfix"}),
         (
             {"source": {"repository": "a/b.git", "commit": "0a1b2c3"}},
