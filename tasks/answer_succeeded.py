@@ -25,10 +25,10 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     found, question = last.found, Question(asked.deployment, asked.hook)
     if found.passed and asked.hook == RETURNED:  # ECS hears it when this execution has ended
         unsent = replace(found, evidence={**found.evidence, UNSENT: True})
-        log(question, unsent, evidence, patience(None))
+        log(question.deployment, unsent, evidence, patience(None))
         found = handover.refreshed(last, asked.deployment).found
     elif found.passed:
         if asked.hook:
             hook_answers().answer(asked.deployment, asked.hook, True)
-        log(question, found, evidence, patience(None))
+        log(question.deployment, found, evidence, patience(None))
     return {"answered": found.passed, "reason": found.reason}

@@ -82,6 +82,6 @@ def _returned(name: str, call: HookCall, decide: Callable[[], HookReply]) -> dic
             reply = call.again(_AGAIN_SECONDS)
         else:
             found = HookResult(name, False, reason)
-            log(Question(call.deployment, ""), found, evidence, patience(None))
+            log(call.deployment, found, evidence, patience(None))
             reply = HookReply(HookStatus.FAILED)
     return reply.document(call.asked)

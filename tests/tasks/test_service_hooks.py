@@ -66,7 +66,7 @@ def test_a_no_before_a_later_step_of_the_traffic_counts(aws: MemoryAws) -> None:
 
 def test_what_the_deployment_is_for_is_kept_with_the_evidence(aws: MemoryAws) -> None:
     """ECS may not show it again."""
-    ask("PRE_SCALE_UP", hookDetails={**TOLD, "theirs": 1})
+    assert ask("PRE_SCALE_UP", hookDetails={**TOLD, "theirs": 1}) == "SUCCEEDED"
     assert json.loads(aws.evidence[0])["evidence"]["asked"] == TOLD
 
 

@@ -133,7 +133,9 @@ def test_before_a_deployment_exists_the_execution_is_stopped() -> None:
 
 def test_what_it_had_stopped_to_make_room_is_rolled_back_all_the_same() -> None:
     account = Account(state="WaitForRoom", room={"deployment": "d-0", "stopped": True})
-    assert "d-0, which was stopped for it, is rolled back all the same" in stop(account).text
+    done = stop(account)
+    assert "d-0, which was stopped for it, is rolled back all the same" in done.text
+    assert done.replaces == "d-0"
     assert account.done == ["execution"]
 
 

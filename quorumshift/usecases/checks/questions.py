@@ -22,8 +22,8 @@ _EVIDENCE_SECONDS = 30.0
 @dataclass(frozen=True, slots=True)
 class Question:
     """One hook call: the ids of the deployment and of CodeDeploy's call, which is empty if there is
-    none. ``green``: percent of the users that green has, if ECS asks between two steps. ``asked``: what
-    ECS says that the deployment is for, which it may not show again."""
+    none. ``green``: percent of the users that green has, if ECS asks between two steps.
+    ``asked``: what ECS says that the deployment is for, which it may not show again."""
 
     deployment: str
     execution: str
@@ -83,7 +83,8 @@ def answer(
 ) -> None:
     """Log the evidence, then answer CodeDeploy. Raises ``Transient``, also if a yes would lose what
     the deployment is for: then no later hook would ask for an approval."""
-    if not log(question, found, evidence, patience) and found.passed and question.asked:
+    logged = log(question.deployment, found, evidence, patience)
+    if not logged and found.passed and question.asked:
         raise Transient(f"what {question.deployment} is for could not be logged; ask again")
     if question.execution:
         asked, of = question.execution, question.deployment
@@ -91,16 +92,16 @@ def answer(
 
 
 def log(
-    question: Question, found: HookResult, evidence: Callable[[], Evidence], patience: Patience
+    deployment: str, found: HookResult, evidence: Callable[[], Evidence], patience: Patience
 ) -> bool:
     """Log the evidence, and return whether that worked. Never raises: the answer matters more, so
     this is only tried for half a minute."""
-    line = {"deployment": question.deployment, **to_json(found)}
+    line = {"deployment": deployment, **to_json(found)}
     print(as_json(line, indent=None))  # so that it is also in the log of the function
     try:
         soon = min(patience.until, patience.clock.now() + _EVIDENCE_SECONDS)
         kept = replace(patience, until=soon)
-        kept.keep(lambda: evidence().write(question.deployment, found))
+        kept.keep(lambda: evidence().write(deployment, found))
     except Exception as error:  # noqa: BLE001 # the answer must still be given
         print(
             one_line(f"the evidence was not logged: {type(error).__name__}: {error}"),
