@@ -46,5 +46,5 @@ def test_the_log_is_tried_for_half_a_minute_at_most(
 ) -> None:
     aws.apis["logs"].answers["put_log_events"] = Transient("down")
     clock = Clock(0)
-    log(QUESTION, YES, evidence, Patience(clock, left))
+    log(QUESTION.deployment, YES, evidence, Patience(clock, left))
     assert clock.now() == last_try

@@ -13,10 +13,12 @@ from quorumshift.domain.request.images import (
     is_archived,
     is_own,
     private_registry,
+    refuse_archived,
     refuse_stranger,
     refuse_unpinned,
     repository,
 )
+from quorumshift.domain.request.request import parse_image
 
 OWN = "111122223333.dkr.ecr.us-east-1.amazonaws.com/app"
 DIGEST = "sha256:" + "2" * 64
@@ -169,6 +171,12 @@ def test_a_stranger_is_told_what_would_be_taken() -> None:
         refuse_stranger(as_pulled(image), image, OWN, ("a.io/b", "c.io/d"))
 
 
-def test_an_image_cannot_be_pulled_until_it_is_restored() -> None:
-    statuses = ("ACTIVE", "ARCHIVED", "ACTIVATING", "")
-    assert [one for one in statuses if is_archived(one)] == ["ARCHIVED", "ACTIVATING"]
+@pytest.mark.parametrize(
+    ("status", "said"), [("ARCHIVED", f"imageDigest={DIGEST}"), ("ACTIVATING", "being restored")]
+)
+def test_an_archived_image_is_refused_until_it_is_restored(status: str, said: str) -> None:
+    image = f"{OWN}:7"
+    assert is_archived(status)
+    with pytest.raises(InvalidRequest, match=said):
+        refuse_archived(parse_image(image), image, DIGEST, status)
+    refuse_archived(parse_image(image), image, DIGEST, "ACTIVE")
