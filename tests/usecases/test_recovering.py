@@ -274,7 +274,7 @@ def test_the_function_only_plans_unless_it_is_given_a_way(
     assert (told["plan"]["address"], told["done"], tasks.asked) == ("b2", bool(asked), asked)
 
 
-@pytest.mark.parametrize("answered", [0, 1])
+@pytest.mark.parametrize("answered", [0, 1, 2])
 def test_the_others_join_although_aws_misses_an_answer_after_the_restart(
     lost: MemoryService, monkeypatch: pytest.MonkeyPatch, answered: int
 ) -> None:

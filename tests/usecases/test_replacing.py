@@ -125,6 +125,26 @@ def test_without_a_new_task_the_node_keeps_its_vote_and_the_number_comes_back() 
     assert service.voters() == set(service.tasks) == {"b1", "b2", "b3"}
 
 
+@pytest.mark.parametrize("shown", ["ours", "none", "another"])
+def test_whoever_follows_a_replacement_ends_only_its_own(shown: str) -> None:
+    service = quiet(3)
+    reconcile(service)
+    use, _ = replacing(service)
+    begin(service, use, "b2")
+    ours = service.replacement
+    assert ours is not None
+    record = {"ours": ours, "none": None, "another": replace(ours, task="arn:gone")}[shown]
+
+    def follow() -> ReplacementProgress | None:
+        seen = Observer(service, service.raft, service.clock, POLICY).look(None)
+        return use.follow(ours, replace(seen, replacement=record), POLICY)
+
+    assert follow() is ReplacementProgress.MOVING
+    service.kill("b2")
+    assert follow() is ReplacementProgress.LEFT
+    assert (service.replacement is None) is (shown == "ours")
+
+
 def test_a_number_that_somebody_else_has_changed_stays() -> None:
     service = quiet(3)
     reconcile(service)
