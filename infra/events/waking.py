@@ -51,7 +51,7 @@ class Waking(Construct):
                 self,
                 what,
                 rule_name=f"{arns.names.root}-wake-{what}",
-                description=f"A {what} of {arns.names.service} has ended: look at it now",
+                description=f"A {what} of {arns.names.service} has news: look at it now",
                 event_pattern=pattern,
                 targets=[targets.LambdaFunction(function, max_event_age=soon)],
             )

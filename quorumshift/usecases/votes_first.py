@@ -76,21 +76,21 @@ class VotesFirst:
     def _hand_over(self, call: HookCall, rollout: Rollout) -> HookReply:
         """While an alarm rings, no handover begins and blue does not end. ECS may not heed alarms
         while it asks a hook, and the poll waits a minute before it stops the deployment."""
-        if self._alarm_rings(rollout):
+        if not self._has_begun(call.deployment) and self._alarm_rings(rollout):
             return call.again(_ALARM_SECONDS)
         self.handovers.start(call.deployment, RETURNED, Colour.GREEN)
         reply = self._hold(call, lambda: self._handed_over(call.deployment))
-        if reply.status is HookStatus.SUCCEEDED and self._alarm_rings(rollout):
-            return call.again(_ALARM_SECONDS)
-        return reply
+        may_go_back = reply.status is HookStatus.SUCCEEDED and not rollout.irreversible
+        return call.again(_ALARM_SECONDS) if may_go_back and self._alarm_rings(rollout) else reply
+
+    def _has_begun(self, deployment: str) -> bool:
+        return self.handovers.state(deployment).running or self._handed_over(deployment) is not None
 
     def _alarm_rings(self, rollout: Rollout) -> bool:
         """Only for a deployment that the poll would stop. Any other would wait until ECS gives up
         on the hook, and rolls it back."""
-        ours = rollout.revision is not None
-        if not ours or rollout.ignores_alarms or rollout.irreversible:
-            return False
-        return any(alarm.ringing for alarm in self.alarms.describe())
+        watched = rollout.revision is not None and not rollout.ignores_alarms
+        return watched and any(alarm.ringing for alarm in self.alarms.describe())
 
     def _watched(self, call: HookCall) -> HookCall:
         """The call, with how long green has been watched. Each round takes a little longer than was

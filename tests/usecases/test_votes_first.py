@@ -48,13 +48,10 @@ class MemoryHandovers:
 
 @dataclass
 class MemoryAlarms:
-    """``ringing``: at each look; after the last one the alarm is quiet."""
-
-    ringing: list[bool] = field(default_factory=list)
+    ringing: bool = False
 
     def describe(self) -> tuple[Alarm, ...]:
-        rings = bool(self.ringing) and self.ringing.pop(0)
-        return Alarm("quiet", ringing=False), Alarm("errors", rings)
+        return Alarm("quiet", ringing=False), Alarm("errors", self.ringing)
 
 
 @pytest.fixture
@@ -109,33 +106,47 @@ def test_ecs_hears_how_the_handover_ended(votes: VotesFirst, handovers: MemoryHa
     assert {*handovers.started} == {"green"}
 
 
-@pytest.mark.parametrize("ringing", [[True], [False, True]])
-def test_an_alarm_holds_back_the_votes_and_the_yes(
-    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers, ringing: list[bool]
+def answer_in_alarm(votes: VotesFirst, service: MemoryService, **how: Any) -> HookReply:
+    """Of a deployment of ours, unless ``how`` says otherwise."""
+    service.rollout = replace(service.rollout, **{"revision": 2} | how)
+    return replace(votes, alarms=MemoryAlarms(ringing=True)).answer(LAST)
+
+
+@pytest.mark.parametrize("irreversible", [False, True])
+def test_no_handover_begins_while_an_alarm_rings(
+    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers, irreversible: bool
 ) -> None:
-    service.rollout, handovers.ends = replace(service.rollout, revision=2), True
-    votes = replace(votes, alarms=MemoryAlarms([*ringing]))
-    reply = votes.answer(LAST)
+    reply = answer_in_alarm(votes, service, irreversible=irreversible)
     assert (reply.status, reply.waited, reply.again) == (HookStatus.IN_PROGRESS, 300, 15)
-    assert bool(handovers.started) is not ringing[0]
+    assert not handovers.started
+    votes.answer(LAST)
+    assert handovers.started
+
+
+def test_blue_does_not_end_while_an_alarm_rings(
+    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers
+) -> None:
+    handovers.ends = True
+    reply = answer_in_alarm(votes, service)
+    assert (reply.status, reply.waited, reply.again) == (HookStatus.IN_PROGRESS, 300, 15)
     assert votes.answer(LAST) == YES
 
 
 def test_an_alarm_holds_back_no_no(
     votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
-    service.rollout, handovers.ends = replace(service.rollout, revision=2), False
-    assert replace(votes, alarms=MemoryAlarms([False, True])).answer(LAST) == NO
+    handovers.ends = False
+    assert answer_in_alarm(votes, service) == NO
 
 
 @pytest.mark.parametrize(
     "how", [{"revision": None}, {"ignores_alarms": True}, {"irreversible": True}]
 )
-def test_no_alarm_holds_a_deployment_that_the_poll_might_not_stop(
+def test_no_alarm_holds_a_deployment_that_the_poll_would_not_stop(
     votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers, how: dict[str, Any]
 ) -> None:
-    service.rollout, handovers.ends = replace(service.rollout, **{"revision": 2} | how), True
-    assert replace(votes, alarms=MemoryAlarms([True, True])).answer(LAST) == YES
+    handovers.ends = True
+    assert answer_in_alarm(votes, service, **how) == YES
 
 
 def test_a_new_service_has_no_votes_to_move(
