@@ -24,6 +24,7 @@ from quorumshift.domain.rollout.previous import Deployed
 from quorumshift.domain.rollout.rollout import Rollout
 from quorumshift.ports import OwnDeployment
 
+_CONFIGURATION = "deploymentConfiguration"
 _OVER = "ConflictException"
 """It has ended, or its old tasks are ending (API reference, StopServiceDeployment)."""
 
@@ -50,7 +51,7 @@ class ServiceDeployments:
             )
         if back:
             return reading.rollback(found)
-        rollout = reading.rollout(found, self._listed.mark(found))
+        rollout = reading.rollout(self._with_alarms(found), self._listed.mark(found))
         if rollout.founds and (self._moved or self._runs_beside(found)):
             rollout = replace(rollout, founds=False)
         if not reading.is_replaced(found):
@@ -58,6 +59,15 @@ class ServiceDeployments:
         later = self._listed.briefs(createdAt={"after": found["createdAt"]})
         next_ones = [id_of(one) for one in later if id_of(one) != itself]
         return replace(rollout, replaced_by=next_ones[-1] if next_ones else None)
+
+    def _with_alarms(self, found: Mapping[str, Any]) -> Mapping[str, Any]:
+        """AWS does not promise to show a deployment's alarms. While it runs, they are the
+        service's."""
+        told = found.get(_CONFIGURATION) or {}
+        if "alarms" in told or found["status"] not in ACTIVE:
+            return found
+        alarms = (self._listed.service().get(_CONFIGURATION) or {}).get("alarms")
+        return {**found, _CONFIGURATION: {**told, "alarms": alarms}}
 
     def _runs_beside(self, found: Mapping[str, Any]) -> bool:
         """Whether tasks of another revision run. Then this is not the first deployment, although it

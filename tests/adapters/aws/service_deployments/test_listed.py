@@ -5,6 +5,8 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+import pytest
+
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.service_deployments.deployments import ServiceDeployments
 from quorumshift.domain.rollout.hook_call import AT, FOR
@@ -46,3 +48,28 @@ def test_the_last_revision_that_served_is_found_at_once() -> None:
     assert len(api.asked("describe_service_deployments")) == 1
     (listed,) = api.asked("list_service_deployments")
     assert listed["maxResults"] == 100
+
+
+@pytest.mark.parametrize(
+    ("status", "enable", "ignores"),
+    [("IN_PROGRESS", False, True), ("IN_PROGRESS", True, False), ("SUCCESSFUL", False, False)],
+)
+def test_the_service_tells_of_the_alarms_if_the_deployment_that_runs_does_not(
+    status: str, enable: bool, ignores: bool
+) -> None:
+    """Else we would stop a rollback for the very alarm that a person has told us to ignore."""
+    (found,) = described([f"{PREFIX}1"])["serviceDeployments"]
+    found |= {"status": status, "sourceServiceRevisions": [{"arn": "blue"}]}
+    alarms = {"alarmNames": ["errors"], "enable": enable, "rollback": True}
+    service = {
+        "status": "ACTIVE",
+        "serviceArn": PREFIX.replace("service-deployment", "service").rstrip("/"),
+        "deploymentConfiguration": {"alarms": alarms},
+    }
+    api = Api(
+        "ecs",
+        describe_services={"services": [service]},
+        describe_service_deployments={"serviceDeployments": [found]},
+    )
+    ours = ServiceDeployments(Client(lambda: api), "c", "s", lambda _: {})
+    assert ours.describe("1").ignores_alarms is ignores
