@@ -74,7 +74,7 @@ def _returned(name: str, call: HookCall, decide: Callable[[], HookReply]) -> dic
     again. A no gets its reason into the evidence, under the hook's ``name``."""
     try:
         reply = decide()
-    except Exception as error:  # noqa: BLE001 # see above
+    except Exception as error:  # noqa: BLE001 # ECS takes an exception for a no
         reason = f"{type(error).__name__}: {error}"
         print(one_line(f"{call.stage}: {reason}"), file=sys.stderr)
         waits = call.back is not False or call.stage == RECONCILE  # tasks, for their votes to leave

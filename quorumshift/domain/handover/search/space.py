@@ -194,14 +194,14 @@ class Space(Layout):
     def _may_release(self, at: int, after: int) -> bool:
         """Whether enough voters stay if one of this group loses its lock."""
         problem, group = self.problem, self.groups[at]
-        if _stays_unlocked(group) or not group.healthy or not problem.ending:
+        if _needs_no_lock(group) or not group.healthy or not problem.ending:
             return True
         voters = after & self.voters_mask
         last = voters == self.goal_voters + (1 << self.voters_at[at])
         if last and at == self.leader(after) and not problem.transfer:
             return True
         staying = sum(
-            after >> (self.voters_at if _stays_unlocked(one) else self.locked_at)[each] & COUNTER
+            after >> (self.voters_at if _needs_no_lock(one) else self.locked_at)[each] & COUNTER
             for each, one in enumerate(self.groups)
             if one.healthy
         )
@@ -368,8 +368,9 @@ class Space(Layout):
         return best
 
 
-def _stays_unlocked(group: NodeGroup) -> bool:
-    """On the way back. A green voter that stands in for a missing blue one does not."""
+def _needs_no_lock(group: NodeGroup) -> bool:
+    """Whether its tasks outlive a rollback without one. A green voter that stands in for a missing
+    blue one does not."""
     return group.goal and group.colour is not Colour.GREEN
 
 
