@@ -100,11 +100,11 @@ class Functions:
     def _run(self, state: str, event: Any, until: float) -> Any:
         number = len(self.invocations)
         shown = self._shown[number] if number < len(self._shown) else None
-        if shown is not None and shown.state != state:
-            # What was not run has warmed no cache, so this run is some calls behind the other one,
-            # and something has begun before its turn there.
+        if shown is not None and (shown.state, shown.began) != (state, self.hub.now):
+            # What was not run has warmed no cache, so this run is some calls behind the other one.
+            # What was granted there may be refused now.
             self._shown, shown = (), None
-        one = shown or Invocation(state)
+        one = shown or Invocation(state, self.hub.now)
         self.invocations.append(one)
         if shown is not None:
             return self._again(shown)

@@ -58,6 +58,8 @@ class Invocation:
 
     state: str
     """Its name."""
+    began: float
+    """Epoch seconds."""
     deeds: list[float | tuple[Call, Any]] = field(default_factory=list)
     """In their order: a pause in seconds, or a call and its arguments."""
     ended: float = math.inf

@@ -9,7 +9,7 @@ import pytest
 
 from quorumshift.usecases.votes_first import VotesFirst
 from tests.crash.by_ecs import BY_ECS
-from tests.crash.campaign import plain, run, tally_of_seeds
+from tests.crash.campaign import again, plain, run, tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.source import SOURCE
 from tests.crash.world import BEGAN, World
@@ -41,6 +41,16 @@ def test_a_yes_before_the_votes_have_moved_is_found(monkeypatch: pytest.MonkeyPa
 
 def _moment(operation: str) -> float:
     return next(one.at for one in plain(engine="ecs").calls if one.operation == operation) - BEGAN
+
+
+def test_what_begins_later_than_in_the_recording_is_computed_again() -> None:
+    """The last hook still runs at the fault, so it is called, and with a cold cache it starts the
+    handover one call later. That was repeated all the same: the cluster refused what it had
+    granted in the recording, and nobody noticed."""
+    last = max(one.at for one in plain(engine="ecs").calls if one.operation == "remove") - BEGAN
+    faults = read(f"protect@{last + 2:.1f}+40#1")
+    ran, whole = again(faults, 3, "ecs"), run(faults, engine="ecs")
+    assert (ran.ends, ran.wrong) == (whole.ends, ())
 
 
 @pytest.mark.parametrize(
