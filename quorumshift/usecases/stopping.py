@@ -14,7 +14,8 @@ from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.errors import ClusterUnsafe, QuorumshiftError
-from quorumshift.domain.handover.locks import rollback_lock_step
+from quorumshift.domain.handover.locks import rollback_steps
+from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.messages.ending import may_have_deployment
 from quorumshift.domain.messages.execution import Execution
 from quorumshift.domain.messages.findings import stopped_before
@@ -31,6 +32,7 @@ retries."""
 LOCK_SECONDS = 30.0
 """How long to wait for the handover to lock a voter in the place of a lost one."""
 PAUSE = 0.5
+_BY_HAND = {StepKind.RELEASE: "end the protection of", StepKind.LOCK: "protect"}
 
 
 class StopEffect(StrEnum):
@@ -135,11 +137,14 @@ class Stopping:
                 deployment,
             )
         if rollout.progress is Progress.RUNNING:
-            if green_may_vote(rollout) and (tasks := self._exposed(deployment)):
+            if green_may_vote(rollout) and (steps := self._exposed(deployment)):
+                todo = " and ".join(
+                    f"{_BY_HAND[step.kind]} {comma_list(step.tasks)}" for step in steps
+                )
                 raise ClusterUnsafe(
                     f"deployment {deployment} was not stopped: a voter is lost, so the rollback "
-                    f"would end the quorum. First protect {comma_list(tasks)} (aws ecs "
-                    "update-task-protection --protection-enabled), then stop it again"
+                    f"would end the quorum. First {todo} (aws ecs update-task-protection), then "
+                    "stop it again"
                 )
             self.deployments.stop(deployment)
             follows = "the execution follows" if execution.running else "the watchdog follows"
@@ -159,14 +164,14 @@ class Stopping:
             text = f"has ended before ({rollout.progress.value})"
         return Stopped(StopEffect.NOTHING, f"deployment {deployment} {text}", deployment)
 
-    def _exposed(self, deployment: str) -> tuple[str, ...]:
-        """The tasks that must be locked before a rollback, if the handover does not do so soon.
+    def _exposed(self, deployment: str) -> tuple[Step, ...]:
+        """What must be locked or released before a rollback, if the handover does not do so soon.
         A cluster that cannot be seen does not hold up a person's stop."""
         deadline, told = self.clock.now() + LOCK_SECONDS, False
         with contextlib.suppress(QuorumshiftError):
-            while step := rollback_lock_step(self.look(deployment)):
+            while steps := rollback_steps(self.look(deployment)):
                 if self.clock.now() >= deadline:
-                    return step.tasks
+                    return steps
                 if not told:
                     self.tell("a voter is lost; the deployment is stopped once another is locked")
                 told = True

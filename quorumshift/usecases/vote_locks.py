@@ -15,7 +15,7 @@ from quorumshift.domain.handover.locks import (
     our_locks,
     protected_by_others,
     quorum_lock_step,
-    rollback_lock_step,
+    rollback_steps,
     unneeded_locks,
     without_locks,
 )
@@ -76,11 +76,11 @@ class VoteLocks:
 
         Raises ``Transient``: then the rollback should wait. If ECS refuses, waiting does not help.
         """
-        if (step := rollback_lock_step(seen)) is not None:
-            try:
+        try:
+            for step in rollback_steps(seen):
                 self.apply(step)
-            except ChangeRefused as error:
-                print(one_line(f"not locked before the rollback: {error}"))
+        except ChangeRefused as error:
+            print(one_line(f"not locked before the rollback: {error}"))
 
     def lock_all(self, seen: ClusterObservation) -> None:
         """Lock every voter that ECS lets us lock. A quorum is locked already, so it does no harm if

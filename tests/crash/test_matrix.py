@@ -165,6 +165,23 @@ def test_the_way_back_ends_no_voter_when_a_person_has_taken_the_place_of_a_lock(
     assert (ran.ends["deploy/one"], ran.wrong) == ("RolledBack", ())
 
 
+@pytest.mark.parametrize("engine", [CODEDEPLOY, "ecs:early"])
+@pytest.mark.parametrize("stop", ["stop:deployment", "stop:deploy"])
+@pytest.mark.parametrize("old_voters", [0, 1])
+def test_a_rollback_beside_a_frozen_voter_ends_no_vote_that_is_needed(
+    old_voters: int, stop: str, engine: str
+) -> None:
+    """A locked green voter freezes, no place is free, and the deployment is stopped. The way back
+    gave up that voter's lock to make a place. The rollback then ended it together with the voter
+    that was to get the lock, and the quorum was lost for good."""
+    removals = [one.at for one in plain(engine=engine).calls if one.operation == "remove"]
+    at = max(removals) - BEGAN + (-0.2 if old_voters else 0.1)
+    world = World(read(f"freeze@{at:.2f}+120#{old_voters + 1} {stop}@{at + 1:.2f}"), engine=engine)
+    ran = world.run()
+    assert ran.wrong == ()
+    assert world.service.primary.revision.endswith(":11")
+
+
 @pytest.mark.parametrize("api", ["lambda", "codedeploy"])
 def test_a_lost_lock_is_replaced_as_soon_as_the_handover_can_look(api: str) -> None:
     ran = run(lost_while_out(api, last_call("remove", 3)))

@@ -260,6 +260,13 @@ def test_a_stop_that_would_end_the_quorum_is_refused_with_the_task_to_protect() 
     assert (account.done, account.time) == ([], LOCK_SECONDS)
 
 
+def test_the_refusal_says_whose_place_that_task_can_take() -> None:
+    seen = fleet(3, 3, voters="b1 b2 b3 g1", silent="b3", locked="b1 b2 b3")
+    todo = r"First end the protection of \S*b3 and protect \S*g1 \(aws"
+    with pytest.raises(ClusterUnsafe, match=todo):
+        stop(handing_over(StageStatus.RUNNING), sees=lambda _: seen)
+
+
 def test_a_cluster_that_cannot_be_seen_does_not_hold_up_a_stop() -> None:
     def unseen(deployment: str) -> ClusterObservation:
         raise ObservationFailed("Lambda is out of order")

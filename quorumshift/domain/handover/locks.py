@@ -152,22 +152,33 @@ def blind_lock_step(observation: ClusterObservation, voted: Sequence[str]) -> St
     return lock_step(StepKind.LOCK, chosen, text)
 
 
-def rollback_lock_step(observation: ClusterObservation) -> Step | None:
-    """The step without which a rollback would end the quorum now; ``None``: it would not, or no
-    lock prevents it.
+def rollback_steps(
+    observation: ClusterObservation, unwell: Collection[str] = ()
+) -> tuple[Step, ...]:
+    """The steps without which a rollback would end the quorum now: a lock, and before it a release
+    if ECS has no place for that lock. Empty: it would not, or no lock prevents it.
 
     A rollback ends all tasks that are neither blue nor locked. The quorum needs one of them if a
-    locked task was lost, and the handover has not looked since.
+    locked voter was lost or is silent, and the handover has not replaced its lock yet. The place
+    comes from blue, which outlives a rollback without a lock; a silent green voter would not.
+    ``unwell``: addresses to lock last.
     """
     at = observation.at
     alive = [node for node in observation.voters if node.task and node.report]
     exposed = [n for n in alive if n.colour is not Colour.BLUE and not is_locked(n, at)]
     missing = quorum(len(observation.voters)) - (len(alive) - len(exposed))
-    free = observation.desired - len(locked(observation))
-    if not 0 < missing <= min(free, len(exposed)):
-        return None
-    text = "A locked task was lost, so a rollback must not end another voter."
-    return lock_step(StepKind.LOCK, exposed[:missing], text)
+    places = missing - (observation.desired - len(locked(observation)))
+    spare = [n for n in our_locks(observation) if n.colour is Colour.BLUE and not is_pinned(n, at)]
+    if not 0 < missing <= len(exposed) or places > len(spare):
+        return ()
+    exposed.sort(key=lambda node: node.address in unwell)
+    text = "A locked voter is lost or silent, so a rollback must not end another."
+    lock = lock_step(StepKind.LOCK, exposed[:missing], text)
+    if places <= 0:
+        return (lock,)
+    spare.sort(key=lambda node: node in alive)
+    text = "A rollback ends no blue task, and a green voter needs the place of this lock."
+    return lock_step(StepKind.RELEASE, spare[:places], text), lock
 
 
 def unneeded_locks(observation: ClusterObservation, policy: Policy) -> tuple[Node, ...]:

@@ -90,6 +90,8 @@ class Route:
     """The planner's answer for this goal."""
     stuck_since: float | None
     """Since when nothing has moved, in epoch seconds; ``None``: the handover gets on."""
+    urgent: bool = False
+    """Whether its step cannot wait for a second look at a voter: a rollback is ending tasks."""
 
     def is_late(self, at: float) -> bool:
         """Whether nothing has moved for longer than the policy's settle deadline."""

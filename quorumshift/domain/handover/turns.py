@@ -11,13 +11,14 @@ from dataclasses import dataclass, replace
 from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.reading import read
 from quorumshift.domain.handover.between_deployments import (
     decide_without_deployment,
     trouble_text,
     with_votes_locked,
 )
 from quorumshift.domain.handover.draining import drain_wait
-from quorumshift.domain.handover.locks import blind_lock_step
+from quorumshift.domain.handover.locks import blind_lock_step, rollback_steps
 from quorumshift.domain.handover.memory import Memory, updated_memory
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
 from quorumshift.domain.handover.route import PlanningRules, Route, find_route
@@ -131,7 +132,8 @@ def _overtaken(look: Look, asked: Colour, last: Planned | None) -> Planned:
 
 def _with_votes_locked(route: Route, turn: _Turn) -> Route:
     """The route, with the locks that the planner does not know of, unless ECS refuses locks: those
-    that votes have between deployments, and those of votes that cannot be seen."""
+    that votes have between deployments, those of votes that cannot be seen, and those without which
+    the rollback that has begun would end the quorum."""
     found, rules = route.plan, route.rules
     if any(kind is StepKind.LOCK for kind, _ in rules.refused(route.goal)):
         return route
@@ -139,6 +141,11 @@ def _with_votes_locked(route: Route, turn: _Turn) -> Route:
         found = with_votes_locked(found, turn.seen, rules.policy)
     elif lock := blind_lock_step(turn.seen, rules.memory.voted):
         found = replace(found, decision=PlanDecision.STEP, step=lock, reason=lock.reason)
+    elif turn.look.stopped and (
+        steps := rollback_steps(turn.seen, read(turn.seen, rules.policy).complaints)
+    ):
+        found = replace(found, decision=PlanDecision.STEP, step=steps[0], reason=steps[0].reason)
+        return replace(route, plan=found, urgent=True)
     return replace(route, plan=found)
 
 
@@ -179,7 +186,7 @@ def _follow_plan(route: Route) -> _Ruling:
     """What the planner says, and which steps were refused so far."""
     found, rules = route.plan, route.rules
     decision, reason = TurnDecision(found.decision.value), found.sentence
-    if rules.looks_doubtful(found):
+    if rules.looks_doubtful(found) and not route.urgent:
         who = comma_list(rules.memory.doubtful(rules.policy))
         decision = TurnDecision.WAIT
         reason = f"{who} looks unhealthy. A second look must confirm it before the next step."
