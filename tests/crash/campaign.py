@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from quorumshift.domain.description.choices import CODEDEPLOY
-from tests.crash.faults import APIS, EVENTS, Fault, Schedule, read, shuffled, tell
+from tests.crash.faults import APIS, EVENTS, Fault, Schedule, crowded, read, shuffled, tell
 from tests.crash.recording import Call, Recording, reads
 from tests.crash.world import Ran, World
 
@@ -176,10 +176,22 @@ def _moments(apart: float, engine: str) -> Iterator[float]:
 
 
 def seeded(seed: int, engine: str = CODEDEPLOY) -> Schedule:
-    """The schedule of a seed. In two of five, events arrive."""
+    """The schedule of a seed. In two of five, events arrive. In three of eleven, the faults
+    strike close together while the votes move: faults at any time hardly ever meet there."""
     known = plain(engine=engine)
     events = (Fault(EVENTS, 0),) if seed % 5 < 2 else ()
+    if seed % 11 < 3:
+        first, last = _votes_move(size_of(seed), engine)
+        return (*events, *crowded(seed, first - 3, last + 8))
     return (*events, *shuffled(seed, len(known.calls), known.lasted))
+
+
+@functools.cache
+def _votes_move(size: int, engine: str) -> tuple[float, float]:
+    """From when to when, in seconds of a run without a fault."""
+    known = plain(size, engine).recording
+    steps = [one.at for one in known.calls if one.api == "raft" and not reads(one.operation)]
+    return steps[0] - known.began, steps[-1] - known.began
 
 
 def size_of(seed: int) -> int:

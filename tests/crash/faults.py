@@ -74,6 +74,12 @@ APPROVE = "approve"
 EVENTS = "events"
 """No fault: from then on events wake the execution. Without it all of them are lost."""
 _LAST = ("freeze", "alarm", "silenced", "protect", "misled", "nospace")
+_CROWD = (
+    *DEEDS,
+    *("stop:deploy", "stop:deployment", "alarm", "task", "freeze", "protect"),
+    *(f"outage:{api}" for api in ("ecs", "raft", "lambda", "logs", "stepfunctions")),
+)
+"""What strikes while the votes move. What ends a task or takes a lock's place counts twice."""
 LONGEST_OUTAGE = 3 * 3600.0
 _TEXT = re.compile(
     r"(?P<kind>[\w:-]+)@(?P<at>[\d.]+)(?:\+(?P<seconds>[\d.]+))?(?:#(?P<which>\d+))?"
@@ -132,6 +138,18 @@ def shuffled(seed: int, calls: int, seconds: float) -> Schedule:
     """Two to four faults, in a run that makes so many calls and lasts so long without any."""
     dice = random.Random(seed)
     return tuple(_one(dice, calls, seconds) for _ in range(dice.choice((2, 2, 3, 4))))
+
+
+def crowded(seed: int, begin: float, end: float) -> Schedule:
+    """Two or three faults within seconds of each other. The first is between these seconds."""
+    dice = random.Random(seed)
+    at, found = dice.uniform(begin, end), []
+    for kind in dice.sample(_CROWD, dice.choice((2, 3, 3))):
+        lasts = dice.choice((10.0, 40.0, 120.0, 400.0))
+        timed = kind in _LAST or kind.startswith("outage:")
+        found.append(Fault(kind, round(at, 1), lasts if timed else 0.0, dice.randrange(6)))
+        at += dice.choice((0.2, 1, 3, 8))
+    return tuple(found)
 
 
 def _one(dice: random.Random, calls: int, seconds: float) -> Fault:

@@ -123,10 +123,20 @@ class Watcher:
 
     def bears_a_loss(self) -> bool:
         """Whether the cluster stands if one voter more is lost, whichever, and elects a leader."""
-        world = self.world
-        voters = world.cluster.voters()
+        voters = self.world.cluster.voters()
         up = sum(one.up for one in voters)
         return up - 1 >= quorum(len(voters)) and up == len(voters) and len(voters) >= 3
+
+    def is_ending_a_voter(self) -> bool:
+        """Whether a rollback has begun, and is about to end a voter that has no lock. That spends
+        the tolerance: locks hold against ends, and not against a loss in the same seconds."""
+        world = self.world
+        running = world.engine.running()
+        if running is None or not (running.stopped or running.undoes):
+            return False
+        green = world.engine.all[running.undoes or running.id].green
+        loose = {t.address for t in green.tasks if not t.locked(world.hub.now)} if green else ()
+        return any(one.address in loose for one in world.cluster.voters())
 
     def at_rest(self) -> bool:
         """Whether nobody has anything to do any more: looked at again after a while, because what

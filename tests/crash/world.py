@@ -323,7 +323,7 @@ class World:
     def _lose(self, fault: Fault) -> None:
         """One task, if the cluster stands without it."""
         tasks = self.service.tasks
-        if tasks and self.watcher.bears_a_loss():
+        if tasks and self.watcher.bears_a_loss() and not self.watcher.is_ending_a_voter():
             task = tasks[fault.which % len(tasks)]
             self.service.end(task, LOST, again=fault.kind == "reused")
             self.hub.after(REPAIRED_SECONDS, self.service.touch)  # to be looked at again
