@@ -99,13 +99,13 @@ class Handover:
             }[step.kind]
             change(step.raft_id, via)
 
-    def run(self) -> None:
+    def run(self, until: Callable[[], bool] = lambda: False) -> None:
         before = quorum_lock_step(self.observe(), self.policy)
         assert before is not None
         self.locks.act(before, self.policy.lock_minutes)
         deadline = time.monotonic() + DEADLINE_SECONDS
         todo = None
-        while todo is None or todo.decision is not TurnDecision.DONE:
+        while todo is None or not (todo.decision is TurnDecision.DONE or until()):
             assert time.monotonic() < deadline, todo and todo.reason
             try:
                 todo = self.turn()

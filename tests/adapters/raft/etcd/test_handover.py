@@ -6,8 +6,12 @@ import itertools
 import time
 
 from quorumshift.domain.cluster.health import Decision
+from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.handover.guard import termination_guard
+from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.handover.turns import next_turn
+from tests.adapters.raft.bench import until
 from tests.adapters.raft.etcd.cluster import EtcdBench
 from tests.adapters.raft.handover import Handover, Writer
 
@@ -40,3 +44,33 @@ def test_three_voters_handover_to_three_others(etcd: EtcdBench) -> None:
         if etcd.read(key, handover.green[0]) != key.removeprefix("key-")
     ]
     assert lost == []
+
+
+def test_the_quorum_outlives_a_rollback_beside_a_frozen_voter(etcd: EtcdBench) -> None:
+    """One blue and three green nodes vote, and every place for a lock is taken."""
+    handover = Handover(etcd)
+
+    def one_blue_is_left() -> bool:
+        voters = {node.address for node in handover.observe().voters}
+        return len(voters) == 4 and voters > set(handover.green)
+
+    handover.run(until=one_blue_is_left)
+    seen = handover.observe()
+    green = [node for node in seen.voters if node.colour is Colour.GREEN]
+    frozen, loose, *_ = (n for n in green if n.report and n.report.leader != n.raft_id)
+    handover.locks.until = {str(n.task): seen.at + 7200 for n in seen.voters if n is not loose}
+    etcd.freeze(frozen.address)
+
+    last = handover.last
+    for kind in (StepKind.RELEASE, StepKind.LOCK):
+        look = Look(handover.observe(), stopped=True)
+        last = next_turn(look, Colour.GREEN, last, None, etcd.control.dialect, handover.policy)
+        assert last.plan.step is not None, last.reason
+        assert last.plan.step.kind is kind, last.reason
+        handover.act(last.plan.step, look.cluster)
+        assert frozen.task in handover.locks.until, "the rollback may end it at any moment"
+
+    for node in green:
+        if node.task not in handover.locks.until:
+            etcd.crash(node.address)
+    until(etcd, "a write", lambda: etcd.write("after", "the rollback", loose.address))
