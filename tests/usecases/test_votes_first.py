@@ -27,6 +27,7 @@ class MemoryHandovers:
     """``ends``: how the handover to green ends, when it does."""
 
     ends: bool | None = None
+    running: bool = False
     started: list[str] = field(default_factory=list)
     called_home: list[str] = field(default_factory=list)
 
@@ -38,7 +39,7 @@ class MemoryHandovers:
         return self.ends
 
     def state(self, deployment: str) -> HandBack:
-        return HandBack(running=False)
+        return HandBack(running=self.running)
 
     def hand_back(self, deployment: str) -> None:
         """Of a deployment that was stopped."""
@@ -121,6 +122,14 @@ def test_no_handover_begins_while_an_alarm_rings(
     assert not handovers.started
     votes.answer(LAST)
     assert handovers.started
+
+
+def test_a_handover_that_runs_is_followed_though_an_alarm_rings(
+    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers
+) -> None:
+    handovers.running, began = True, service.clock.now()
+    assert answer_in_alarm(votes, service).again == 5
+    assert service.clock.now() > began, "it waited for the handover's end"
 
 
 def test_blue_does_not_end_while_an_alarm_rings(
