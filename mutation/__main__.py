@@ -31,6 +31,8 @@ def main() -> int:
     files = list(run.of_files(options.only))
     if not files:
         sys.exit(f"No module is called so: {' '.join(options.only)}")
+    if missing := [str(file) for file in options.tests if not file.is_file()]:
+        sys.exit(f"No test file is called so: {' '.join(missing)}")
     run.prepare()
     choice = run.Choice(traces.measure([file.resolve() for file in options.tests]))
     before: dict[str, list[str]] = json.loads(LAST.read_text()) if LAST.exists() else {}
