@@ -75,6 +75,11 @@ def test_a_lost_vote_is_replaced_although_the_next_task_has_its_address() -> Non
     assert (reconciled, ran.wrong) == ("VotesInPlace", ())
 
 
+def test_a_lost_learner_is_replaced_although_the_next_task_has_its_address() -> None:
+    """No function ran in between. The way back waited for that learner for ever (seed 14477)."""
+    assert run(read("stop:deploy@64.4 outage:lambda@72.4+400 reused@73.4#5")).wrong == ()
+
+
 @pytest.mark.parametrize(
     ("schedule", "size"),
     [

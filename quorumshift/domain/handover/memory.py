@@ -7,7 +7,8 @@ A step is done when a look shows it, whatever the answer was. A step that is not
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
 from quorumshift.domain.cluster.policy import Policy
@@ -82,6 +83,8 @@ class Memory:
     voted: tuple[str, ...] = ()
     """The tasks that voted when that was last known. If a step since then may have given or taken a
     vote, its task comes last."""
+    learners: Mapping[str, str] = field(default_factory=dict)
+    """Address of a learner → the task that was admitted there; empty: it had ended."""
 
     def lasting(self, policy: Policy) -> RefusedSteps:
         """The steps that were refused for so long that another way is wanted."""
@@ -150,7 +153,19 @@ def updated_memory(
         removed=before.removed | _removed(seen, before, step),
         passed_over=before.passed_over | _late_learners(memory, policy),
         voted=_voted(seen, before.voted, step),
+        learners=_learners(seen, before.learners, step),
     )
+
+
+def lost_learner_step(seen: ClusterObservation, memory: Memory) -> Step | None:
+    """The step that removes a silent learner whose address belongs to another task by now;
+    ``None``: there is none. That task has an empty disk, and must be admitted anew."""
+    for node in seen.nodes:
+        admitted = memory.learners.get(node.address, node.task)
+        if node.task and node.task != admitted and node.report is None:
+            text = "This learner's task has ended, and another task has its address."
+            return Step(StepKind.REMOVE, node.address, node.raft_id, None, text)
+    return None
 
 
 def excluded_nodes(seen: ClusterObservation, memory: Memory, colour: Colour) -> frozenset[str]:
@@ -272,6 +287,19 @@ def _voted(seen: ClusterObservation, before: tuple[str, ...], step: Step | None)
     if step and step.task and step.kind in (StepKind.ADMIT, StepKind.PROMOTE, StepKind.REMOVE):
         return (*(task for task in before if task != step.task), step.task)
     return before
+
+
+def _learners(
+    seen: ClusterObservation, before: Mapping[str, str], step: Step | None
+) -> dict[str, str]:
+    """See :attr:`Memory.learners`."""
+    known = dict(before)
+    if step and step.kind is StepKind.ADMIT:
+        known[step.address] = str(step.task)
+    if seen.blind:
+        return known
+    learn = (node for node in seen.nodes if node.standing is Standing.LEARNER)
+    return {node.address: known.get(node.address, node.task or "") for node in learn}
 
 
 def _late_learners(memory: Memory, policy: Policy) -> set[str]:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Dialect, Policy
-from quorumshift.domain.handover.memory import Memory, excluded_nodes
+from quorumshift.domain.handover.memory import Memory, excluded_nodes, lost_learner_step
 from quorumshift.domain.handover.planned import Planned, TurnDecision
 from quorumshift.domain.handover.planner import (
     fallback_goal,
@@ -38,11 +38,15 @@ class PlanningRules:
     """Whether the way forward is stuck and there is no way back."""
 
     def plan(self, seen: ClusterObservation, goal: Colour) -> Plan:
-        """The planner's answer."""
+        """The planner's answer, unless it would wait for a learner that is gone."""
         policy = replace(self.policy, bake_before_majority=False) if self.rested else self.policy
         if goal is Colour.BLUE and self.last_resort:
             policy = last_resort_policy(policy, silent=bool(self.memory.silent(self.policy)))
-        return plan(seen, self.voters(seen, goal), self.dialect, policy, self.refused(goal))
+        found = plan(seen, self.voters(seen, goal), self.dialect, policy, self.refused(goal))
+        waits = found.decision is PlanDecision.WAIT and found.path
+        if waits and (step := lost_learner_step(seen, self.memory)):
+            return replace(found, decision=PlanDecision.STEP, step=step, reason=step.reason)
+        return found
 
     def voters(self, seen: ClusterObservation, goal: Colour) -> Goal:
         """Which nodes should vote. In the last resort, voters that stay silent are left out."""

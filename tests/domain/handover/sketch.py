@@ -26,13 +26,15 @@ OF_NODE: dict[str, dict[str, Any]] = {
     "unlisted": _ENDED,
     "stopping": {**_ENDED, "stopping": True},
     "leaving": {"leaving": True},
+    "reused": {"task": "task/next", "locked_until": LATER},
     "founder": {"other_cluster": "founded its own cluster"},
     "used": {"connections": 5},
     "north": {"zone": "north"},
     "south": {"zone": "south"},
 }
 """Each is followed by addresses. ``pinned``: somebody else protects the task; ``shared``: we do
-too; ``unlisted``: the node answers, and ECS lists no task for it."""
+too; ``unlisted``: the node answers, and ECS lists no task for it; ``reused``: another task has
+the address, and is locked."""
 
 OF_REPORT: dict[str, dict[str, Any]] = {
     "stale": {"term": TERM - 1},
