@@ -78,6 +78,11 @@ def _distance(test: str, path: str) -> int:
     return 1 if file.startswith(f"tests/{layer}/") else 2
 
 
+def _function(test: str) -> str:
+    """Its name without its case."""
+    return test.partition("[")[0]
+
+
 class Choice:
     """Which tests are run against a mutant, and in which order. ``thorough``: every test that runs
     its module, imported anew, however long that takes."""
@@ -126,6 +131,14 @@ class Choice:
                 chosen.append(test)
         return chosen
 
+    def seconds(self, mutant: Mutant, tests: list[str]) -> float:
+        """What these tests take. For a mutant that acts at import, all cases of their functions
+        run."""
+        if mutant.at_import:
+            functions = set(map(_function, tests))
+            tests = [test for test in self.traces.seconds if _function(test) in functions]
+        return sum(self.traces.seconds[test] for test in tests)
+
     def _users(self, names: tuple[str, ...]) -> set[str]:
         if not names:
             return set()
@@ -172,8 +185,7 @@ def _try_all(module: Module, choice: Choice, jobs: int, tell: Tell, act: Act) ->
             continue
         while len(running) >= jobs:
             _reap(running, tell)
-        seconds = sum(choice.traces.seconds[test] for test in tests)
-        child = _forked(partial(act, mutant, module.tree, tests), seconds)
+        child = _forked(partial(act, mutant, module.tree, tests), choice.seconds(mutant, tests))
         running[child] = (mutant, len(tests))
     while running:
         _reap(running, tell)
@@ -311,10 +323,10 @@ class _Chosen:
     """Only the tests that were chosen; by function, because a change may rename their cases."""
 
     def __init__(self, tests: list[str]) -> None:
-        self.functions = {test.split("[")[0] for test in tests}
+        self.functions = set(map(_function, tests))
 
     def pytest_collection_modifyitems(self, items: list[pytest.Item]) -> None:
-        items[:] = [item for item in items if item.nodeid.split("[")[0] in self.functions]
+        items[:] = [item for item in items if _function(item.nodeid) in self.functions]
 
 
 def _imported(mutant: Mutant, tree: ast.Module, tests: list[str]) -> int:
