@@ -99,6 +99,8 @@ class Handover:
             return StepResult("")
         if (changed := self._changed(look, deployment)) is not None:
             return StepResult(changed)
+        if back := self._back(step, seen):
+            return StepResult(f"{comma_list(back)} was silent before, and answers now")
         deadline = self._clock.now() + (PATIENCE_SECONDS if step.kind in _MAY_BE_EARLY else 0)
         while True:
             if silent := self._silent(step, seen, admits_voter=planned.plan.admits_voter):
@@ -140,6 +142,20 @@ class Handover:
         if (rollout.progress is not Progress.RUNNING) != look.stopped:
             return f"since the look {deployment} has ended: {rollout.progress.value}"
         return None
+
+    def _back(self, step: Step, seen: ClusterObservation) -> list[str]:
+        """The silent voters that the step gives up, and that answer now. It was planned as costing
+        no healthy vote. A green task that loses its lock may end at once."""
+        removed = step.address if step.kind is StepKind.REMOVE else None
+        released = step.tasks if step.kind is StepKind.RELEASE else ()
+        silent = [
+            node.address
+            for node in seen.voters
+            if node.task and node.report is None
+            if node.address == removed or (node.task in released and node.colour is Colour.GREEN)
+        ]
+        answer = self._raft.observe(silent).reports if silent else {}
+        return [address for address in silent if address in answer]
 
     def _silent(self, step: Step, seen: ClusterObservation, *, admits_voter: bool) -> list[str]:
         """If the step gives up a vote or a lock, or adds a vote that does not count yet: the voters

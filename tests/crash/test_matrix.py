@@ -75,6 +75,12 @@ def test_a_lost_vote_is_replaced_although_the_next_task_has_its_address() -> Non
     assert (reconciled, ran.wrong) == ("VotesInPlace", ())
 
 
+def test_a_voter_that_came_back_while_no_function_ran_keeps_its_vote() -> None:
+    """It was removed as silent, on a look that was minutes old, and two voters were left (seed
+    33826)."""
+    assert run(read("replace@70 freeze@70.2+10#1 outage:lambda@73.2+400")).wrong == ()
+
+
 def test_a_lost_learner_is_replaced_although_the_next_task_has_its_address() -> None:
     """No function ran in between. The way back waited for that learner for ever (seed 14477)."""
     assert run(read("stop:deploy@64.4 outage:lambda@72.4+400 reused@73.4#5")).wrong == ()

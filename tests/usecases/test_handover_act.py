@@ -9,7 +9,7 @@ import pytest
 from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
-from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.handover.turns import next_turn
 from quorumshift.domain.rollout.rollout import Progress, Rollout
 from tests.adapters.raft.memory_cluster import MemoryNode
@@ -163,3 +163,34 @@ def test_the_removed_voter_itself_may_fall_silent() -> None:
     assert gone is not None
     gone.up = False
     assert act(service, step, look, DEPLOYMENT) == StepResult("")
+
+
+@pytest.mark.parametrize(
+    ("kind", "back", "refused"),
+    [
+        (StepKind.REMOVE, "g1", True),
+        (StepKind.RELEASE, "g1", True),
+        (StepKind.REMOVE, "b2", True),
+        (StepKind.RELEASE, "b2", False),
+        (StepKind.LOCK, "g1", False),
+    ],
+)
+def test_a_silent_voter_is_not_given_up_if_it_answers_again(
+    kind: StepKind, back: str, refused: bool
+) -> None:
+    """A green task ends without its lock, if the deployment is rolled back. A blue one does not."""
+    service = Engine()
+    step, _, _ = until(service, StepKind.REMOVE)
+    voter = service.cluster.at(back)
+    assert voter is not None
+    voter.up = False
+    look = machine(service).look(DEPLOYMENT)
+    (node,) = (one for one in look.cluster.voters if one.address == back)
+    tasks = () if kind is StepKind.REMOVE else (str(node.task),)
+    todo = Step(kind, back, node.raft_id, node.task, "It does not answer.", tasks)
+    step = replace(step, plan=replace(step.plan, step=todo))
+    voter.up = True
+    said = f"{back} was silent before, and answers now" if refused else ""
+    assert machine(service).act(step, look, DEPLOYMENT) == StepResult(said)
+    voter.up = False
+    assert machine(service).act(step, look, DEPLOYMENT) == StepResult("")
