@@ -7,8 +7,7 @@ A step is done when a look shows it, whatever the answer was. A step that is not
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
 from quorumshift.domain.cluster.policy import Policy
@@ -64,6 +63,16 @@ class UnhealthyMember:
 
 
 @dataclass(frozen=True, slots=True)
+class Learner:
+    """Which task a learner is."""
+
+    address: str
+    """The member's address."""
+    task: str | None
+    """The ARN of the task that was admitted, or first seen there; ``None``: it had ended."""
+
+
+@dataclass(frozen=True, slots=True)
 class Memory:
     """What the next turn must know of the turns before."""
 
@@ -83,8 +92,8 @@ class Memory:
     voted: tuple[str, ...] = ()
     """The tasks that voted when that was last known. If a step since then may have given or taken a
     vote, its task comes last."""
-    learners: Mapping[str, str] = field(default_factory=dict)
-    """Address of a learner → the task that was admitted there; empty: it had ended."""
+    learners: tuple[Learner, ...] = ()
+    """The learners, when that was last known, and the one that was to be admitted since."""
 
     def lasting(self, policy: Policy) -> RefusedSteps:
         """The steps that were refused for so long that another way is wanted."""
@@ -160,9 +169,9 @@ def updated_memory(
 def lost_learner_step(seen: ClusterObservation, memory: Memory) -> Step | None:
     """The step that removes a silent learner whose address belongs to another task by now;
     ``None``: there is none. That task has an empty disk, and must be admitted anew."""
-    for node in seen.nodes:
-        admitted = memory.learners.get(node.address, node.task)
-        if node.task and node.task != admitted and node.report is None:
+    for learner in memory.learners:
+        node = seen.node(learner.address)
+        if node and node.task and node.task != learner.task and node.report is None:
             text = "This learner's task has ended, and another task has its address."
             return Step(StepKind.REMOVE, node.address, node.raft_id, None, text)
     return None
@@ -290,16 +299,16 @@ def _voted(seen: ClusterObservation, before: tuple[str, ...], step: Step | None)
 
 
 def _learners(
-    seen: ClusterObservation, before: Mapping[str, str], step: Step | None
-) -> dict[str, str]:
+    seen: ClusterObservation, before: tuple[Learner, ...], step: Step | None
+) -> tuple[Learner, ...]:
     """See :attr:`Memory.learners`."""
-    known = dict(before)
+    known = {one.address: one.task for one in before}
     if step and step.kind is StepKind.ADMIT:
-        known[step.address] = str(step.task)
-    if seen.blind:
-        return known
-    learn = (node for node in seen.nodes if node.standing is Standing.LEARNER)
-    return {node.address: known.get(node.address, node.task or "") for node in learn}
+        known[step.address] = step.task
+    if not seen.blind:
+        learn = (node for node in seen.nodes if node.standing is Standing.LEARNER)
+        known = {node.address: known.get(node.address, node.task) for node in learn}
+    return tuple(Learner(address, task) for address, task in known.items())
 
 
 def _late_learners(memory: Memory, policy: Policy) -> set[str]:
