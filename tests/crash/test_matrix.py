@@ -81,6 +81,12 @@ def test_a_voter_that_came_back_while_no_function_ran_keeps_its_vote() -> None:
     assert run(read("replace@70 freeze@70.2+10#1 outage:lambda@73.2+400")).wrong == ()
 
 
+def test_a_voter_that_missed_an_entry_brings_the_quorum_back() -> None:
+    """In the cluster in memory no leader could send it that entry (seed 68838)."""
+    ran = run(read("freeze@82.5+120#2 outage:ecs@85.5+400 stop:deployment@86.5"), 5)
+    assert ran.wrong == ()
+
+
 def test_a_lost_learner_is_replaced_although_the_next_task_has_its_address() -> None:
     """No function ran in between. The way back waited for that learner for ever (seed 14477)."""
     assert run(read("stop:deploy@64.4 outage:lambda@72.4+400 reused@73.4#5")).wrong == ()

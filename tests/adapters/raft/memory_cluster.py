@@ -108,7 +108,10 @@ class MemoryCluster:
             self._elect()
 
     def _replicate(self) -> None:
-        if self.leads():
+        """A leader needs a quorum that is up, not one that has caught up."""
+        voters = self.voters()
+        up = [one.raft_id for one in voters if one.up]
+        if self.leader in up and len(up) >= quorum(len(voters)):
             for one in (self.nodes[raft_id] for raft_id in self.config()):
                 if one.up:
                     one.applied = min(len(self.log), one.applied + CATCH_UP)
