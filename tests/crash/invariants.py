@@ -130,13 +130,24 @@ class Watcher:
     def is_ending_a_voter(self) -> bool:
         """Whether a rollback has begun, and is about to end a voter that has no lock. That spends
         the tolerance: locks hold against ends, and not against a loss in the same seconds."""
-        world = self.world
-        running = world.engine.running()
-        if running is None or not (running.stopped or running.undoes):
-            return False
-        green = world.engine.all[running.undoes or running.id].green
-        loose = {t.address for t in green.tasks if not t.locked(world.hub.now)} if green else ()
-        return any(one.address in loose for one in world.cluster.voters())
+        running, loose = self.world.engine.running(), self._loose()
+        begun = running is not None and bool(running.stopped or running.undoes)
+        return begun and any(one.address in loose for one in self.world.cluster.voters())
+
+    def lacks_a_lock(self) -> bool:
+        """Whether a rollback would end the quorum because a task was lost, and nobody could lock
+        another one yet. Our own stops wait then. One in AWS's console does not."""
+        voters, loose = self.world.cluster.voters(), self._loose()
+        lost = self._just_lost(MEASURED_SECONDS, "ecs", "lambda", "codedeploy")
+        left = sum(one.up and one.address not in loose for one in voters)
+        return left < quorum(len(voters)) <= left + sum(one.address in lost for one in voters)
+
+    def _loose(self) -> set[str]:
+        """Addresses of the tasks that a rollback ends at once."""
+        engine, now = self.world.engine, self.world.hub.now
+        running = engine.running()
+        green = engine.all[running.undoes or running.id].green if running else None
+        return {task.address for task in green.tasks if not task.locked(now)} if green else set()
 
     def at_rest(self) -> bool:
         """Whether nobody has anything to do any more: looked at again after a while, because what

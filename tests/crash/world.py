@@ -295,7 +295,7 @@ class World:
     def _stop(self, what: str) -> None:
         if what == "deployment":
             one = self.engine.running()
-            if one is not None:
+            if one is not None and not self.watcher.lacks_a_lock():
                 self.engine.stop(one)
             return
         for execution in list(self.machines.all.values()):
