@@ -194,3 +194,14 @@ def test_a_silent_voter_is_not_given_up_if_it_answers_again(
     assert machine(service).act(step, look, DEPLOYMENT) == StepResult(said)
     voter.up = False
     assert machine(service).act(step, look, DEPLOYMENT) == StepResult("")
+
+
+def test_a_voter_whose_task_has_ended_is_not_asked_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Its silence would only take time."""
+    service = Engine()
+    service.lock(["arn:b1", "arn:b2"], 120)
+    service.kill("b3")
+    step, look = planned(service, DEPLOYMENT)
+    monkeypatch.setattr(service.raft, "observe", None)
+    assert act(service, step, look, DEPLOYMENT) == StepResult("")
+    assert service.voters() == {"b1", "b2"}

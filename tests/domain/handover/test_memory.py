@@ -11,11 +11,13 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour, M
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.locks import RENEW_BELOW
 from quorumshift.domain.handover.memory import (
+    Learner,
     Memory,
     Refusal,
     UnhealthyMember,
     excluded_nodes,
     is_done,
+    lost_learner_step,
     updated_memory,
 )
 from quorumshift.domain.handover.steps import Step, StepKind
@@ -333,3 +335,14 @@ def test_a_removed_voter_whose_task_has_ended_too_is_forgotten() -> None:
     before = remembered(fleet(4, 0, silent="b4"))
     after = updated_memory(fleet(3, 0), before, step(StepKind.REMOVE, "b4"), "", POLICY)
     assert (after.removed, after.refusals, after.unhealthy) == (frozenset(), (), ())
+
+
+@pytest.mark.parametrize(
+    ("kind", "learners"), [(StepKind.ADMIT, (Learner("g2", "task/g2"),)), (StepKind.LOCK, ())]
+)
+def test_only_an_admission_makes_a_learner_while_nobody_tells_the_members(
+    kind: StepKind, learners: tuple[Learner, ...]
+) -> None:
+    memory = updated_memory(UNKNOWN, None, step(kind, "g2"), "", POLICY)
+    assert memory.learners == learners
+    assert lost_learner_step(UNKNOWN, memory) is None, "no node has that address"
