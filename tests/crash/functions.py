@@ -181,6 +181,21 @@ class Functions:
                 sent.failed(_record(sent.state, sent.event, name, said))
 
 
+class Clock:
+    """``ports.Clock``."""
+
+    def __init__(self, functions: Functions) -> None:
+        self._functions = functions
+
+    def now(self) -> float:
+        """Epoch seconds."""
+        return self._functions.hub.now
+
+    def sleep(self, seconds: float) -> None:
+        """Wait; others go on."""
+        self._functions.pause(seconds)
+
+
 @dataclass
 class _Sent:
     """What nobody waits for. ``tried``: how often it failed; ``kept``: how often it could not be

@@ -42,7 +42,7 @@ class Watcher:
         self._seen = seen
         if not world.cluster.has_quorum() and not self._two_at_once():
             self.say("quorum", "the cluster has lost its quorum")
-        if not world.service.serving() and not world.is_misled(world.hub.now):
+        if not world.service.serving() and not world.deeds.is_misled(world.hub.now):
             self.say("traffic", "the production listener leads to nobody")
         self._exposed()
 
@@ -55,7 +55,7 @@ class Watcher:
 
     def _is_frozen(self, one: MemoryNode) -> bool:
         """Whether its task runs, and it will come back."""
-        task = self.world.frozen.get(one.raft_id)
+        task = self.world.deeds.frozen.get(one.raft_id)
         return task is not None and task in self.world.service.tasks
 
     def healthy_voters(self) -> int:
@@ -104,7 +104,7 @@ class Watcher:
         """CodeDeploy was just told that blue may end, which green outlives, and takes writes."""
         world = self.world
         voters = world.cluster.voters()
-        full = world.hub.now - world.full_since > MEASURED_SECONDS
+        full = world.hub.now - world.deeds.full_since > MEASURED_SECONDS
         if full and any(one.full for one in voters):
             self.say("writes", "blue may end, and the cluster takes no writes")
         lost = self._just_lost(MEASURED_SECONDS, "ecs")

@@ -6,38 +6,30 @@ import functools
 import io
 import json
 import os
-import types
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout, suppress
+from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import dataclass, replace
 from typing import Any
 from unittest import mock
 
 import tasks.wiring
-from quorumshift.adapters.aws.codedeploy.hook_answers import CodeDeployAnswers
-from quorumshift.adapters.aws.logs.evidence import EvidenceLog
-from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
 from quorumshift.domain.description.choices import CODEDEPLOY
-from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.handover.lock_record import TAG as LOCK_TAG
 from quorumshift.domain.recovery.keeper import EVERY_SECONDS
-from quorumshift.domain.rollout.approval import (
-    PAUSES,
-)
-from quorumshift.usecases.checks.approving import Approving
+from quorumshift.domain.rollout.approval import PAUSES
 from tests.crash.alike import outcome
-from tests.crash.aws import ALARM, Aws
+from tests.crash.aws import Aws
 from tests.crash.by_ecs import OwnDeployments
 from tests.crash.calls import Calls, FaultyProbe, FaultyRaft
 from tests.crash.cluster import JumpingCluster, RememberingRaft
+from tests.crash.deeds import Deeds
 from tests.crash.engine import Engine
-from tests.crash.faults import APPROVE, BUILD, EVENTS, Fault, Schedule
-from tests.crash.functions import Functions
+from tests.crash.faults import APPROVE, BUILD, Schedule
+from tests.crash.functions import Clock, Functions
 from tests.crash.hub import Hub
-from tests.crash.invariants import REPAIRED_SECONDS, Watcher
+from tests.crash.invariants import Watcher
 from tests.crash.machines import DEPLOY, Execution, Machines
 from tests.crash.recording import Invocation, Recording
-from tests.crash.service import LOST, Service, Task
+from tests.crash.service import Service, Task
 from tests.crash.shortcuts import SHORTCUTS
 from tests.crash.source import PROJECT, SOURCE
 from tests.crash.verdict import judge
@@ -48,25 +40,8 @@ from tests.workflows.interpreter import through_json
 BEGAN = 1_800_000_000.0
 SERVICE = replace(SETTINGS, poll_seconds=30, deadline_minutes=180, project=PROJECT)
 FIRST = "one"
-APPROVES_SECONDS = 5.0
-"""Between two tries of the person who approves."""
 LONGEST_SECONDS = 14 * 3600.0
 """Of a run, after which whatever still runs is found to have no end."""
-
-
-class Clock:
-    """``ports.Clock``."""
-
-    def __init__(self, functions: Functions) -> None:
-        self._functions = functions
-
-    def now(self) -> float:
-        """Epoch seconds."""
-        return self._functions.hub.now
-
-    def sleep(self, seconds: float) -> None:
-        """Wait; others go on."""
-        self._functions.pause(seconds)
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,7 +105,6 @@ class World:
             own = OwnDeployments(self.hub, self.service, self.functions.start, engine)
         self.engine = own or Engine(self.hub, self.service, self._ask)
         self.engine.tell = self._wake
-        self._wakes = False
         waits = Waits(self.hub, lambda: self.calls.out("sqs"))
         self.machines = Machines(
             self.hub,
@@ -157,9 +131,7 @@ class World:
         self.raft = RememberingRaft(self.cluster)
         self.keeps = True
         self.request: dict[str, Any] = {}
-        self.frozen: dict[str, Task] = {}
-        self.full_since = 0.0
-        self.misled: list[tuple[float, float]] = []
+        self.deeds = Deeds(self)
 
     began = BEGAN
 
@@ -167,10 +139,6 @@ class World:
     def first(self) -> Execution:
         """The execution that the run is about."""
         return self.machines.all[f"{DEPLOY}/{FIRST}"]
-
-    def is_misled(self, at: float) -> bool:
-        """Whether a person leads users to nobody at this time."""
-        return any(begin <= at <= end for begin, end in self.misled)
 
     def faults_left(self) -> bool:
         """Whether something is still to happen, or is out of order."""
@@ -206,7 +174,7 @@ class World:
         self.functions.send(stage, event, lambda record: self.functions.send("Watchdog", record))
 
     def _wake(self) -> None:
-        if self._wakes:
+        if self.deeds.events_arrive:
             self.functions.start("Wake", {})
 
     def _task_changed(self, task: Task, status: str) -> None:
@@ -248,128 +216,11 @@ class World:
             self.functions.send("Keep", {})
         self.hub.after(EVERY_SECONDS, self._keep)
 
-    # What people and the weather do.
+    # A run.
 
     def begin(self, name: str, given: dict[str, Any]) -> None:
         """Start an execution that deploys."""
         self.machines.start(DEPLOY, name, json.dumps(given))
-
-    def _do(self, fault: Fault) -> None:
-        kind = fault.kind
-        if kind.startswith("stop:"):
-            self._stop(kind.removeprefix("stop:"))
-        elif kind in ("second", "skip", "replace"):
-            self.begin(kind, {} if kind == "second" else {"whenBusy": kind})
-        elif kind == APPROVE:
-            self._approve()
-        elif kind == EVENTS:
-            self._wakes = True
-        elif kind == "scaleIn":
-            least = min(3, self.size)
-            if "DynamicScalingInSuspended" not in self.aws.suspended:
-                self.service.scale(max(least, self.service.desired - 1))
-        elif kind == "scaleOut":
-            if "DynamicScalingOutSuspended" not in self.aws.suspended:
-                self.service.scale(self.service.desired + 1)
-        elif kind in ("task", "reused"):
-            self._lose(fault)
-        elif kind == "nospace":
-            self._fill(fault)
-        elif kind == "protect":
-            task = self.service.tasks[fault.which % len(self.service.tasks)]
-            if not task.locked(self.hub.now):
-                task.protected_until, task.saw = self.hub.now + fault.seconds, False
-                self.service.lock(task, task.protected_until)
-                if LOCK_TAG in task.tags:  # of a lock that failed: decision 0028 promises nothing
-                    task.protected_until = None
-        elif kind == "misled":
-            self._mislead(fault)
-        elif kind == "freeze":
-            self._freeze(fault)
-        elif kind in ("alarm", "silenced"):
-            self.aws.listens = kind == "alarm"
-            self.aws.alarms.add(ALARM)
-            self.service.touch()
-            self.hub.after(fault.seconds, self.aws.alarms.clear)
-
-    def _stop(self, what: str) -> None:
-        if what == "deployment":
-            one = self.engine.running()
-            if one is not None and not self.watcher.lacks_a_lock():
-                self.engine.stop(one)
-            return
-        for execution in list(self.machines.all.values()):
-            if execution.machine == what:
-                self.machines.stop(execution)
-
-    def _approve(self) -> None:
-        """With ``quorumshift approve``, whenever the deployment waits for it."""
-        one = self.engine.running()
-        if one is None:
-            return
-        aws = {name: types.SimpleNamespace(**its) for name, its in self.aws.operations.items()}
-        clock = Clock(self.functions)
-        approving = Approving(
-            evidence=EvidenceLog(aws["logs"], SETTINGS.evidence_group, clock),
-            answers=CodeDeployAnswers(aws["codedeploy"]),
-            handovers=StepFunctionsHandovers(aws["stepfunctions"], SETTINGS.handover),
-            clock=clock,
-        )
-        if approving.waits(one.id):
-            with suppress(InvalidRequest):  # too late
-                approving.decide(one.id, approved=True, who="ada")
-        self.hub.after(APPROVES_SECONDS, self._approve)
-
-    def _lose(self, fault: Fault) -> None:
-        """One task, if the cluster stands without it."""
-        tasks = self.service.tasks
-        if tasks and self.watcher.bears_a_loss() and not self.watcher.is_ending_a_voter():
-            task = tasks[fault.which % len(tasks)]
-            self.service.end(task, LOST, again=fault.kind == "reused")
-            self.hub.after(REPAIRED_SECONDS, self.service.touch)  # to be looked at again
-
-    def _mislead(self, fault: Fault) -> None:
-        """Unless somebody has led them elsewhere since, they are led back."""
-        service = self.service
-        before, nobody = service.production, dict.fromkeys(service.production, 0)
-        self.misled.append((self.hub.now, self.hub.now + fault.seconds))
-        service.lead(nobody)
-
-        def back() -> None:
-            if service.production is nobody:
-                service.lead(before)
-
-        self.hub.after(fault.seconds, back)
-
-    def _freeze(self, fault: Fault) -> None:
-        """One voter, if the cluster stands without it; it comes back."""
-        voters = [one for one in self.cluster.voters() if one.up]
-        if not voters or not self.watcher.bears_a_loss():
-            return
-        one = voters[fault.which % len(voters)]
-        (task,) = (task for task in self.service.tasks if task.address == one.address)
-        one.up = False
-        self.frozen[one.raft_id] = task
-        self.service.touch()
-
-        def back() -> None:
-            del self.frozen[one.raft_id]
-            if task in self.service.tasks:
-                one.up, one.since = True, self.cluster.now
-                self.service.touch()
-
-        self.hub.after(fault.seconds, back)
-
-    def _fill(self, fault: Fault) -> None:
-        """One voter has no space left, until somebody has made some."""
-        voters = [one for one in self.cluster.voters() if one.up]
-        if voters:
-            one = voters[fault.which % len(voters)]
-            one.full = True
-            self.full_since = self.hub.now
-            self.hub.after(fault.seconds, lambda: setattr(one, "full", False))
-
-    # A run.
 
     def run(self) -> Ran:
         """Everything, until nothing is left to be done."""
@@ -380,7 +231,7 @@ class World:
             self.hub.after(EVERY_SECONDS, self._keep)
             for fault in self.schedule:
                 if not (fault.of_a_call or fault.api):
-                    self.hub.after(fault.at, functools.partial(self._do, fault))
+                    self.hub.after(fault.at, functools.partial(self.deeds.do, fault))
             self.hub.run(self._is_over, LONGEST_SECONDS)
             ran = self._ran()
             self.hub.close()

@@ -1,0 +1,165 @@
+"""What people and the weather do: every fault that is neither of one call nor an outage."""
+
+from __future__ import annotations
+
+import types
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from quorumshift.adapters.aws.codedeploy.hook_answers import CodeDeployAnswers
+from quorumshift.adapters.aws.logs.evidence import EvidenceLog
+from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
+from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.handover.lock_record import TAG as LOCK_TAG
+from quorumshift.usecases.checks.approving import Approving
+from tests.crash.aws import ALARM
+from tests.crash.faults import APPROVE, EVENTS, Fault
+from tests.crash.functions import Clock
+from tests.crash.invariants import REPAIRED_SECONDS
+from tests.crash.service import LOST, Task
+from tests.tasks.aws import SETTINGS
+
+if TYPE_CHECKING:
+    from tests.crash.world import World
+
+APPROVES_SECONDS = 5.0
+"""Between two tries of the person who approves."""
+
+
+class Deeds:
+    """``frozen``: the tasks of the voters that are, by Raft ID. ``full_since``: when a voter last
+    ran out of space, in epoch seconds. ``events_arrive``: whether they wake the execution."""
+
+    def __init__(self, world: World) -> None:
+        self.frozen: dict[str, Task] = {}
+        self.full_since = 0.0
+        self.events_arrive = False
+        self._misled: list[tuple[float, float]] = []
+        self._world = world
+        self._hub, self._aws, self._watcher = world.hub, world.aws, world.watcher
+        self._service, self._cluster = world.service, world.cluster
+
+    def is_misled(self, at: float) -> bool:
+        """Whether a person leads users to nobody at this time."""
+        return any(begin <= at <= end for begin, end in self._misled)
+
+    def do(self, fault: Fault) -> None:
+        """Now."""
+        match fault.kind:
+            case "stop:deploy" | "stop:handover" | "stop:deployment":
+                self._stop(fault.kind.removeprefix("stop:"))
+            case "second":
+                self._world.begin(fault.kind, {})
+            case "skip" | "replace":
+                self._world.begin(fault.kind, {"whenBusy": fault.kind})
+            case "scaleIn" if "DynamicScalingInSuspended" not in self._aws.suspended:
+                self._service.scale(max(min(3, self._world.size), self._service.desired - 1))
+            case "scaleOut" if "DynamicScalingOutSuspended" not in self._aws.suspended:
+                self._service.scale(self._service.desired + 1)
+            case "task" | "reused":
+                self._lose(fault)
+            case "nospace":
+                self._fill(fault)
+            case "protect":
+                self._protect(fault)
+            case "misled":
+                self._mislead(fault)
+            case "freeze":
+                self._freeze(fault)
+            case "alarm" | "silenced":
+                self._ring(fault)
+            case kind if kind == APPROVE:
+                self._approve()
+            case kind if kind == EVENTS:
+                self.events_arrive = True
+
+    def _protect(self, fault: Fault) -> None:
+        task = self._service.tasks[fault.which % len(self._service.tasks)]
+        if not task.locked(self._hub.now):
+            task.protected_until, task.saw = self._hub.now + fault.seconds, False
+            self._service.lock(task, task.protected_until)
+            if LOCK_TAG in task.tags:  # of a lock that failed: decision 0028 promises nothing
+                task.protected_until = None
+
+    def _ring(self, fault: Fault) -> None:
+        self._aws.listens = fault.kind == "alarm"
+        self._aws.alarms.add(ALARM)
+        self._service.touch()
+        self._hub.after(fault.seconds, self._aws.alarms.clear)
+
+    def _stop(self, what: str) -> None:
+        if what == "deployment":
+            one = self._world.engine.running()
+            if one is not None and not self._watcher.lacks_a_lock():
+                self._world.engine.stop(one)
+            return
+        for execution in list(self._world.machines.all.values()):
+            if execution.machine == what:
+                self._world.machines.stop(execution)
+
+    def _approve(self) -> None:
+        """With ``quorumshift approve``, whenever the deployment waits for it."""
+        one = self._world.engine.running()
+        if one is None:
+            return
+        aws = {name: types.SimpleNamespace(**its) for name, its in self._aws.operations.items()}
+        clock = Clock(self._world.functions)
+        approving = Approving(
+            evidence=EvidenceLog(aws["logs"], SETTINGS.evidence_group, clock),
+            answers=CodeDeployAnswers(aws["codedeploy"]),
+            handovers=StepFunctionsHandovers(aws["stepfunctions"], SETTINGS.handover),
+            clock=clock,
+        )
+        if approving.waits(one.id):
+            with suppress(InvalidRequest):  # too late
+                approving.decide(one.id, approved=True, who="ada")
+        self._hub.after(APPROVES_SECONDS, self._approve)
+
+    def _lose(self, fault: Fault) -> None:
+        """One task, if the cluster stands without it."""
+        tasks = self._service.tasks
+        if tasks and self._watcher.bears_a_loss() and not self._watcher.is_ending_a_voter():
+            task = tasks[fault.which % len(tasks)]
+            self._service.end(task, LOST, again=fault.kind == "reused")
+            self._hub.after(REPAIRED_SECONDS, self._service.touch)  # to be looked at again
+
+    def _mislead(self, fault: Fault) -> None:
+        """Unless somebody has led them elsewhere since, they are led back."""
+        service = self._service
+        before, nobody = service.production, dict.fromkeys(service.production, 0)
+        self._misled.append((self._hub.now, self._hub.now + fault.seconds))
+        service.lead(nobody)
+
+        def back() -> None:
+            if service.production is nobody:
+                service.lead(before)
+
+        self._hub.after(fault.seconds, back)
+
+    def _freeze(self, fault: Fault) -> None:
+        """One voter, if the cluster stands without it; it comes back."""
+        voters = [one for one in self._cluster.voters() if one.up]
+        if not voters or not self._watcher.bears_a_loss():
+            return
+        one = voters[fault.which % len(voters)]
+        (task,) = (task for task in self._service.tasks if task.address == one.address)
+        one.up = False
+        self.frozen[one.raft_id] = task
+        self._service.touch()
+
+        def back() -> None:
+            del self.frozen[one.raft_id]
+            if task in self._service.tasks:
+                one.up, one.since = True, self._cluster.now
+                self._service.touch()
+
+        self._hub.after(fault.seconds, back)
+
+    def _fill(self, fault: Fault) -> None:
+        """One voter has no space left, until somebody has made some."""
+        voters = [one for one in self._cluster.voters() if one.up]
+        if voters:
+            one = voters[fault.which % len(voters)]
+            one.full = True
+            self.full_since = self._hub.now
+            self._hub.after(fault.seconds, lambda: setattr(one, "full", False))
