@@ -10,6 +10,7 @@ import resource
 import signal
 import sys
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from functools import partial
@@ -71,11 +72,15 @@ Act = Callable[[Mutant, ast.Module, list[str]], int]
 
 def _distance(test: str, path: str) -> int:
     """The tests of its own module come first, then those of its layer."""
-    file = test.split("::")[0]
+    file = _file(test)
     if file in TESTS.of_all or Path(path).stem in file:
         return 0
     layer = path.removeprefix("quorumshift/").split("/")[0]
     return 1 if file.startswith(f"tests/{layer}/") else 2
+
+
+def _file(test: str) -> str:
+    return test.partition("::")[0]
 
 
 def _function(test: str) -> str:
@@ -116,12 +121,12 @@ class Choice:
             key=lambda test: (_distance(test, mutant.path), self.traces.seconds[test], test),
         )
         if self.thorough:
-            return ordered
+            return self._quick_files_first(ordered, mutant.path)
         chosen: list[str] = []
         spent = {True: 0.0, False: 0.0}
         files = set(TESTS.of_all)
         for test in ordered:
-            file = test.split("::")[0]
+            file = _file(test)
             if mutant.at_import and len(files) == IMPORTS and file not in files:
                 continue
             own = _distance(test, mutant.path) == 0
@@ -130,6 +135,13 @@ class Choice:
                 files.add(file)
                 chosen.append(test)
         return chosen
+
+    def _quick_files_first(self, tests: list[str], path: str) -> list[str]:
+        """They run file by file, so one slow test holds up all later files."""
+        seconds: dict[str, float] = defaultdict(float)
+        for test in tests:
+            seconds[_file(test)] += self.traces.seconds[test]
+        return sorted(tests, key=lambda test: (_distance(test, path) > 0, seconds[_file(test)]))
 
     def seconds(self, mutant: Mutant, tests: list[str]) -> float:
         """What these tests take. For a mutant that acts at import, all cases of their functions
@@ -167,8 +179,7 @@ def run(
         modules.append(Module(path, tree, [choice.timed(one) for one in found if wanted(one)]))
     inside = [_only(module, at_import=False) for module in modules]
     _in_one_session([module for module in inside if module.mutants], choice, jobs, tell)
-    for module in modules:
-        _try_all(_only(module, at_import=True), choice, jobs, tell, _imported)
+    _try_all([_only(module, at_import=True) for module in modules], choice, jobs, tell, _imported)
 
 
 def _only(module: Module, *, at_import: bool) -> Module:
@@ -176,9 +187,11 @@ def _only(module: Module, *, at_import: bool) -> Module:
     return replace(module, mutants=found)
 
 
-def _try_all(module: Module, choice: Choice, jobs: int, tell: Tell, act: Act) -> None:
+def _try_all(modules: list[Module], choice: Choice, jobs: int, tell: Tell, act: Act) -> None:
+    """No job waits for the last mutant of a module: survivors are slow, and most modules have one
+    at most."""
     running: dict[int, tuple[Mutant, int]] = {}
-    for mutant in module.mutants:
+    for module, mutant in ((each, one) for each in modules for one in each.mutants):
         tests = choice.tests(mutant)
         if not tests:
             tell(Outcome(mutant, False, "no test runs it", 0))
@@ -279,8 +292,7 @@ class _Session:
             os.write(self.writes, ("\t".join(map(str, row)) + "\n").encode())
 
         self._pass_without_a_change()
-        for module in self.modules:
-            _try_all(module, self.choice, self.jobs, tell, self._act)
+        _try_all(self.modules, self.choice, self.jobs, tell, self._act)
         return True
 
     def _pass_without_a_change(self) -> None:
@@ -332,7 +344,7 @@ class _Chosen:
 def _imported(mutant: Mutant, tree: ast.Module, tests: list[str]) -> int:
     file = str(ROOT / mutant.path)
     import_changed(compiled(tree, mutant, file), file)
-    files = [ROOT / name for name in dict.fromkeys(test.split("::")[0] for test in tests)]
+    files = [ROOT / name for name in dict.fromkeys(_file(test) for test in tests)]
     code = pytest.main([*arguments(files), "-x", "-o", "addopts="], plugins=[_Chosen(tests)])
     return SURVIVED if code in (0, 5) else KILLED
 

@@ -1,4 +1,4 @@
-"""How long a mutant may take."""
+"""Which tests a mutant meets, and how long it may take."""
 
 from __future__ import annotations
 
@@ -16,3 +16,11 @@ def test_the_time_is_that_of_all_cases_that_will_run() -> None:
     _, (mutant, *_) = mutants("m.py", "LEAST = 0\n")
     assert choice.seconds(replace(mutant, at_import=True), ["t.py::a[1]"]) == 41
     assert choice.seconds(replace(mutant, at_import=False), ["t.py::a[1]"]) == 1
+
+
+def test_a_survivor_meets_the_quick_files_first() -> None:
+    """A file with one quick test and many slow ones came first, and cost minutes."""
+    seconds = {"slow.py::a": 0.1, "slow.py::b": 90.0, "quick.py::a": 1.0, "test_zero.py::a": 9.0}
+    choice = Choice(Traces(seconds, {"zero.py": {1: list(seconds)}}), thorough=True)
+    _, (mutant, *_) = mutants("zero.py", "LEAST = 0\n")
+    assert choice.tests(mutant) == ["test_zero.py::a", "quick.py::a", "slow.py::a", "slow.py::b"]
