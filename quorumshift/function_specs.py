@@ -74,8 +74,8 @@ _SCALE = (
     "ecs:DescribeServices",
     "ecs:UpdateService",
 )
-_SUSPEND_SCALING = (*_SCALE, "application-autoscaling:TagResource")
 _RESUME_SCALING = (*_SCALE, "application-autoscaling:UntagResource")
+_SUSPEND_SCALING = (*_RESUME_SCALING, "application-autoscaling:TagResource")
 _READ_EVIDENCE = ("logs:GetLogEvents",)
 _START_HANDOVER = ("states:DescribeExecution", "states:StartExecution")
 _RESUME_HANDOVER = ("states:RedriveExecution",)

@@ -252,7 +252,7 @@ def _resources(arns: Arns) -> dict[str, list[str]]:
 
 
 def _conditions(arns: Arns) -> dict[str, dict[str, Any]]:
-    own_tag = {"ForAllValues:StringEquals": {"aws:TagKeys": [SUSPENDED_TAG]}}
+    own_tag = {"ForAllValues:StringLike": {"aws:TagKeys": [f"{SUSPENDED_TAG}*"]}}
     lock_tag = {"ForAllValues:StringEquals": {"aws:TagKeys": [LOCK_TAG]}}
     return {
         TAG_A_TASK: lock_tag,

@@ -130,7 +130,7 @@ OWN: Mapping[str, Mapping[str, str]] = {
         "codedeploy:RegisterApplicationRevision": _REVISION,
         "codedeploy:UpdateDeploymentGroup": _UNWATCHED,
         "ecs:UpdateService": _SCALES,
-        "application-autoscaling:ListTagsForResource": _RECORD,
+        **_RESTORES,
         "application-autoscaling:TagResource": _RECORD,
     },
     "MakeRoom": {

@@ -124,9 +124,9 @@ class AutoScaling(Protocol):
         the state from before that deployment is kept.
         """
 
-    def resume(self, deployment: str | None) -> bool:
-        """Restore scaling if this deployment suspended it (``None``: whichever deployment did).
-        Returns whether there was anything to restore. A suspension that is not ours stays."""
+    def resume(self, deployment: str) -> bool:
+        """Restore scaling if this deployment suspended it. Returns whether there was anything to
+        restore. A suspension that is not ours stays."""
 
     def suspended_for(self) -> str | None:
         """The deployment that scaling is suspended for; ``None``: none of ours."""

@@ -133,9 +133,18 @@ def test_scaling_that_is_suspended_after_a_stop_is_resumed(also_slow: str) -> No
     assert run(schedule).wrong == ()
 
 
-def known_calls(schedule: Schedule) -> list[Call]:
+def test_an_end_that_is_repeated_leaves_the_next_deployment_its_record() -> None:
+    """The SDK sent the removal of the record again, and the next deployment had written its own
+    meanwhile. Scaling stayed suspended for ever (seed 39729)."""
+    schedule = read("replace@33.4")
+    made = known_calls(schedule, 4)
+    resumed = next(c for c in made if (c.by, c.operation) == ("VerifyRollback", "untag_resource"))
+    assert run((*schedule, *read(f"lost@{resumed.number}")), 4).wrong == ()
+
+
+def known_calls(schedule: Schedule, size: int = 3) -> list[Call]:
     """Those of a run."""
-    world = World(schedule)
+    world = World(schedule, size)
     world.run()
     return world.calls.made
 

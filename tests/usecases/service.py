@@ -168,7 +168,7 @@ class MemoryService:
         self.deeds.append("suspend")
         return True
 
-    def resume(self, deployment: str | None) -> bool:
+    def resume(self, deployment: str) -> bool:
         """Scaling."""
         self.deeds.append("resume")
         return True

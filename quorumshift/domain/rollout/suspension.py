@@ -1,7 +1,8 @@
 """Remembers how automatic scaling was suspended before a rollout suspended all of it.
 
 A tag on the scalable target holds the record, so that whoever finds scaling suspended can tell who
-did it, and restore what was there before.
+did it, and restore what was there before. Each deployment has a tag of its own: AWS removes a tag
+whatever its value is, and a removal may arrive when the next deployment has begun.
 """
 
 from __future__ import annotations
@@ -9,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-TAG = "quorumshift:suspended"
-"""The key of that tag."""
+TAG = "quorumshift:suspended:"
+"""How the key of that tag begins. The deployment follows."""
 SUSPENSIONS = (
     "DynamicScalingInSuspended",
     "DynamicScalingOutSuspended",
@@ -18,6 +19,7 @@ SUSPENSIONS = (
 )
 """The three parts of ``SuspendedState`` in Application Auto Scaling."""
 _LETTERS = dict(zip("ios", SUSPENSIONS, strict=True))
+_BEFORE = "before:"
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,11 +30,13 @@ class Suspension:
     deployment: str
     before: frozenset[str] = frozenset()
 
+    def key(self) -> str:
+        """The key of the tag: ``quorumshift:suspended:d-ABC123``."""
+        return TAG + self.deployment
+
     def text(self) -> str:
-        """The value of the tag: ``d-ABC123 before:is``, with a letter each for in, out and
-        scheduled."""
-        letters = "".join(letter for letter, name in _LETTERS.items() if name in self.before)
-        return f"{self.deployment} before:{letters}"
+        """The value of the tag: ``before:is``, with a letter each for in, out and scheduled."""
+        return _BEFORE + "".join(letter for letter, name in _LETTERS.items() if name in self.before)
 
     def after(self, now: frozenset[str]) -> frozenset[str]:
         """What stays suspended after the rollout: what was suspended before, unless somebody has
@@ -40,12 +44,15 @@ class Suspension:
         return self.before & now
 
 
-def read_suspension(text: str | None) -> Suspension | None:
-    """The record in the value of a tag, or ``None`` if it is not one of ours."""
-    deployment, _, letters = (text or "").rpartition(" before:")
-    if not deployment or not set(letters) <= set(_LETTERS):
-        return None
-    return Suspension(deployment, frozenset(_LETTERS[letter] for letter in letters))
+def read_suspensions(tags: Mapping[str, str]) -> dict[str, Suspension]:
+    """The records among the tags of a target, by deployment. What is not ours is left out."""
+    found = {}
+    for key, text in tags.items():
+        deployment, letters = key.removeprefix(TAG), text.removeprefix(_BEFORE)
+        if key.startswith(TAG) and text.startswith(_BEFORE) and set(letters) <= set(_LETTERS):
+            before = frozenset(_LETTERS[letter] for letter in letters)
+            found[deployment] = Suspension(deployment, before)
+    return found
 
 
 def suspended(state: Mapping[str, object]) -> frozenset[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from fnmatch import fnmatchcase
 from typing import Any
 
 import pytest
@@ -12,6 +13,7 @@ from infra.packaging.imports import closure
 from infra.permissions.actions import WITHOUT_RESOURCE
 from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS
 from quorumshift.config import load
+from quorumshift.domain.rollout.suspension import Suspension
 from quorumshift.function_specs import (
     COMPARE_METRICS,
     FUNCTIONS,
@@ -225,6 +227,18 @@ def test_only_functions_that_end_a_deployment_may_stop_one(template: Template) -
         if "codedeploy:StopDeployment" in template.granted(role(template, state))
     }
     assert may == {"MakeRoom", "StopDeployment", "NotifyFailed", WATCHDOG, KEEP}
+
+
+def test_the_record_of_any_deployment_may_be_written_and_removed_and_no_other_tag(
+    template: Template,
+) -> None:
+    tagging = {"application-autoscaling:TagResource", "application-autoscaling:UntagResource"}
+    assert tagging <= {*template.granted(role(template, "CreateDeployment"))}
+    for name, statement in template.statements():
+        if tagging & {*as_list(statement["Action"])}:
+            (keys,) = statement["Condition"]["ForAllValues:StringLike"]["aws:TagKeys"]
+            assert fnmatchcase(Suspension("d-ABC123DEF").key(), keys), name
+            assert not fnmatchcase("team", keys), name
 
 
 def test_who_suspends_scaling_passes_its_check_and_cannot_touch_an_alarm(

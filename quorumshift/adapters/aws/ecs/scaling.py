@@ -7,9 +7,8 @@ from typing import Any
 from quorumshift.adapters.aws.client import every
 from quorumshift.domain.rollout.suspension import (
     SUSPENSIONS,
-    TAG,
     Suspension,
-    read_suspension,
+    read_suspensions,
     suspended,
 )
 
@@ -37,42 +36,43 @@ class ServiceScaling:
         if target is None:
             return False
         arn, now = self._arn(target), _now(target)
-        known = self._record(arn)
-        before = known.before if known else now
-        record = Suspension(deployment, before)
-        if record != known:
-            self._autoscaling.tag_resource(ResourceARN=arn, Tags={TAG: record.text()})
-        if now == _EVERYTHING:
-            return False
-        self._set(_EVERYTHING)
-        if self._record(arn) is None:  # who cleans up after a stop saw nothing suspended yet
-            self._autoscaling.tag_resource(ResourceARN=arn, Tags={TAG: record.text()})
-        return True
+        known = self._records(arn)
+        if not known and now == _EVERYTHING:  # or a record was removed since the first look
+            now = _now(self._target() or target)
+        record = Suspension(deployment, next((one.before for one in known.values()), now))
+        if record != known.pop(deployment, None):
+            self._write(arn, record)
+        if known:
+            self._forget(arn, *known.values())
+        if now != _EVERYTHING:
+            self._set(_EVERYTHING)
+        if deployment not in self._records(arn):  # who cleans up after a stop saw nothing suspended
+            self._write(arn, record)
+        return now != _EVERYTHING
 
-    def resume(self, deployment: str | None) -> bool:
-        """Restore the state from before this deployment (``None``: any) suspended scaling. Returns
-        whether there was anything to restore."""
+    def resume(self, deployment: str) -> bool:
+        """Restore the state from before this deployment suspended scaling. Returns whether there
+        was anything to restore."""
         target = self._target()
         if target is None:
             return False
         arn, now = self._arn(target), _now(target)
-        known = self._record(arn)
-        if known is None or deployment not in (None, known.deployment):
+        known = self._records(arn).get(deployment)
+        if known is None:
             return False
         wanted = known.after(now)
         if wanted != now:
             self._set(wanted)
-        self._autoscaling.untag_resource(ResourceARN=arn, TagKeys=[TAG])
+        self._forget(arn, known)
         if wanted == now != _EVERYTHING and _now(self._target() or target) == _EVERYTHING:
             self._set(wanted)  # a function that a stop did not end has suspended it just now
             return True
         return wanted != now
 
     def suspended_for(self) -> str | None:
-        """The deployment in the record; ``None``: there is no record."""
+        """A deployment that has a record; ``None``: there is no record."""
         target = self._target()
-        known = self._record(self._arn(target)) if target else None
-        return known.deployment if known else None
+        return min(self._records(self._arn(target)), default=None) if target else None
 
     def fewest_tasks(self) -> int | None:
         """How many tasks scaling leaves at least; ``None``: the service does not scale."""
@@ -95,9 +95,15 @@ class ServiceScaling:
         known = target.get("ScalableTargetARN")
         return str(known or self._set(_now(target))["ScalableTargetARN"])
 
-    def _record(self, arn: str) -> Suspension | None:
-        tags = self._autoscaling.list_tags_for_resource(ResourceARN=arn).get("Tags") or {}
-        return read_suspension(tags.get(TAG))
+    def _records(self, arn: str) -> dict[str, Suspension]:
+        tags = self._autoscaling.list_tags_for_resource(ResourceARN=arn).get("Tags")
+        return read_suspensions(tags or {})
+
+    def _write(self, arn: str, record: Suspension) -> None:
+        self._autoscaling.tag_resource(ResourceARN=arn, Tags={record.key(): record.text()})
+
+    def _forget(self, arn: str, *records: Suspension) -> None:
+        self._autoscaling.untag_resource(ResourceARN=arn, TagKeys=[one.key() for one in records])
 
     def _set(self, wanted: frozenset[str]) -> dict[str, Any]:
         return dict(

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import contextlib
 import itertools
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from functools import partial
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from greenlet import getcurrent, greenlet
 
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
-from quorumshift.domain.rollout.suspension import SUSPENSIONS, TAG, Suspension, read_suspension
+from quorumshift.domain.rollout.suspension import SUSPENSIONS, TAG, Suspension, read_suspensions
 from tests.adapters.aws.ecs.one_target import OneTarget
 
 IN, OUT, SCHEDULED = SUSPENSIONS
@@ -20,6 +23,12 @@ STATES = [set(some) for many in range(4) for some in itertools.combinations(SUSP
 
 def scaling(target: OneTarget) -> ServiceScaling:
     return ServiceScaling(target.api, "c", "s")
+
+
+def clean_up(ours: ServiceScaling) -> None:
+    """As the keeper does."""
+    while left := ours.suspended_for():
+        ours.resume(left)
 
 
 @pytest.mark.parametrize("before", STATES)
@@ -45,7 +54,6 @@ def test_who_suspended_nothing_restores_nothing(before: set[str]) -> None:
     """As on-call did before a request that is then refused."""
     target = OneTarget(*before)
     assert not scaling(target).resume("d-1")
-    assert not scaling(target).resume(None)
     assert target.suspended == before
     assert target.api.asked("register_scalable_target") == []
 
@@ -84,7 +92,7 @@ def test_a_death_between_any_two_calls_loses_nothing(before: set[str], deed: str
         target.api.answers = answers
         if deed == "suspend":
             scaling(target).suspend("d-2")
-        scaling(target).resume(None)
+        clean_up(scaling(target))
         assert (target.suspended, target.tags) == (before, {}), dies_at
 
 
@@ -116,7 +124,7 @@ def test_a_suspension_that_outlives_its_stop_is_never_left_without_a_record(
     target = OneTarget(*before)
     interrupt(target, at, lambda: scaling(target).resume("d-1"))
     scaling(target).suspend("d-1")
-    scaling(target).resume(None)
+    clean_up(scaling(target))
     assert (target.suspended, target.tags) == (before, {})
 
 
@@ -127,10 +135,63 @@ def test_a_suspension_that_arrives_while_it_is_restored_is_undone(
 ) -> None:
     """AWS was slow to carry it out, and the function that asked for it is gone."""
     target = OneTarget(*before)
-    target.tags = {TAG: Suspension("d-1", frozenset(before)).text()}
+    target.tags = {f"{TAG}d-1": Suspension("d-1", frozenset(before)).text()}
     interrupt(target, at, lambda: setattr(target, "suspended", set(ALL)))
     assert scaling(target).resume("d-1")
     assert (target.suspended, target.tags) == (before, {})
+
+
+Deed = Callable[[ServiceScaling], object]
+
+
+def in_every_order(make: Callable[[], OneTarget], *deeds: Deed) -> Iterator[OneTarget]:
+    """The target after the deeds, once for each order of their calls. The reply to a removal is
+    lost, so the SDK sends it again."""
+    main = getcurrent()
+
+    def call(answer: Any, times: int, **given: Any) -> Any:
+        for _ in range(times):
+            main.switch()
+            told = answer(**given)
+        return told
+
+    orders: list[list[int]] = [[]]
+    while orders:
+        order, target = orders.pop(), make()
+        api = {
+            name: partial(call, answer, 2 if name == "untag_resource" else 1)
+            for name, answer in target.api.answers.items()
+        }
+        bodies = [greenlet(deed) for deed in deeds]
+        for body in bodies:
+            body.switch(ServiceScaling(SimpleNamespace(**api), "c", "s"))
+        for turn in order:
+            bodies[turn].switch()
+        while waiting := [at for at, body in enumerate(bodies) if not body.dead]:
+            orders += [[*order, other] for other in waiting[1:]]
+            order.append(waiting[0])
+            bodies[waiting[0]].switch()
+        yield target
+
+
+@pytest.mark.parametrize("before", [set(), {SCHEDULED}, ALL], ids=len)
+@pytest.mark.parametrize("first", ["resume", "suspend"])
+def test_two_deployments_in_any_order_of_their_calls_lose_nothing(
+    before: set[str], first: str
+) -> None:
+    """One ends, or begins, while the next one begins. The first one removed the record of the
+    second, and scaling stayed suspended for ever (seed 39729)."""
+
+    def make() -> OneTarget:
+        target = OneTarget(*before)
+        if first == "resume":
+            ServiceScaling(SimpleNamespace(**target.api.answers), "c", "s").suspend("d-1")
+        return target
+
+    deeds = (lambda ours: getattr(ours, first)("d-1"), lambda ours: ours.suspend("d-2"))
+    for target in in_every_order(make, *deeds):
+        clean_up(ServiceScaling(SimpleNamespace(**target.api.answers), "c", "s"))
+        assert (target.suspended, target.tags) == (before, {})
 
 
 def test_a_service_that_does_not_scale_is_left_alone() -> None:
@@ -142,16 +203,14 @@ def test_a_service_that_does_not_scale_is_left_alone() -> None:
     assert [name for name, _ in target.api.calls] == ["describe_scalable_targets"] * 3
 
 
-@pytest.mark.parametrize("text", [None, "", "d-1", "d-1 before:x", " before:i", "by hand"])
-def test_a_record_that_cannot_be_read_is_none_of_ours(text: str | None) -> None:
-    assert read_suspension(text) is None
+def test_a_record_that_cannot_be_read_is_none_of_ours() -> None:
     target = OneTarget(IN)
-    target.tags = {TAG: text or ""}
-    assert not scaling(target).resume(None)
+    target.tags = {f"{TAG}d-1": "by hand"}
+    assert not scaling(target).resume("d-1")
     assert target.suspended == {IN}
 
 
 @pytest.mark.parametrize("before", STATES)
 def test_a_record_survives_the_way_through_a_tag(before: set[str]) -> None:
     record = Suspension("d-ABC123DEF", frozenset(before))
-    assert read_suspension(record.text()) == record
+    assert read_suspensions({record.key(): record.text()}) == {"d-ABC123DEF": record}
