@@ -54,14 +54,13 @@ Start = Callable[[str, Any, Callable[[Process], None]], Process]
 class ServiceDeployment(Deployment):
     """``revision_id``: what its tasks are started by. ``source``: the revision before.
     ``configuration``: as it was given. ``stage``: in ECS's word. ``production``: percent of the
-    users. ``replaced``: another deployment has begun."""
+    users."""
 
     revision_id: str = ""
     source: TaskSet | None = None
     configuration: dict[str, Any] = field(default_factory=dict)
     stage: str = ""
     production: float = 0.0
-    replaced: bool = False
 
 
 class OwnDeployments(Engine):

@@ -38,7 +38,7 @@ class Over(Exception):
 class Deployment:
     """``stages``: name → status. ``asked``: question → when it was put; ``answers``: question →
     answer. ``late``: the questions whose hour passed without one. ``final``: blue is being ended,
-    which nobody stops any more."""
+    which nobody stops any more. ``replaced``: another one has begun, which only ECS allows."""
 
     id: str
     description: str
@@ -56,6 +56,7 @@ class Deployment:
     undone_by: str = ""
     stopped: bool = False
     final: bool = False
+    replaced: bool = False
     green: TaskSet | None = None
     process: Process | None = None
 

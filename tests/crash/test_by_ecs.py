@@ -75,3 +75,13 @@ def test_an_alarm_stops_a_deployment_that_cannot_be_undone_before_it_is_too_late
     ran = world.run()
     assert next(iter(world.engine.all.values())).ignores_alarms
     assert (ran.ends["deploy/one"], ran.wrong) == ("RolledBack", ())
+
+
+@pytest.mark.parametrize("later", [0.0, 0.02, 0.05, 0.1])
+def test_of_two_that_start_in_the_same_moment_one_has_deployed(later: float) -> None:
+    """Neither saw the other, and ECS stopped the first for the second. Both followed the second
+    deployment, and both told people that they had deployed (seed 18295)."""
+    at = plain(engine="ecs").lasted + 10
+    ran = run(read(f"second@{at:.2f} skip@{at + later:.2f}"), engine="ecs")
+    assert ran.wrong == ()
+    assert [ran.ends["deploy/second"], ran.ends["deploy/skip"]].count("Deployed") == 1

@@ -18,7 +18,7 @@ from tests.tasks.aws import SETTINGS
 if TYPE_CHECKING:
     from tests.crash.world import World
 
-FINAL = ("deployed", "rolled back", "failed")
+FINAL = ("deployed", "rolled back", "failed", "replaced")
 """How messages begin that tell an end."""
 TELL_AN_END = ("NotifySucceeded", "NotifyRolledBack", "NotifyFailed")
 UNDONE = "This could not be done"
@@ -85,7 +85,8 @@ def _told(world: World, one: Execution) -> Iterator[Wrong]:
     twice = one.status == "ABORTED" and one.states[-1] in TELL_AN_END
     if len(last) not in ((1, 2) if twice else (0,) if quiet else (1,)):
         yield f"told {one.name}", f"the last messages about {one.name} were {sorted(last)}"
-    if "NotifyRollingBack" in one.states and not any(w.startswith("rolling") for w, _ in said):
+    announced = any(each.startswith(("rolling", "replaced")) for each, _ in said)
+    if "NotifyRollingBack" in one.states and not announced:
         yield "announced", f"nobody was told that {one.name} is being rolled back"
     mine = list(_of(world, one))
     well = any(each.status == "Succeeded" for each in mine)
@@ -94,6 +95,8 @@ def _told(world: World, one: Execution) -> Iterator[Wrong]:
             yield f"true {one.name}", f"{one.name} was not deployed, and it was said"
         if each.startswith(("deployed", "rolled back")) and text in world.aws.unserved:
             yield "serves", f"it was said that {one.name} has {each}, and users were led to nobody"
+        if each.startswith("replaced") and not any(made.replaced for made in mine):
+            yield f"true {one.name}", f"{one.name} was not replaced, and it was said"
         if each.startswith("rolled back") and well:
             yield f"true {one.name}", f"{one.name} was not rolled back, and it was said"
         if each.startswith("rolled back") and mine and mine[-1].code == HOOK_FAILED:

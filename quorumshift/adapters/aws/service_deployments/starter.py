@@ -3,6 +3,9 @@
 ECS refuses no second deployment: it would stop the first one. And UpdateService has no idempotency
 token. So a step that is repeated first looks for what the earlier try started, and for any other
 deployment that is under way. ECS may list a deployment late, but the service has its mark at once.
+
+Two executions may both look before either starts. Then ECS stops the first deployment, before any
+vote has moved, and its execution must not take the second one for its own.
 """
 
 from __future__ import annotations
@@ -82,6 +85,7 @@ class ServiceStarter:
         )
         if mine := self._find(mark.execution, since):
             return StartedDeployment(mine, adopted=True)
+        earlier = self._ids(since)
         self._refuse_other()
         details = {FOR: describe(description, mark), AT: self._clock.now()}
         service = self._listed.service(whole=True)
@@ -106,10 +110,26 @@ class ServiceStarter:
                 f"ECS refused to deploy {self._which['service']}: {message(error)} "
                 f"({code(error)}); nothing was deployed. `quorumshift doctor` checks the service"
             ) from error
-        begun = self._listed.briefs(status=list(ACTIVE))
+        begun = sorted(self._ids(since) - earlier)
+        return StartedDeployment(self._own(begun, mark.execution, since), adopted=False)
+
+    def _ids(self, since: str) -> set[str]:
+        return set(map(id_of, self._listed.briefs(createdAt={"after": since})))
+
+    def _own(self, begun: list[str], execution: str, since: str) -> str:
+        """Which of the deployments that have just begun is this execution's. ECS may not show a
+        mark before the first hook was called; one that has begun alone needs none."""
         if not begun:
             raise Transient(_LISTED_LATE)
-        return StartedDeployment(id_of(begun[0]), adopted=False)
+        marked = self._listed.ours(createdAt={"after": since})
+        whose = {id_of(one): mark.execution for one, mark in marked}
+        alone = execution if len(begun) == 1 else None
+        if mine := [one for one in begun if whose.get(one, alone) == execution]:
+            return mine[0]
+        raise Transient(
+            f"somebody else has deployed {self._which['service']} in the same moment, and ECS does "
+            f"not tell yet which deployment is ours (it lists {', '.join(begun)}); try again"
+        )
 
     def _find(self, execution: str, since: str) -> str:
         for one, mark in self._listed.ours(createdAt={"after": since}):

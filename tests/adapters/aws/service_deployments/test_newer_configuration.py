@@ -37,6 +37,8 @@ def test_a_hook_keeps_the_time_that_its_stack_gave_it() -> None:
         if operation == "ListServiceDeployments":
             one = {"serviceDeploymentArn": DEPLOYMENT, "createdAt": 5.0}
             answer = {"serviceDeployments": [one] if sent else []}
+        if operation == "DescribeServiceDeployments":
+            answer = {"serviceDeployments": []}
         return Reply(json.dumps(answer).encode())
 
     with serving(ecs) as url:

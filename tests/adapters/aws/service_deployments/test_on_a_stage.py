@@ -231,6 +231,38 @@ def test_a_deployment_that_ecs_does_not_list_yet_is_not_started_again(
     ours.end(found.id)
 
 
+@pytest.mark.parametrize("shown", [True, False])
+def test_who_is_overtaken_at_the_start_never_follows_the_other_deployment(
+    guard: Callable[..., Ours], uncertain: Uncertain, shown: bool
+) -> None:
+    """Both had looked for another deployment before either began."""
+    uncertain.shows_hook_details = shown
+    ours, execution, theirs = guard("POST_SCALE_UP", "IN_PROGRESS"), uuid.uuid4().hex, list[str]()
+
+    class Overtaken:
+        """Another update follows each of its own at once."""
+
+        def __getattr__(self, name: str) -> Any:
+            def call(**arguments: Any) -> Any:
+                answer = getattr(ours.client, name)(**arguments)
+                if name == "update_service":
+                    ours.client.update_service(**which, forceNewDeployment=True)
+                    theirs.append(id_of(ListedDeployments(*ours.which).briefs()[0]))
+                return answer
+
+            return call
+
+    which = {"cluster": ours.which[1], "service": ours.which[2]}
+    starter = ServiceStarter(Overtaken(), *ours.which[1:], ours.asked, SystemClock())
+    new = ours.stage.stage.definition()
+    if shown:
+        assert starter.start(new, "blue-green", "", execution, ours.began).id not in theirs
+    else:
+        with pytest.raises(Transient, match="which deployment is ours"):
+            starter.start(new, "blue-green", "", execution, ours.began)
+    assert len(theirs) == 1
+
+
 def test_a_second_deployment_is_refused_because_ecs_would_stop_the_first(
     guard: Callable[..., Ours],
 ) -> None:
