@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-import tomllib
 from collections.abc import Mapping
 from dataclasses import fields, replace
 from pathlib import Path
@@ -15,6 +13,7 @@ from quorumshift.config.schema import Origin, read_section, read_tables, section
 from quorumshift.domain.description.configuration import Configuration
 from quorumshift.domain.description.raft import Raft
 from quorumshift.domain.errors import InvalidConfiguration
+from quorumshift.files import BadFile, NoSuchFile, read_toml
 
 
 def load(path: Path | str, overrides: Mapping[str, Any] | None = None) -> Configuration:
@@ -43,20 +42,11 @@ def load_raft(path: Path) -> Raft:
 
 def _parsed(path: Path) -> tuple[str, dict[str, Any]]:
     try:
-        text = path.read_text(encoding="utf-8")
-    except FileNotFoundError:
-        raise InvalidConfiguration(
-            f"{path}: there is no such file; `quorumshift init` writes one"
-        ) from None
-    except (OSError, UnicodeDecodeError) as error:
-        raise InvalidConfiguration(f"{path}: cannot be read: {error}") from None
-    try:
-        tables = tomllib.loads(text)
-    except tomllib.TOMLDecodeError as error:
-        line = re.search(r"at line (\d+)", str(error))
-        place = f"{path}:{line[1]}" if line else f"{path}"
-        raise InvalidConfiguration(f"{place}: not valid TOML: {error}") from None
-    return text, tables
+        return read_toml(path)
+    except NoSuchFile as error:
+        raise InvalidConfiguration(f"{error}; `quorumshift init` writes one") from None
+    except BadFile as error:
+        raise InvalidConfiguration(str(error)) from None
 
 
 def override(tables: dict[str, Any], overrides: Mapping[str, Any]) -> None:

@@ -143,7 +143,7 @@ def spoilt(**changes: Any) -> str:
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("", "Expecting value"),
+        ("", "is empty"),
         ("[]", "expected an object"),
         ("{}", "missing at, desired, membership, nodes"),
         ('{"cluster": 1, "stopped": false}', "Look.cluster: expected an object"),

@@ -284,8 +284,9 @@ def test_three_voters_are_too_few_without_learners(
 @pytest.mark.parametrize(
     ("url", "written", "said"),
     [
-        ("https://127.0.0.1", None, "cannot be read (No such file"),
-        ("https://127.0.0.1", "hunter2", "holds no JSON object"),
+        ("https://127.0.0.1", None, "cannot be read (there is no such file"),
+        ("https://127.0.0.1", '"hunter2"', "holds no JSON object"),
+        ("https://127.0.0.1", "hunter2", "line 1: not valid JSON"),
         ("https://127.0.0.1", '{"password": "hunter2"}', "has password without username"),
         ("https://127.0.0.1", '{"ca": "hunter2"}', "are texts in PEM"),
         ("http://127.0.0.1", '{"ca": "hunter2"}', "need https://"),

@@ -401,5 +401,5 @@ def test_a_file_that_is_not_there(tmp_path: Path) -> None:
 
 def test_a_file_that_is_not_text(tmp_path: Path) -> None:
     path = tmp_path / "quorumshift.toml"
-    path.write_bytes(b"\xff\xfe")
-    assert "cannot be read" in refusal(path)
+    path.write_bytes(b"\x89PNG\0")
+    assert "is not text" in refusal(path)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -18,6 +17,7 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.description.checks import function_name
 from quorumshift.domain.description.choices import ECS, TLS_OFF
 from quorumshift.domain.rollout.checks.metrics import BALANCER, parse_metric
+from quorumshift.files import read_toml
 from quorumshift_rehearsal.counting.protocols import KV
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT, SCHEDULED, VERSION_2, Way
@@ -187,7 +187,7 @@ class Options:
         file = self.configuration
         if not (changed := {**self.overrides, **self.way.leaves}):
             return file
-        tables = tomllib.loads(file.read_text(encoding="utf-8"))
+        _, tables = read_toml(file)
         if authority := load(file).database.ca_file:  # relative to the file
             override(tables, {"database.ca_file": authority})
         override(tables, changed)

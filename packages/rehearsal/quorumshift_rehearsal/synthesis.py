@@ -84,9 +84,9 @@ def content_key(config_path: Path, overrides: Mapping[str, Any]) -> str:
     for part in (
         importlib.metadata.version("aws-cdk-lib"),
         json.dumps(dict(overrides), sort_keys=True),
-        config_path.read_text(encoding="utf-8"),
     ):
         _add(digest, part.encode())
+    _add(digest, config_path.read_bytes())
     if certificates := load(config_path, overrides).database.certificates:
         _add(digest, Path(certificates).read_bytes())
     for name, file in sorted(_sources().items()):

@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 import argparse
-import json
-import sys
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import broke, say
@@ -125,14 +122,13 @@ def _changes(prospect: Prospect, service: Service) -> tuple[Change, ...]:
 
 def _from_file(name: str) -> Look:
     from quorumshift.domain.cluster.look import look_from
+    from quorumshift.files import BadFile, read_json
 
     try:
-        text = sys.stdin.read() if name == "-" else Path(name).read_text(encoding="utf-8")
-        return look_from(json.loads(text))
-    except (OSError, ValueError, RecursionError) as error:
+        return look_from(read_json(name))
+    except (BadFile, ValueError) as error:
         where = "standard input" if name == "-" else name
-        what = getattr(error, "strerror", None) or str(error)
-        what = "it is nested too deeply" if isinstance(error, RecursionError) else what
+        what = error.located if isinstance(error, BadFile) else error
         raise BadObservation(f"{where}: this is not an observation: {what}") from None
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import json
 import os
 import sys
 import threading
@@ -231,12 +230,12 @@ def _access(options: argparse.Namespace, nodes: Nodes) -> Access:
 
 
 def _secret(file: Path) -> dict[str, Any]:
+    from quorumshift.files import BadFile, read_json
+
     try:
-        values = json.loads(file.read_bytes())
-    except OSError as error:
-        _refuse_secret(f"cannot be read ({error.strerror})", "name a file, or /dev/stdin")
-    except ValueError:
-        values = None
+        values = read_json(file)
+    except BadFile as error:
+        _refuse_secret(f"cannot be read ({error.located})", "name a JSON file, or /dev/stdin")
     if not isinstance(values, dict):
         _refuse_secret("holds no JSON object", "see raft.secret in docs/configuration.md")
     return values

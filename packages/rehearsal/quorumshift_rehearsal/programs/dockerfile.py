@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 
 from awsstage.core.preflight import CannotStart
+from quorumshift.files import BadFile, read_text
 
 
 @dataclass(slots=True)
@@ -72,9 +73,9 @@ def read_dockerfile(file: Path, of_stages: Mapping[str, Path]) -> Layout:
 
 def _instructions(file: Path) -> Iterator[tuple[int, str, str]]:
     try:
-        lines = file.read_text(encoding="utf-8-sig").splitlines()
-    except (OSError, UnicodeError) as error:
-        raise CannotStart(f"{file} cannot be read as UTF-8: {error}") from None
+        lines = read_text(file, comment="#").split("\n")
+    except BadFile as error:
+        raise CannotStart(str(error)) from None
     joined = ""
     for number, line in enumerate(map(str.strip, lines), 1):
         if line.startswith("#"):

@@ -1,0 +1,226 @@
+"""Reads the files that people give us, in whatever form their editor or shell has saved them.
+
+Every such file is read here, so all have the same limits and the same messages. Accepted are UTF-8,
+UTF-16 and UTF-32, with or without a byte-order mark, and any line ending. In TOML and JSON, the
+spaces that come with pasted text count as plain ones between the values. Strings stay as they are.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import sys
+import tomllib
+import unicodedata
+from pathlib import Path
+from typing import Any
+
+from quorumshift.domain.errors import InvalidRequest
+
+MOST_BYTES = 1024 * 1024
+MOST_LEVELS = 32
+STANDARD_INPUT = "-"
+
+_INVISIBLE = "\u00ad\u200b-\u200f\u202a-\u202e\u2060\u2066-\u2069\ufeff"
+_SPACES = "\u00a0\u1680\u2000-\u200a\u202f\u205f\u3000"
+_UNDECODED = re.compile("[\udc80-\udcff]")
+# A string that is never closed ends with its line or the file, so no text is scanned twice.
+_STRING = r'"(?:[^"\\\n]|\\.)*+"?'
+_JSON_TEXT = re.compile(f"({_STRING})")
+_TOML_TEXT = re.compile(
+    r'("""(?:[^"\\]|\\[\s\S]|"(?!""))*+"{0,5}'
+    r"|'''(?:[^']|'(?!''))*+'{0,5}"
+    rf"|{_STRING}|'[^'\n]*+'?|#.*)"
+)
+_NOT_TEXT = {
+    b"PK\x03\x04": "a zip archive or an office document",
+    b"\x1f\x8b": "compressed with gzip",
+    b"{\\rtf": "rich text (RTF)",
+    b"%PDF": "a PDF document",
+}
+_TOO_DEEP = f"is nested too deeply: the limit is {MOST_LEVELS} levels"
+
+
+class BadFile(InvalidRequest):
+    """A file cannot be read. ``located``: the message without the file's name. Neither quotes a
+    value, which might be a secret."""
+
+    def __init__(self, file: Path | str, problem: str, line: int = 0) -> None:
+        name = "standard input" if file == STANDARD_INPUT else file
+        super().__init__(f"{name}:{line}: {problem}" if line else f"{name}: {problem}")
+        self.located = f"line {line}: {problem}" if line else problem
+
+
+class NoSuchFile(BadFile):
+    """It does not exist."""
+
+
+def read_bytes(file: Path | str) -> bytes:
+    """The content of a file, or of standard input for the string ``-``. Raises ``BadFile``."""
+    try:
+        if file == STANDARD_INPUT:
+            given = getattr(sys.stdin, "buffer", sys.stdin).read(MOST_BYTES + 1)
+            content = given.encode() if isinstance(given, str) else given
+        else:
+            with open(file, "rb") as opened:
+                content = opened.read(MOST_BYTES + 1)
+    except FileNotFoundError:
+        raise NoSuchFile(file, "there is no such file") from None
+    except (OSError, ValueError) as error:
+        why = getattr(error, "strerror", None) or error
+        raise BadFile(file, f"cannot be read: {why}") from None
+    if len(content) > MOST_BYTES:
+        raise BadFile(file, f"is too large: the limit is 1 MiB ({MOST_BYTES:,} bytes)")
+    return content
+
+
+def read_text(file: Path | str, comment: str = "") -> str:
+    """The text of a file, with ``\\n`` as its line ending. A line that begins with ``comment`` may
+    be in any encoding. Raises ``BadFile``."""
+    text = decode(read_bytes(file), file)
+    lines = text.split("\n")
+    _refuse_undecoded(
+        "\n".join("" if comment and one.lstrip().startswith(comment) else one for one in lines),
+        file,
+    )
+    return _UNDECODED.sub("?", text)
+
+
+def read_json(file: Path | str) -> Any:
+    """The value in a JSON file. Raises ``BadFile``."""
+    text = _tidied(decode(read_bytes(file), file), _JSON_TEXT, file)
+    if not text.strip():
+        raise BadFile(file, "is empty, and should hold JSON")
+    try:
+        return json.loads(text)
+    except json.JSONDecodeError as error:
+        before, rest = text[: error.pos].rstrip(), text[error.pos :]
+        why = error.msg.removesuffix(" at").removesuffix(" starting")
+        if rest.startswith(("//", "/*", "#")):
+            why = "JSON has no comments; remove this one"
+        elif before.endswith(",") and rest.startswith(("}", "]")):
+            why = "JSON allows no comma before a closing bracket; remove it"
+        elif not rest.strip():
+            why = "it ends too early; was it cut off?"
+        raise BadFile(file, f"not valid JSON: {why} (column {error.colno})", error.lineno) from None
+    except ValueError:
+        raise BadFile(file, "has a number with too many digits") from None
+
+
+def read_toml(file: Path | str) -> tuple[str, dict[str, Any]]:
+    """The text of a TOML file, line for line, and its tables. Raises ``BadFile``."""
+    text = _tidied(decode(read_bytes(file), file), _TOML_TEXT, file)
+    try:
+        tables = tomllib.loads(text)
+    except tomllib.TOMLDecodeError as error:
+        found = re.search(r"at line (\d+)", str(error))
+        line = int(found[1]) if found else 0
+        advice = _toml_advice(text.split("\n")[line - 1], str(error)) if line else ""
+        raise BadFile(file, f"not valid TOML: {error}{advice}", line) from None
+    except ValueError:
+        raise BadFile(file, "has a number with too many digits") from None
+    _check_values(tables, file)
+    return text, tables
+
+
+def decode(content: bytes, file: Path | str) -> str:
+    """``content`` as text. Bytes that are not UTF-8 become lone surrogates (PEP 383). Raises
+    ``BadFile``."""
+    for beginning, kind in _NOT_TEXT.items():
+        if content.startswith(beginning):
+            raise BadFile(file, f"is {kind}; save it as plain text in UTF-8")
+    encoding = json.detect_encoding(content)  # by the mark, or by the zeros in ASCII characters
+    try:
+        text = content.decode(encoding, "surrogateescape" if "8" in encoding else "strict")
+    except UnicodeDecodeError:
+        begins = f"begins like {encoding[:6].upper()}, but is cut off or goes on otherwise"
+        raise BadFile(file, f"{begins}; save it as UTF-8") from None
+    text = text.lstrip("\ufeff").rstrip("\x1a")  # Ctrl-Z: `copy` of Windows appends it
+    text = text.replace("\r\n", "\n").replace("\r", "\n")
+    if "\0" in text:  # `>>` of Windows PowerShell appends UTF-16 to any file
+        mixed = "has zero bytes: it is not text, or partly UTF-16; save it as UTF-8"
+        raise BadFile(file, mixed, _line(text, text.index("\0")))
+    return text
+
+
+def plain_spaces(text: str) -> str:
+    """``text`` with a plain space for each no-break or other space, and without the characters that
+    have no width."""
+    if text.isascii():
+        return text
+    return re.sub(f"[{_SPACES}]", " ", re.sub(f"[{_INVISIBLE}]", "", text))
+
+
+def _tidied(text: str, quoted: re.Pattern[str], file: Path | str) -> str:
+    """``text`` with plain spaces outside its strings and comments, which ``quoted`` matches."""
+    parts = quoted.split(text)
+    parts[::2] = map(plain_spaces, parts[::2])
+    parts[1::2] = (_UNDECODED.sub("?", one) if one[0] == "#" else one for one in parts[1::2])
+    tidy = "".join(parts)
+    _refuse_undecoded(tidy, file)
+    parts[1::2] = ("\n" * one.count("\n") for one in parts[1::2])
+    _check_syntax("".join(parts), file)
+    return tidy
+
+
+def _refuse_undecoded(text: str, file: Path | str) -> None:
+    if found := _UNDECODED.search(text):
+        problem = "is not UTF-8, perhaps Windows-1252 or Latin-1; save it as UTF-8"
+        raise BadFile(file, problem, _line(text, found.start()))
+
+
+def _check_syntax(bare: str, file: Path | str) -> None:
+    """Refuse what a parser would not explain, or would take long for. ``bare``: a file without its
+    strings and comments."""
+    if found := re.search("[\u00ab\u00bb\u2010-\u2015\u2018-\u201f\u2212]", bare):
+        name = unicodedata.name(found[0]).lower()
+        plain = '"' if "quotation" in name else "-"
+        problem = f"has a typographic {found[0]} ({name}); type a plain {plain} instead"
+        raise BadFile(file, problem, _line(bare, found.start()))
+    levels = dots = 0
+    for sign in re.finditer(r"[][{}.,=\n]", bare):
+        levels += (sign[0] in "[{") - (sign[0] in "]}")
+        dots = dots + 1 if sign[0] == "." else 0  # each dot in a key of TOML opens a table
+        if max(levels, dots) > MOST_LEVELS:
+            raise BadFile(file, _TOO_DEEP, _line(bare, sign.start()))
+
+
+def _check_values(value: Any, file: Path | str, level: int = 0) -> None:
+    if level > MOST_LEVELS:
+        raise BadFile(file, _TOO_DEEP)
+    if isinstance(value, int) and value.bit_length() > 64:
+        raise BadFile(file, "has a number with too many digits")
+    if isinstance(value, dict | list):
+        for each in value.values() if isinstance(value, dict) else value:
+            _check_values(each, file, level + 1)
+
+
+def _toml_advice(line: str, error: str) -> str:
+    """What people usually mean by a line that is not TOML."""
+    line = line.strip()
+    value = line.partition("=")[2].strip()
+    if line.startswith(("<<<<<<<", "=======", ">>>>>>>")):
+        return "; resolve this merge conflict"
+    if line.startswith("```"):
+        return "; remove this line of Markdown"
+    if line.startswith(("//", ";")):
+        return "; a comment begins with #"
+    if "overwrite" in error or "twice" in error:
+        return "; this key or table is there twice"
+    if "\\" in value:
+        return "; put a text with backslashes between 'single quotes', or write a path with /"
+    if re.search("[\u2018-\u201f]", value):
+        return '; replace the typographic quotation mark with a plain "'
+    if re.match(r"(True|False|TRUE|FALSE)\b", value):
+        return "; write true or false in small letters"
+    if re.match(r"\d+[, ]\d+\s*(#|$)", value):
+        return "; write a number without separators, and with a point before its decimals"
+    if re.match(r"[\w/]", value):
+        return '; a text needs "quotes", and a number has no unit and no leading zero'
+    if re.match(r"[\w.-]+\s*:", line):
+        return "; write key = value"
+    return ""
+
+
+def _line(text: str, position: int) -> int:
+    return text.count("\n", 0, position) + 1

@@ -1,0 +1,109 @@
+"""The one reader of people's files."""
+
+import io
+import json
+import tomllib
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from quorumshift.files import MOST_BYTES, MOST_LEVELS, BadFile, read_json, read_text, read_toml
+
+TOML = '# Zoë’s “service”\n[a]\nb = "x\u00a0é # [" # c\nd = """\n1\n"""\n'
+JSON = '{\n  "b": "x\u00a0é \\" [",\n  "d": [1]\n}\n'
+SAVED = {
+    **{name: lambda text, name=name: text.encode(name) for name in (
+        "utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"
+    )},
+    "two marks": lambda text: f"\ufeff{text}".encode("utf-8-sig"),
+    "CRLF": lambda text: text.replace("\n", "\r\n").encode("utf-16"),
+    "CR": lambda text: text.replace("\n", "\r").encode(),
+    "Ctrl-Z": lambda text: f"{text}\x1a".encode(),
+    "no-break": lambda text: text.replace(" =", "\u00a0=").replace(": ", ":\u202f").encode(),
+    "no width": lambda text: text.replace("b", "b\u200b").replace('b\u200b"', 'b"\u200b').encode(),
+}  # fmt: skip
+
+
+@pytest.fixture
+def saved(tmp_path):
+    def save(content):
+        (tmp_path / "f").write_bytes(content if isinstance(content, bytes) else content.encode())
+        return tmp_path / "f"
+
+    return save
+
+
+@pytest.mark.parametrize("form", SAVED)
+def test_a_saved_form_gives_the_clean_result(saved, form):
+    assert read_toml(saved(SAVED[form](TOML)))[1] == tomllib.loads(TOML)
+    assert read_json(saved(SAVED[form](JSON))) == json.loads(JSON)
+
+
+def test_a_comment_may_be_in_an_old_encoding(saved):
+    file = saved("# Zoë\na = 1\n".encode("cp1252"))
+    assert read_toml(file)[1] == {"a": 1}
+    assert read_text(file, comment="#") == "# Zo?\na = 1\n"
+
+
+def test_standard_input_is_read_like_a_file(monkeypatch):
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(JSON.encode("utf-16"))))
+    assert read_json("-") == json.loads(JSON)
+
+
+REFUSED = [
+    (read_toml, '\na = "é"'.encode("cp1252"), ":2: is not UTF-8"),
+    (read_text, "\né".encode("cp1252"), ":2: is not UTF-8"),
+    (read_toml, b"a = 1\n" + "b = 2".encode("utf-16-le"), ":2: has zero bytes"),
+    (read_toml, "a = 1".encode("utf-16")[:-1], "begins like UTF-16"),
+    (read_toml, b"{\\rtf1\\ansi", "rich text"),
+    (read_toml, "\na = “b”", ':2: has a typographic “ .* plain "'),
+    (read_toml, 'a = "b”\n', "typographic quotation mark"),
+    (read_toml, "a = –1", "en dash.* plain -"),
+    (read_toml, "a = True", "small letters"),
+    (read_toml, "a = ecs", 'needs "quotes"'),
+    (read_toml, "a = 1,5", "point before its decimals"),
+    (read_toml, 'a = "certs\\ca.pem"', "backslashes"),
+    (read_toml, "a: 1", "key = value"),
+    (read_toml, "a = 1\na = 2\n", ":2: .* twice"),
+    (read_toml, "<<<<<<< HEAD", "merge conflict"),
+    (read_toml, "a = " + "[" * 10_000, "limit is 32 levels"),
+    (read_toml, "a." * 100_000 + "a = 1", "limit is 32 levels"),
+    (read_toml, "a = " + "{a.a.a = " * 20 + "1" + "}" * 20, "limit is 32 levels"),
+    (read_toml, "a = " + "9" * 5000, "too many digits"),
+    (read_toml, "a = 0x" + "f" * 5000, "too many digits"),
+    (read_toml, "#" * (MOST_BYTES + 1), "limit is 1 MiB"),
+    (read_json, "[" * (MOST_LEVELS + 1) + "]" * (MOST_LEVELS + 1), "limit is 32 levels"),
+    (read_json, "9" * 5000, "too many digits"),
+    (read_json, " \n", "is empty"),
+    (read_json, '{\n// why\n"a": 1}', ":2: .* no comments"),
+    (read_json, '{"a": 1,}', "comma"),
+    (read_json, '{"a": [1', "cut off"),
+]
+
+
+@pytest.mark.parametrize(("read", "content", "says"), REFUSED, ids=[one[2] for one in REFUSED])
+def test_a_refusal_names_the_cause(saved, read, content, says):
+    with pytest.raises(BadFile, match=says):
+        read(saved(content))
+
+
+def test_a_file_at_the_limits_is_read(saved):
+    assert read_toml(saved("#" * MOST_BYTES))[1] == {}
+    assert read_json(saved("[" * MOST_LEVELS + "]" * MOST_LEVELS))
+
+
+@settings(max_examples=200, deadline=None)
+@given(
+    st.sampled_from(['"', "'", '"""', "'''"]),
+    st.lists(st.sampled_from([*"\"'\\#\n\u00a0“a", "[" * 40, '""', "''"]), max_size=6).map("".join),
+)
+def test_valid_toml_keeps_its_meaning(tmp_path_factory, quote, inside):
+    text = f"a = {quote}{inside}{quote}\nb = '\u00a0'"
+    try:
+        clean = tomllib.loads(text)
+    except tomllib.TOMLDecodeError:
+        return
+    file = tmp_path_factory.getbasetemp() / "valid.toml"
+    file.write_bytes(text.encode())
+    assert read_toml(file)[1] == clean
