@@ -50,8 +50,9 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
     ),
     ("stop",): Needs(
         "states:StopExecution codedeploy:ListDeployments BatchGetDeployments GetDeployment "
-        "GetDeploymentTarget StopDeployment",
+        "GetDeploymentTarget StopDeployment logs:CreateLogStream PutLogEvents",
         ("watch", "verify"),
+        "The logs are the evidence log group; without them it stops, but records no name.",
     ),
     ("approve", "reject"): Needs(
         "codedeploy:ListDeployments BatchGetDeployments GetDeployment GetDeploymentTarget "

@@ -54,6 +54,13 @@ _ELSEWHERE = {
     "wait": "watch",
 }
 """What other tools call a verb (Argo Rollouts, ecspresso, Terraform), and what we do."""
+_WEAKENING = frozenset(
+    {
+        *("--confirm", "--ignore-alarms", "--no-approval", "--no-irreversible", "--no-snapshot"),
+        *("--now", "--override-freeze", "--replace", "--yes"),
+    }
+)
+"""Options that switch a safeguard off. They are never suggested: a guess is pasted unread."""
 _GROUP = "quorumshift.verbs"
 """Entry points of other distributions; each adds to the parser of its verb as those modules do."""
 NO_REHEARSALS = "rehearsals are not installed here; in the checkout, run: pip install dist/*.whl"
@@ -146,7 +153,7 @@ def _nearest(word: str, known: Iterable[str]) -> str:
     from difflib import get_close_matches
 
     found = get_close_matches(word, known, 1)
-    return f" Did you mean {found[0]}?" if found else ""
+    return f" Did you mean {found[0]}?" if found and found[0] not in _WEAKENING else ""
 
 
 if __name__ == "__main__":

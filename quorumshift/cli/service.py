@@ -41,6 +41,8 @@ CODES = (
     "exit codes: 0 deployed; 1 the command broke, or a person must look how it ended; 2 bad usage; "
     "3 rolled back; 4 refused before anything was touched; 130 interrupted."
 )
+_RECORD_SECONDS = 3
+"""How long a stop waits for each response of the log that records who asked for it."""
 
 
 class NotThere(QuorumshiftError):
@@ -57,7 +59,11 @@ def add_options(verb: Any) -> None:
         help="form of the result (default: text)",
     )
     add_config(verb)
-    verb.add_argument("--region", metavar="NAME", help="AWS region (default: as for AWS's tools)")
+    verb.add_argument(
+        "--region",
+        metavar="NAME",
+        help="AWS region (default: $AWS_REGION, else $AWS_DEFAULT_REGION, else the profile's)",
+    )
     verb.add_argument("--profile", metavar="NAME", help="AWS profile (default: as for AWS's tools)")
     add_debug(verb)
 
@@ -224,18 +230,25 @@ class Service:
         contents = self.definitions.contents(revision)
         return TaskLogs(self.account.client("logs"), contents, self.configuration.service.container)
 
-    def stopping(self, tell: Callable[[str], None]) -> Stopping:
-        """What stops a deployment for a person. ``tell`` is told of what it waits for."""
+    def stopping(self, tell: Callable[[str], None], who: str = "", why: str = "") -> Stopping:
+        """What stops a deployment for the operator ``who``, by default this machine's user.
+        ``tell`` is called with what it waits for."""
         from quorumshift.adapters.clock import SystemClock
+        from quorumshift.domain.request.request import first_line
+        from quorumshift.domain.rollout.stop_request import StopRequest
         from quorumshift.usecases.stopping import Stopping
+        from quorumshift.wiring import evidence
+
+        impatient = functools.partial(self.account.client, read_seconds=_RECORD_SECONDS)
 
         return Stopping(
             executions=self.executions,
             deployments=self.deployments,
             look=lambda deployment: self.observe_at_once.look(deployment).cluster,
             clock=SystemClock(),
-            cause="stopped by hand (quorumshift stop) before a deployment existed",
+            request=StopRequest(first_line(who) or somebody(), first_line(why)),
             tell=tell,
+            evidence=evidence(impatient, self.names.service),
         )
 
     def execution(self, text: str) -> Execution:

@@ -14,6 +14,7 @@ from quorumshift.domain.messages.findings import (
     checks,
     failures,
     short,
+    stop_request,
     stopped_before,
     table,
     traffic,
@@ -137,11 +138,13 @@ def next_command(document: Document, data: Document) -> str:
 def facts(document: Document) -> dict[str, str]:
     """What a record says about its deployment: name → text."""
     request, revision = document["request"], table(document, "revision")
-    override = request.get("overrideFreeze")
+    override, stop = request.get("overrideFreeze"), stop_request(document)
     rows = {
         "asked for": what(request),
         "asked by": request.get("initiator"),
         "about": request.get("description"),
+        "stopped by": stop and stop.by,
+        "because": stop and stop.reason,
         "freeze": override and f"overridden: {override}",
         "replaces": document.get("replaces"),
         "from": short(revision.get("from")),

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from quorumshift.domain.messages.ending import Ending
-from quorumshift.domain.messages.findings import short
+from quorumshift.domain.messages.findings import short, stop_request
 from quorumshift.domain.shown import one_line
 from quorumshift.report.chronicle import HEADS, clock, what
 
@@ -15,15 +15,16 @@ _LONGEST = 24
 
 
 def as_text(records: Sequence[Mapping[str, Any]]) -> str:
-    """One row for each execution, the newest first."""
+    """One row for each execution, the newest first, and below it who stopped it and why."""
     if not records:
         return "Nothing has been deployed yet. Start with: quorumshift deploy"
     rows = [_HEAD, *(tuple(map(one_line, _row(record))) for record in records)]
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    return "\n".join(
-        "  ".join(f"{cell:<{width}}" for cell, width in zip(row, widths, strict=True)).rstrip()
-        for row in rows
-    )
+    lines = []
+    for row, stop in zip(rows, (None, *map(stop_request, records)), strict=True):
+        cells = (f"{cell:<{width}}" for cell, width in zip(row, widths, strict=True))
+        lines += ["  ".join(cells).rstrip(), *([one_line(f"  {stop.text()}")] if stop else [])]
+    return "\n".join(lines)
 
 
 def last_rollback(records: Iterable[Mapping[str, Any]], image: str) -> str:

@@ -9,7 +9,7 @@ from quorumshift.domain.cluster.health import Decision, Verdict
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.ending import Ending
-from quorumshift.domain.messages.findings import cluster_line, short
+from quorumshift.domain.messages.findings import cluster_line, short, stop_request
 from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.rollout.marks import unread_text
 from quorumshift.report.chronicle import HEADS, clock, what
@@ -78,6 +78,7 @@ def _execution(execution: Mapping[str, Any] | None) -> str:
         return ""
     by = execution["request"].get("initiator")
     asked = f", asked by {by}" if by else ""
+    asked += f"; {stop.text()}" if (stop := stop_request(execution)) else ""
     return (
         f"{execution['execution']} at {execution['state'] or 'its beginning'} for "
         f"{clock(execution['seconds'])}: {what(execution['request'])}{asked}; follow it with "

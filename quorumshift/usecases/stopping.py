@@ -21,9 +21,10 @@ from quorumshift.domain.messages.execution import Execution
 from quorumshift.domain.messages.findings import stopped_before, table
 from quorumshift.domain.rollout.marks import unread_text
 from quorumshift.domain.rollout.rollout import Progress
+from quorumshift.domain.rollout.stop_request import StopRequest
 from quorumshift.domain.rollout.way_back import green_may_vote, is_final, may_be_final
 from quorumshift.domain.wording import comma_list
-from quorumshift.ports import Clock, Deployments, Executions
+from quorumshift.ports import Clock, Deployments, Evidence, Executions
 from quorumshift.states import CREATE_DEPLOYMENT
 from quorumshift.usecases.arriving import IN_FLIGHT_SECONDS
 
@@ -68,16 +69,18 @@ class Stopping:
     ``deployments``: of CodeDeploy.
     ``look``: looks at the cluster for a deployment.
     ``clock``: for waiting.
-    ``cause``: the cause that a stopped execution ends with.
+    ``request``: who stops it, and why.
     ``tell``: called with a line for people when they have to wait.
+    ``evidence``: where the request is recorded.
     """
 
     executions: Executions
     deployments: Deployments
     look: Callable[[str], ClusterObservation]
     clock: Clock
-    cause: str
+    request: StopRequest
     tell: Callable[[str], None]
+    evidence: Evidence
 
     def stop(self, execution: Execution) -> Stopped:
         """Stop the deployment of ``execution``, or the execution itself if there is no deployment
@@ -94,7 +97,7 @@ class Stopping:
         if before.state == CREATE_DEPLOYMENT:
             self.tell("the deployment is just being created; it is stopped as soon as it exists")
             return self._once_created(execution)
-        self.executions.stop(execution.id, self.cause)
+        self.executions.stop(execution.id, self.request.cause)
         # The execution may have gone on between the look and the stop, and the function of its last
         # state still runs to its end.
         if self.executions.place(execution.id).state == CREATE_DEPLOYMENT:
@@ -141,6 +144,7 @@ class Stopping:
                     f"would end the quorum. First {todo} (aws ecs update-task-protection), then "
                     "stop it again"
                 )
+            self._record(deployment)
             self.deployments.stop(deployment)
             if self.deployments.describe(deployment).unstoppable:
                 return _too_late(deployment)
@@ -160,6 +164,13 @@ class Stopping:
         else:
             text = f"has ended before ({rollout.progress.value})"
         return Stopped(StopEffect.NOTHING, f"deployment {deployment} {text}", deployment)
+
+    def _record(self, deployment: str) -> None:
+        """Record the request before the stop, so that whoever sees the end finds it."""
+        try:
+            self.evidence.write(deployment, self.request.record)
+        except Exception as error:  # noqa: BLE001 # no fault of the log may hold up a stop
+            self.tell(f"your name and reason were not recorded ({error}); the stop goes on")
 
     def _exposed(self, deployment: str) -> tuple[Step, ...]:
         """What must be locked or released before a rollback, if the handover does not do so soon.

@@ -69,6 +69,9 @@ def test_the_list_of_verbs_fits_80_columns(monkeypatch: pytest.MonkeyPatch) -> N
         ("deploy --imgae v2", "there is no option --imgae. Did you mean --image? `quorumshift dep"),
         ("watch --otput=json", "there is no option --otput. Did you mean --output?"),
         ("rehearse --falt stop", "there is no option --falt. Did you mean --fault?"),
+        ("deploy --auto-approve", "there is no option --auto-approve. `quorumshift deploy --help`"),
+        ("rollback --alarms", "there is no option --alarms. `quorumshift rollback --help`"),
+        ("rollback --snapshot", "there is no option --snapshot. `quorumshift rollback --help`"),
         ("history 5", "'5' is one word too many. `quorumshift history --help` lists all options"),
     ],
 )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
 
@@ -9,10 +10,15 @@ import pytest
 
 from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.rollout.rollout import Progress, Rollout
+from quorumshift.domain.messages.execution import Place
+from quorumshift.domain.rollout.poll import RolloutObservation, assess_rollout
+from quorumshift.domain.rollout.rollout import EndedBy, Progress, Rollout
+from quorumshift.report import chronicle, history
 from quorumshift_rehearsal.samples import ETCD
-from tests.usecases.test_stopping import FAILED, Account, stop
+from tests.usecases.test_stopping import ADA, FAILED, Account, stop
 
 
 @pytest.mark.parametrize(
@@ -40,6 +46,9 @@ def test_it_names_a_deployment_that_goes_on(
     executions = SimpleNamespace(find=lambda _: FAILED, describe=lambda _: FAILED)
     monkeypatch.setattr(Service, "deployments", deployments)
     monkeypatch.setattr(Service, "executions", executions)
+    monkeypatch.setattr(
+        "quorumshift.wiring.evidence", lambda *_: SimpleNamespace(write=lambda *_: None)
+    )
     assert main(["stop", "--config", str(ETCD.configuration)]) == 0
     assert ("is under way, and was not stopped" in capsys.readouterr().out) is warns
 
@@ -76,3 +85,22 @@ def test_what_was_stopped_to_make_room_is_not_said_to_go_on(
     said = " ".join(capsys.readouterr().out.split())
     assert "d-0, which was stopped for it" in said
     assert "was not stopped" not in said
+
+
+def test_the_operator_and_the_reason_are_in_the_cause_of_the_rollback():
+    ended = Rollout("d-1", Progress.STOPPED, ended_by=EndedBy.REQUEST)
+    meaning = assess_rollout(RolloutObservation(0, 0, 60, ended, checks=(ADA.record,)), Policy())
+    assert meaning.error == "StoppedByRequest"
+    assert meaning.cause == "the deployment was stopped by ada (before it began): the menu: empty"
+    assert "who" not in meaning.advice
+
+
+@pytest.mark.parametrize(
+    ("cause", "data"),
+    [(ADA.cause, {}), ("", {"observation": {"checks": [to_json(ADA.record)]}})],
+)
+def test_history_and_the_page_show_who_stopped_it_and_why(cause, data):
+    found = chronicle.record(replace(FAILED, cause=cause), Place("Failed", data), 0)
+    assert history.as_text([found]).endswith("\n  stopped by ada: the menu: empty")
+    facts = chronicle.facts(found)
+    assert (facts["stopped by"], facts["because"]) == ("ada", "the menu: empty")

@@ -40,7 +40,7 @@ def inactive(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Path]:
         return {"Payload": io.BytesIO(json.dumps(said).encode())}
 
     clients = {**aws.apis, "lambda": Client(lambda: Api("lambda", invoke=invoke))}
-    monkeypatch.setattr(Account, "client", lambda _, name: clients[name])
+    monkeypatch.setattr(Account, "client", lambda _, name, **more: clients[name])
     yield file
     tasks.wiring.wiring.cache_clear()
 

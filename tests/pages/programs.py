@@ -116,6 +116,8 @@ def _aws_services() -> Any:
 
 
 def _aws(words: list[str]) -> str:
+    if words == ["login"]:  # of version 2 of the AWS CLI; it is no call of an API
+        return ""
     service, operation, *rest = words
     if service not in _aws_services():
         return f"AWS's command knows no {service!r}"

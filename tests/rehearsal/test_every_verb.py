@@ -349,15 +349,17 @@ def a_rollback_that_is_stopped(stage: Stage) -> None:
     found = until(lambda: traffic_shifts(stage), 60)
     deployment = found["deployment"]["id"]
     while_traffic_shifts(stage, deployment, found)
-    page, _ = stage.run(
-        0, "stop", "release-42", "--no-wait", "--profile", "stage", "--region", REGION
-    )
+    why = ("--reason", "still red", "--initiator", "eve", "--profile", "stage", "--region", REGION)
+    page, _ = stage.run(0, "stop", "release-42", "--no-wait", *why)
     assert f"deployment {deployment} is being stopped and rolled back" in page
-    page, _ = stage.run(3, "stop", "release-42", "--wait", "--web", "--debug")
+    page, _ = stage.run(3, "stop", "release-42", "--wait", "--web", "--debug", "--comment", "again")
     assert page.startswith("Rolled back (StoppedByRequest)\n")
     assert "sample:2 serves" in " ".join(page.split()), "where a line ends depends on the stage"
     document = stage.json(3, "watch")
     assert (document["error"], document["deployment"]) == ("StoppedByRequest", deployment)
+    assert re.search(r"was stopped by eve \(.*\): still red", document["cause"])
+    assert "  stopped by eve: still red" in stage.run(0, "history")[0]
+    assert "stopped by eve" in " ".join(stage.run(0, "status")[0].split())
     document = stage.json(3, "rollback", *asked, "--yes", "--wait", "--debug")
     assert document["rollback"]
     assert "stopped before" in stage.json(0, "stop")["text"]
@@ -580,7 +582,7 @@ STEPS = (
             "rollback --initiator --execution-name --override-freeze",
             f"rollback --yes --wait --no-wait --wait-until --web {USUAL}",
             f"approve {ANSWER}",
-            f"stop --wait --no-wait --web {USUAL}",
+            f"stop --reason --comment --initiator --wait --no-wait --web {USUAL}",
             "watch --wait-until",
             "plan --deployment",
             "deploy --debug",

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -13,6 +14,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.errors import ClusterUnsafe, ObservationFailed
 from quorumshift.domain.messages.execution import Execution, Place
 from quorumshift.domain.rollout.rollout import Progress, Rollout, RolloutStage, StageStatus
+from quorumshift.domain.rollout.stop_request import StopRequest
 from quorumshift.usecases.arriving import IN_FLIGHT_SECONDS
 from quorumshift.usecases.stopping import (
     CREATION_SECONDS,
@@ -25,6 +27,7 @@ from tests.domain.strategies import fleet
 
 ARN = "arn:aws:states:r:1:execution:app-deploy:one"
 RUNNING = Execution(ARN, "one", "RUNNING", 1000.7, None, {}, "", "")
+ADA = StopRequest("ada", "the menu: empty")
 FAILED = replace(RUNNING, status="FAILED", stopped=1010.0)
 
 
@@ -108,6 +111,7 @@ def stop(
     account: Account,
     tell: Callable[[str], None] = lambda _: None,
     sees: Callable[[str], ClusterObservation] | None = None,
+    write: Callable[..., None] = lambda *_: None,
 ) -> Stopped:
     machine: Any = Workflow(account)  # no more of the ports than is asked for
     engine: Any = Engine(account)
@@ -118,7 +122,8 @@ def stop(
         assert account.describe_deployment(deployment).irreversible, "a stop needs no cluster"
         return seen
 
-    stopping = Stopping(machine, engine, sees or look, account, "by hand", tell)
+    log: Any = SimpleNamespace(write=write)
+    stopping = Stopping(machine, engine, sees or look, account, ADA, tell, log)
     return stopping.stop(account.execution)
 
 
@@ -128,7 +133,7 @@ def test_before_a_deployment_exists_the_execution_is_stopped() -> None:
         StopEffect.STOPPED_EXECUTION,
         "no deployment existed: the execution one was stopped; nothing was touched",
     )
-    assert (account.done, account.cause) == (["execution"], "by hand")
+    assert (account.done, account.cause) == (["execution"], ADA.cause)
 
 
 def test_what_it_had_stopped_to_make_room_is_rolled_back_all_the_same() -> None:
@@ -310,3 +315,20 @@ def test_words_of_the_mark_that_were_not_understood_are_reported() -> None:
     stopped = stop(Account(rollout=Rollout("d-1", Progress.RUNNING, unread=("fast",))))
     assert stopped.deed is StopEffect.STOPPED_DEPLOYMENT
     assert "does not know: fast; update the command" in stopped.text
+
+
+def test_who_and_why_are_recorded_before_the_stop_and_stop_nothing_themselves():
+    account = Account(state="WaitForDeployment", rollout=Rollout("d-1", Progress.RUNNING))
+    stop(account, write=lambda _, record: account.done.append(record))
+    assert account.done == [ADA.record, "d-1"]
+    assert not ADA.record.refused
+
+
+def test_a_log_that_fails_does_not_hold_up_the_stop():
+    def denied(*_):
+        raise ObservationFailed("AccessDenied")
+
+    account, told = Account(state="WaitForDeployment", rollout=Rollout("d-1", Progress.RUNNING)), []
+    stop(account, told.append, write=denied)
+    assert account.done == ["d-1"]
+    assert "were not recorded (AccessDenied)" in told[0]

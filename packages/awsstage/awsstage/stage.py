@@ -70,7 +70,8 @@ class Stage:
     @property
     def variables(self) -> dict[str, str]:
         """What makes any AWS client talk to this stage."""
-        return {**CREDENTIALS, "AWS_ENDPOINT_URL": self.endpoint, "AWS_DEFAULT_REGION": REGION}
+        region = dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), REGION)
+        return {**CREDENTIALS, "AWS_ENDPOINT_URL": self.endpoint, **region}
 
     @property
     def balancer(self) -> str:

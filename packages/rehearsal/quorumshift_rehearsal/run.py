@@ -412,7 +412,8 @@ class Rehearsal:
         )
         return (
             "the rehearsal stays up until Ctrl-C; to look at it:\n"
-            f"  export AWS_ENDPOINT_URL={self.world.endpoint} AWS_DEFAULT_REGION=us-east-1 "
+            f"  export AWS_ENDPOINT_URL={self.world.endpoint} AWS_REGION=us-east-1 "
+            "AWS_DEFAULT_REGION=us-east-1 "
             "AWS_ACCESS_KEY_ID=rehearsal AWS_SECRET_ACCESS_KEY=rehearsal\n"
             f"  quorumshift doctor{which}\n"
             f"  quorumshift status{which}\n"

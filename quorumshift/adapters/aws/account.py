@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 from collections.abc import Iterator
 from typing import NoReturn
 
@@ -34,13 +35,19 @@ class Account:
 
     def __init__(self, names: Names, region: str | None, profile: str | None) -> None:
         """``region``, ``profile``: ``None`` means what the environment and AWS's own files say.
+        The region is the first of ``region``, ``AWS_REGION``, ``AWS_DEFAULT_REGION`` and the
+        profile's, as in version 2 of the AWS CLI. botocore does not read ``AWS_REGION``.
 
         Raises ``ObservationFailed``.
         """
         self._names = names
-        self._region = region
+        given = (region, os.environ.get("AWS_REGION"), os.environ.get("AWS_DEFAULT_REGION"))
         with readable_errors(names):
             self._session = botocore.session.Session(profile=profile)
+            self._region = next(filter(None, ((one or "").strip() for one in given)), None)
+            self._region = self._region or self._session.get_scoped_config().get("region")
+            # Also for the clients that botocore makes itself, to assume a role or renew a login.
+            self._session.set_config_variable("region", self._region)
 
     def client(self, service: str, read_seconds: int = PATIENT_SECONDS) -> Client:
         """The client of one AWS service. ``read_seconds``: how long it waits for an answer. Raises
@@ -53,7 +60,7 @@ class Account:
     @property
     def region(self) -> str:
         """The region."""
-        return str(self._region or self._session.get_config_variable("region") or "")
+        return self._region or ""
 
     def arn(self, service: str, what: str) -> str:
         """The ARN of a resource of this account and region. Raises ``ObservationFailed``."""
@@ -80,8 +87,10 @@ def readable_errors(names: Names) -> Iterator[None]:
             "that `quorumshift rehearse --keep` prints"
         ) from error
     except botocore.exceptions.NoRegionError as error:
+        raise ObservationFailed("no AWS region is set; give --region, or set AWS_REGION") from error
+    except botocore.exceptions.LoginError as error:
         raise ObservationFailed(
-            "no AWS region is set; give --region, or set AWS_DEFAULT_REGION"
+            f"the profile's login is not usable: {one_line(error)}; run `aws login` again"
         ) from error
     # ValueError: an AWS_ENDPOINT_URL that is not a URL
     except (botocore.exceptions.BotoCoreError, ValueError) as error:

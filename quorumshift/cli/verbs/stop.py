@@ -35,6 +35,15 @@ def add_to(verb: Any) -> None:
     )
     verb.epilog = f"with --wait, {CODES} With --no-wait: 0 as soon as the stop is acknowledged."
     add_execution(verb)
+    verb.add_argument(
+        "--reason", "--comment", metavar="TEXT", default="", help="why; everybody can read it"
+    )
+    verb.add_argument(
+        "--initiator",
+        metavar="TEXT",
+        default="",
+        help="who stops it (default: user@host of this machine)",
+    )
     add_wait(verb, "follow the rollback to its end")
     add_web(verb)
     add_options(verb)
@@ -50,7 +59,8 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.data import to_json
 
     execution = service.execution(options.execution)
-    done = _with_what_goes_on(service, service.stopping(tell).stop(execution))
+    stopping = service.stopping(tell, options.initiator, options.reason)
+    done = _with_what_goes_on(service, stopping.stop(execution))
     execution = service.executions.describe(execution.id)
     if options.wait and execution.running:
         tell(done.text)

@@ -12,6 +12,7 @@ from typing import Any
 
 from quorumshift.domain.rollout.approval import Approval, Pause, approval_of
 from quorumshift.domain.rollout.rollout import HookResult
+from quorumshift.domain.rollout.stop_request import StopRequest, find_stop
 
 Document = Mapping[str, Any]
 _BEGUN = ("running", "done", "failed")
@@ -81,11 +82,18 @@ def alarms_ignored(document: Document) -> bool:
 
 def approval(document: Document, pause: Pause | None = None) -> Approval:
     """How an approval stands, by default the latest one."""
-    said = (
-        HookResult(check["name"], check["passed"], check["reason"], dict(table(check, "evidence")))
-        for check in checks(document)
-    )
-    return approval_of(said, pause)
+    return approval_of(map(_result, checks(document)), pause)
+
+
+def stop_request(document: Document) -> StopRequest | None:
+    """Who stopped it and why, from an execution's data or from its record."""
+    rows = _rows(document, "checks", "name", "passed", "reason")
+    return find_stop(map(_result, rows or checks(document)), str(document.get("cause") or ""))
+
+
+def _result(check: Document) -> HookResult:
+    evidence = dict(table(check, "evidence"))
+    return HookResult(check["name"], check["passed"], check["reason"], evidence)
 
 
 def waits_for_approval(document: Document) -> Pause | None:

@@ -24,6 +24,8 @@ KEYS = (
     *("source", "image", "taskDefinition", "description", "deploymentConfig", "initiator"),
     *("whenBusy", "ignoreAlarms", "irreversible", "approval", "overrideFreeze", "skipSnapshot"),
 )
+_WEAKENING = ("ignoreAlarms", "overrideFreeze", "skipSnapshot")
+"""Keys that switch a safeguard off. They are never suggested."""
 _SOURCE_KEYS = ("repository", "commit")
 
 _DIGEST = re.compile(r"sha256:[0-9a-f]{64}")
@@ -157,6 +159,13 @@ def parse_request(
     )
 
 
+def first_line(text: str) -> str:
+    """Return the first line of a text such as a commit message, as a request takes it."""
+    line = next(iter(text.strip().splitlines()), "")
+    line = "".join(one if one >= " " else " " for one in line).strip()
+    return line if len(line) <= LONGEST_DESCRIPTION else f"{line[: LONGEST_DESCRIPTION - 1]}…"
+
+
 def parse_image(text: str) -> ImageReference:
     """Split an image reference into its parts. Raises ``InvalidRequest`` if it is not valid."""
     rest, at, digest = text.partition("@")
@@ -284,7 +293,7 @@ def _refuse_unknown(value: Mapping[str, Any], allowed: tuple[str, ...], where: s
     for key in value:
         if key not in allowed:
             near = difflib.get_close_matches(key, allowed)
-            hint = f"did you mean {near[0]}? " if near else ""
+            hint = f"did you mean {near[0]}? " if near and near[0] not in _WEAKENING else ""
             raise InvalidRequest(
                 f"{where}{key[:60]}: unknown key; {hint}allowed: {', '.join(allowed)}"
             )

@@ -24,6 +24,7 @@ from quorumshift.domain.rollout.rollout import (
     TaskFailure,
 )
 from quorumshift.domain.rollout.room import CONTINUE
+from quorumshift.domain.rollout.stop_request import find_stop
 from quorumshift.domain.rollout.way_back import must_go_on
 
 REPLACED = "ReplacedByAnother"
@@ -211,12 +212,7 @@ def _ending(seen: RolloutObservation) -> RolloutAssessment:
         for check in failed:
             if check.name == CONTINUE:
                 return replace(_check_failed(check), decision=RolloutDecision.FAILED)
-        return RolloutAssessment(
-            RolloutDecision.FAILED,
-            "StoppedByRequest",
-            f"somebody stopped the rollout ({_where(seen)})",
-            "Ask who stopped it and why, then deploy again.",
-        )
+        return _stopped(seen)
     if seen.rollout.ended_by is EndedBy.CHECK and approval_of(seen.checks).is_open:
         return replace(_not_approved(seen), decision=RolloutDecision.FAILED)
     if seen.failures:
@@ -232,6 +228,16 @@ def _ending(seen: RolloutObservation) -> RolloutAssessment:
         if seen.rollout.ended_by is EndedBy.CHECK
         else "Read that message. If it is not about the image, deploy again.",
     )
+
+
+def _stopped(seen: RolloutObservation) -> RolloutAssessment:
+    if request := find_stop(seen.checks):
+        cause = f"the deployment was {request.text(f' ({_where(seen)})')}"
+        advice = "Deploy again when the reason for the stop is gone."
+    else:
+        cause = f"somebody stopped the rollout ({_where(seen)})"
+        advice = "No name was recorded; CloudTrail shows who stopped it. Then deploy again."
+    return RolloutAssessment(RolloutDecision.FAILED, "StoppedByRequest", cause, advice)
 
 
 def _not_approved(seen: RolloutObservation) -> RolloutAssessment:

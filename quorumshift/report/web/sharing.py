@@ -63,7 +63,7 @@ def shared(document: dict[str, Any]) -> dict[str, Any]:
 
 
 def _people(document: dict[str, Any]) -> set[str]:
-    """Who asked, and who approved or rejected it. News tell it on one line."""
+    """Who asked, and who approved, rejected or stopped it. News tell it on one line."""
     told = [str(holder[key]) for holder, key in _named(document)]
     return {text for one in told for text in (one, " ".join(one.split())) if text}
 
@@ -71,7 +71,8 @@ def _people(document: dict[str, Any]) -> set[str]:
 def _named(document: dict[str, Any]) -> list[tuple[dict[str, Any], str]]:
     """Where a person's name stands: what holds it, and under which key."""
     answers = (check.get("evidence") for check in document["checks"])
-    places = [(document["facts"], "asked by"), *((one, "by") for one in answers)]
+    places = [(document["facts"], key) for key in ("asked by", "stopped by")]
+    places += [(one, "by") for one in answers]
     return [(holder, key) for holder, key in places if isinstance(holder, dict) and key in holder]
 
 

@@ -82,6 +82,7 @@ class Lasting:
         leader = self._victims.leader()
         env = {
             "AWS_ENDPOINT_URL": self._world.endpoint,
+            "AWS_REGION": "us-east-1",
             "AWS_DEFAULT_REGION": "us-east-1",
             "AWS_ACCESS_KEY_ID": "rehearsal",
             "AWS_SECRET_ACCESS_KEY": "rehearsal",
