@@ -13,7 +13,7 @@ import sys
 import tomllib
 import unicodedata
 from pathlib import Path
-from typing import Any
+from typing import Any, NoReturn
 
 from quorumshift.domain.errors import InvalidRequest
 
@@ -89,15 +89,21 @@ def read_text(file: Path | str, comment: str = "") -> str:
 def read_json(file: Path | str) -> Any:
     """The value in a JSON file. Raises ``BadFile``."""
     text = _tidied(decode(read_bytes(file), file), _JSON_TEXT, file)
+
+    def no_number(word: str) -> NoReturn:
+        raise BadFile(file, f"not valid JSON: {word} is not a number")
+
     if not text.strip():
         raise BadFile(file, "is empty, and should hold JSON")
     try:
-        return json.loads(text)
+        return json.loads(text, parse_constant=no_number)
     except json.JSONDecodeError as error:
         before, rest = text[: error.pos].rstrip(), text[error.pos :]
         why = error.msg.removesuffix(" at").removesuffix(" starting")
         if rest.startswith(("//", "/*", "#")):
             why = "JSON has no comments; remove this one"
+        elif rest.startswith("```"):
+            why = "remove this line of Markdown"
         elif before.endswith(",") and rest.startswith(("}", "]")):
             why = "JSON allows no comma before a closing bracket; remove it"
         elif not rest.strip():

@@ -112,6 +112,15 @@ OF_AN_ACCOUNT = {
     "deployment.hook_minutes": 580,
 }
 """What an account's rules or limits may ask for."""
+AT_THE_LIMITS = {
+    "service.name": "n" * 25,
+    "names.repository": "r" * 256,
+    **{
+        f"names.{key}": "s" * 100
+        for key in ("service", "cluster", "family", "application", "topic")
+    },
+}
+"""The longest names that load."""
 AS_IT_IS: Mapping[str, Any] = MappingProxyType({})
 
 
@@ -149,7 +158,7 @@ def _described() -> list[Described]:
         (ETCD, OTHER_IMAGES),
         (ETCD, OF_AN_ACCOUNT),
         *((HTTP, BOOTSTRAPPED | more) for more in ({}, BY_ECS, BY_ECS | WITHOUT_RECONCILE)),
-        *((SMALLEST, changed) for changed in (STOCK, STOCK_BY_ECS)),
+        *((SMALLEST, changed) for changed in (STOCK, STOCK_BY_ECS, AT_THE_LIMITS)),
     ]
 
 

@@ -75,6 +75,8 @@ REFUSED = [
     (read_toml, "#" * (MOST_BYTES + 1), "limit is 1 MiB"),
     (read_json, "[" * (MOST_LEVELS + 1) + "]" * (MOST_LEVELS + 1), "limit is 32 levels"),
     (read_json, "9" * 5000, "too many digits"),
+    (read_json, "[NaN]", "NaN is not a number"),
+    (read_json, "```json\n{}", "Markdown"),
     (read_json, " \n", "is empty"),
     (read_json, '{\n// why\n"a": 1}', ":2: .* no comments"),
     (read_json, '{"a": 1,}', "comma"),

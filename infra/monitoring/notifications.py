@@ -31,7 +31,7 @@ class NotificationTopic(Construct):
             self,
             "Topic",
             topic_name=names.topic,
-            display_name=f"Deployments of {names.service}",
+            display_name=f"Deployments of {names.service}"[:100],  # the limit of SNS
             enforce_ssl=True,
             master_key=self._key(names),
         )

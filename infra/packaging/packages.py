@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from infra.packaging.imports import Closure, closure, locate
+from quorumshift.config.certificates import read_certificates
 from quorumshift.function_specs import PACKAGES
 from quorumshift.names import kebab, module
 
@@ -33,11 +34,14 @@ def package(root: Path, target: Path, certificates: str = "") -> dict[str, Path]
     """
     target.mkdir(parents=True, exist_ok=True)
     written = {}
+    pem = read_certificates(Path(certificates)).encode() if certificates else b""
     for state in PACKAGES:
         needed = closure(root, module(state))
-        files = {file.as_posix(): locate(root, file) for file in needed.files}
+        files: dict[str, Path | bytes] = {
+            file.as_posix(): locate(root, file) for file in needed.files
+        }
         if certificates and _REGISTRY in needed.wired:
-            files[DATABASE_CA] = Path(certificates)
+            files[DATABASE_CA] = pem
         written[state] = target / f"{kebab(state)}.zip"
         write_zip(written[state], files)
     return written
@@ -54,15 +58,17 @@ def needs_layer(closure: Closure) -> bool:
 
 
 def write_zip(
-    target: Path, files: Mapping[str, Path], compression: int = zipfile.ZIP_STORED
+    target: Path, files: Mapping[str, Path | bytes], compression: int = zipfile.ZIP_STORED
 ) -> Path:
-    """Write ``files`` (name in the zip → file). Equal contents give equal bytes."""
+    """Write ``files`` (name in the zip → file or content). Equal contents give equal bytes."""
     with zipfile.ZipFile(target, "w") as archive:
         for name in sorted(files):
             entry = zipfile.ZipInfo(name, _EPOCH)
             entry.create_system, entry.external_attr = _UNIX, _REGULAR_FILE
             entry.compress_type = compression
-            archive.writestr(entry, files[name].read_bytes(), compresslevel=9)
+            source = files[name]
+            content = source if isinstance(source, bytes) else source.read_bytes()
+            archive.writestr(entry, content, compresslevel=9)
     return target
 
 

@@ -10,6 +10,7 @@ from quorumshift.domain.description.deployment import (
     Functions,
     Notifications,
     Schedule,
+    Trial,
 )
 from quorumshift.domain.description.load_balancer import LoadBalancer
 from quorumshift.domain.description.raft import Database, Discovery, Raft
@@ -43,6 +44,7 @@ __all__ = [
     "Scaling",
     "Schedule",
     "Service",
+    "Trial",
     "checked",
     "load",
     "override",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from dataclasses import fields, replace
 from pathlib import Path
@@ -89,5 +90,8 @@ def _placed(configuration: Configuration, folder: Path) -> Configuration:
     database = configuration.database
     if not database.ca_file:
         return configuration
-    ca_file = str((folder / database.ca_file).resolve())
+    file = folder / database.ca_file
+    if not os.path.exists(file):  # written on Windows, or as for a shell
+        file = folder / os.path.expanduser(database.ca_file.replace("\\", "/"))
+    ca_file = os.path.realpath(file)
     return replace(configuration, database=replace(database, ca_file=ca_file))

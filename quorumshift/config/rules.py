@@ -5,13 +5,14 @@ from __future__ import annotations
 import ipaddress
 import re
 from pathlib import Path
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from quorumshift.config.admin_api import check_admin_api
 from quorumshift.config.adopt_rules import check_adopt
+from quorumshift.config.aws_limits import check_aws_limits
 from quorumshift.config.listeners import check_listeners
 from quorumshift.config.own_checks import check_own_checks
 from quorumshift.config.schema import Origin
+from quorumshift.config.spelling import is_time_zone
 from quorumshift.config.variables import check_secret, check_variables
 from quorumshift.domain.description.checks import analysis_minutes
 from quorumshift.domain.description.choices import CODEDEPLOY, ECS, TLS_OFF, VERIFY_FULL
@@ -23,6 +24,7 @@ from quorumshift.domain.request.freeze import parse_freeze
 from quorumshift.domain.rollout.appspec import SPOT
 from quorumshift.domain.rollout.service_stages import DAY_MINUTES
 from quorumshift.domain.rollout.strategy import minutes_in_all, parse_strategy
+from quorumshift.files import BadFile, NoSuchFile
 
 _OF_CODEDEPLOY = re.compile(r"[A-Za-z0-9_.-]+")
 _HANDOVER_MINUTES = 60
@@ -66,6 +68,7 @@ def check(configuration: Configuration, origin: Origin) -> None:
     _check_locks(configuration, origin)
     check_adopt(configuration, origin)
     check_listeners(configuration, origin)
+    check_aws_limits(configuration, origin)
 
 
 def _check_count(configuration: Configuration, origin: Origin) -> None:
@@ -138,7 +141,9 @@ def _check_freeze(configuration: Configuration, origin: Origin) -> None:
             parse_freeze(text)
         except ValueError as error:
             origin.refuse("deployment.freeze", str(error))
-    _check_zone("deployment.freeze_time_zone", deployment.freeze_time_zone, origin)
+    # Earlier releases took this machine's own zone, which does no harm without a freeze.
+    if deployment.freeze or deployment.freeze_time_zone != "localtime":
+        _check_zone("deployment.freeze_time_zone", deployment.freeze_time_zone, origin)
 
 
 def _check_alarms(configuration: Configuration, origin: Origin) -> None:
@@ -151,9 +156,7 @@ def _check_alarms(configuration: Configuration, origin: Origin) -> None:
 
 
 def _check_zone(name: str, zone: str, origin: Origin) -> None:
-    try:
-        ZoneInfo(zone)
-    except (ZoneInfoNotFoundError, ValueError):
+    if not is_time_zone(zone):
         origin.refuse(name, f'must be a time zone such as "UTC" or "Europe/Berlin", not "{zone}"')
 
 
@@ -316,19 +319,19 @@ def _check_database(configuration: Configuration, origin: Origin) -> None:
 
 
 def _check_certificates(file: Path, origin: Origin) -> None:
+    from quorumshift.config.certificates import read_certificates  # loading OpenSSL takes time
+
     where = "database.ca_file"
     try:
-        text = file.read_text(encoding="utf-8")
-    except FileNotFoundError:
+        read_certificates(file)
+    except NoSuchFile:
         origin.refuse(
             where,
             f"names {file}, which does not exist; put the certificates (PEM) of the database's "
             "authority there, or remove the key to trust the system's authorities",
         )
-    except (OSError, UnicodeDecodeError) as error:
-        origin.refuse(where, f"names {file}, which cannot be read: {error}")
-    if "-----BEGIN CERTIFICATE-----" not in text:
-        origin.refuse(where, f"names {file}, which contains no certificate in PEM")
+    except BadFile as error:
+        origin.refuse(where, f"names {file}: {error.located}")
 
 
 def _check_times(configuration: Configuration, origin: Origin) -> None:

@@ -7,6 +7,7 @@ positions, so the line of a key is found by searching the text.
 from __future__ import annotations
 
 import dataclasses
+import datetime
 import json
 import re
 import types
@@ -16,14 +17,21 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, NoReturn, TypeVar
 
+from quorumshift.config.spelling import cleaned, is_verbatim
 from quorumshift.domain.description.keys import KeyRule
 from quorumshift.domain.errors import InvalidConfiguration
+from quorumshift.domain.shown import one_line
 
 T = TypeVar("T")
 
 _WORDS = {str: "a string", int: "a whole number", float: "a number", bool: "true or false"}
-_HEADER = re.compile(r"\s*\[(\[?)\s*([^\[\]]+?)\s*\]\]?\s*(#.*)?$")
-_KEY = re.compile(r"""\s*((?:[A-Za-z0-9_-]+|"[^"]*"|'[^']*')(?:\s*\.\s*[^\s=]+)*)\s*=""")
+MOST_CHARACTERS = 4096
+"""Of a value, except for the container's variables and commands."""
+MOST_ITEMS = 1000
+"""Of a list."""
+_HEADER = re.compile(r"\s*+\[(\[?)([^\[\]]++)\]\]?\s*+(#.*)?$")
+_PART = r"""(?:[A-Za-z0-9_-]++|"[^"]*+"|'[^']*+')"""
+_KEY = re.compile(rf"\s*+({_PART}(?:\s*+\.\s*+{_PART})*+)\s*+=")
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +71,7 @@ def _positions(text: str) -> Iterator[tuple[str, int]]:
     table = ""
     several: Counter[str] = Counter()
     closing = ""
-    for number, line in enumerate(text.splitlines(), 1):
+    for number, line in enumerate(text.split("\n"), 1):
         if closing:
             closing = "" if closing in line else closing
             continue
@@ -85,7 +93,7 @@ def _positions(text: str) -> Iterator[tuple[str, int]]:
 
 def _shown(value: Any) -> str:
     """A value nearly as TOML writes it, shortened to one line."""
-    text = json.dumps(value, default=str)
+    text = one_line(json.dumps(value, default=str, ensure_ascii=False))
     return text if len(text) <= 60 else text[:57] + "..."
 
 
@@ -117,6 +125,7 @@ def read_section(kind: Any, name: str, tables: Mapping[str, Any], origin: Origin
     several = tables.get(name, [])
     if not isinstance(several, list) or not all(isinstance(each, dict) for each in several):
         origin.refuse(name, f"must be tables, each [[{name}]], not {_shown(several)}")
+    _check_length(several, name, origin)
     (item, _) = typing.get_args(kind)
     return tuple(
         _read_table(item, f"{name}[{number}]", values, origin)
@@ -163,6 +172,8 @@ def _read(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Origin) -> 
         value = kind(value)
     if type(value) is not kind:
         origin.refuse(dotted, f"must be {_WORDS[kind]}, not {_shown(value)}")
+    if kind is str:
+        value = kind(_text(rule, value, dotted, origin))
     if rule.pattern is not None and not re.fullmatch(rule.pattern, str(value)):
         origin.refuse(dotted, f"must be {rule.says or rule.pattern}, not {_shown(value)}")
     low, high = rule.least, rule.most
@@ -175,14 +186,36 @@ def _read(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Origin) -> 
 def _read_list(rule: KeyRule, value: Any, dotted: str, origin: Origin) -> tuple[str, ...]:
     """A list of strings. The rule applies to each of them."""
     wanted = f"must be a list of strings, each {rule.says or rule.pattern}"
+    if dotted == "deployment.freeze":  # TOML has dates of its own, and one time needs no list
+        listed = value if isinstance(value, list) else [value]
+        value = [str(one) if type(one) is datetime.date else one for one in listed]
     if not isinstance(value, list):
         origin.refuse(dotted, f"{wanted}, not {_shown(value)}")
-    for item in value:
+    _check_length(value, dotted, origin)
+    items = [_text(rule, one, dotted, origin) if isinstance(one, str) else one for one in value]
+    for item in items:
         if not isinstance(item, str) or not re.fullmatch(rule.pattern or ".*", item):
             origin.refuse(dotted, f"{wanted}; {_shown(item)} is not")
-        if value.count(item) > 1 and not rule.repeats:
+        # Two spellings of one item are no mistake.
+        if not rule.repeats and value.count(item) > 1:
             origin.refuse(dotted, f"names {_shown(item)} twice")
-    return tuple(value)
+    return tuple(items if rule.repeats else dict.fromkeys(items))
+
+
+def _check_length(items: list[Any], dotted: str, origin: Origin) -> None:
+    if len(items) > MOST_ITEMS:
+        origin.refuse(dotted, f"may have {MOST_ITEMS:,} items, not {len(items):,}")
+
+
+def _text(rule: KeyRule, text: str, dotted: str, origin: Origin) -> str:
+    """Its clean form. The length comes first, so that no pattern takes long."""
+    if len(text) > MOST_CHARACTERS and not is_verbatim(dotted, rule):
+        origin.refuse(dotted, f"may have {MOST_CHARACTERS:,} characters, not {len(text):,}")
+    if "\0" in text and not rule.repeats:
+        origin.refuse(dotted, "must not contain the character NUL")
+    if "${Token[" in text and origin.text:
+        origin.refuse(dotted, "must not contain ${Token[, which the CDK takes for its own")
+    return cleaned(text, dotted, rule)
 
 
 def _read_mapping(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Origin) -> Any:

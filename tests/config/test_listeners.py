@@ -30,7 +30,7 @@ SECURED = f'certificate = "{CERTIFICATE}"\nhost = "play.example.com"\n'
         (f"{SECURED}listener_port = 80\n", 6, ["must not be 80", "443"]),
         (f"{SECURED}test_listener_port = 80\n", 6, ["must not be 80"]),
         ('plain_http = true\nhost = "*.example.com"\n', 5, ["a host name", "play.example.com"]),
-        ('plain_http = true\nhost = "Play.example.com"\n', 5, ["small letters"]),
+        ('plain_http = true\nhost = "https://play.example.com"\n', 5, ["small letters"]),
         ('plain_http = true\nhost = "10.0.0.1"\n', 5, ["a host name"]),
     ],
 )

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import trustme
 
 from quorumshift.config import Configuration, OwnCheck, checked, load
 from quorumshift.config.schema import sections
@@ -145,7 +146,7 @@ def test_a_configuration_cannot_be_changed_by_who_reads_it(write: Any) -> None:
         (SMALLEST + '[raft]\ntls_name = "a b"\n', 4, ["raft.tls_name", "a host name, or empty"]),
         (SMALLEST + '[database]\nsecret = "a b"\n', 4, ["database.secret", "the name or the ARN"]),
         (SMALLEST + '[database]\nsecret = "rds!db-1"\n', 4, ["every seven days"]),
-        (SMALLEST + '[deployment]\nfreeze = ["Fri - Mon"]\n', 4, ["is no time like Fri 16:00"]),
+        (SMALLEST + '[deployment]\nfreeze = ["Fri - Mo"]\n', 4, ["is no time like Fri 16:00"]),
         (SMALLEST + '[alarms]\nown = ["a", "a"]\n', 4, ["alarms.own", "twice"]),
         (SMALLEST + '[alarms]\nown = ["a", "b", "c", "d", "e"]\n', 4, ["at most 4", "not 5"]),
         (SMALLEST + "checks = 1\n", 3, ["service.checks", "is not known"]),
@@ -348,7 +349,7 @@ def test_certificates_are_found_beside_the_file_or_by_their_whole_path(
     write: Any, tmp_path: Path
 ) -> None:
     certificates = tmp_path / "ca.pem"
-    certificates.write_text("-----BEGIN CERTIFICATE-----\n")
+    trustme.CA().cert_pem.write_to_path(certificates)
     beside = load(write(SMALLEST + '[database]\nca_file = "ca.pem"\n'))
     anywhere = load(write(SMALLEST), {"database.ca_file": str(certificates)})
     assert beside.database.ca_file == anywhere.database.ca_file == str(certificates)

@@ -31,7 +31,7 @@ LAUNCHED = {
 @pytest.mark.parametrize(
     ("keys", "says"),
     [
-        ({"discovery.cloud_map": "Shop.internal"}, "a domain name in small letters"),
+        ({"discovery.cloud_map": "shop_internal"}, "a domain name in small letters"),
         ({"discovery.cloud_map": "shop..internal"}, "a domain name in small letters"),
         ({"service.disk_gib": 19}, "between 20 and 200"),
         ({"service.disk_gib": 201}, "between 20 and 200"),

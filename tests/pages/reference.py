@@ -21,10 +21,11 @@ from infra.permissions.actions import WITHOUT_RESOURCE
 from quorumshift.cli.exit_codes import code_of
 from quorumshift.cli.main import parser
 from quorumshift.config import Configuration
-from quorumshift.config.schema import sections
+from quorumshift.config.schema import MOST_CHARACTERS, MOST_ITEMS, sections
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.description.keys import PORT, KeyRule
 from quorumshift.domain.messages.ending import Ending
+from quorumshift.files import MOST_BYTES, MOST_LEVELS
 from quorumshift.function_specs import SPECS, SPECS_BY_ECS, action_of
 from tests.pages.blocks import ROOT
 
@@ -165,6 +166,12 @@ def configuration() -> str:
         "touched. Each key has its default and its allowed values in parentheses; a key without "
         "a default is an empty string. For a list or a table, the allowed values are those of each "
         "item. `<name>` is `service.name`. Secrets are in Secrets Manager.",
+        "Spaces around a value and the case of a fixed word do not matter; the container's "
+        "variables and commands stay as they are. Every file that you give quorumshift may be "
+        "UTF-8 or UTF-16, with or without a byte-order mark, and with any line ending. It may have "
+        f"{MOST_BYTES // 2**20} MiB and {MOST_LEVELS} levels of nesting. Here, a list may have "
+        f"{MOST_ITEMS:,} items and a value {MOST_CHARACTERS:,} characters; the container's "
+        "variables and commands may have 64 KiB together.",
         *parts,
     )
 

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import trustme
 
 from quorumshift.domain.errors import InvalidConfiguration, QuorumshiftError
 from quorumshift_rehearsal import synthesis
@@ -99,8 +100,8 @@ def test_the_key_follows_the_certificates(tmp_path: Path) -> None:
     certificates = tmp_path / "authority.pem"
     overrides = {"database.ca_file": str(certificates)}
     keys = set()
-    for one in ("A", "B"):
-        certificates.write_text(f"-----BEGIN CERTIFICATE-----\n{one}\n")
+    for _ in range(2):
+        trustme.CA().cert_pem.write_to_path(certificates)
         keys.add(synthesis.content_key(SNAKETRON, overrides))
     assert len(keys) == 2
 

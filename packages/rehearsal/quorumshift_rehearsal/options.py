@@ -17,7 +17,7 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.description.checks import function_name
 from quorumshift.domain.description.choices import ECS, TLS_OFF
 from quorumshift.domain.rollout.checks.metrics import BALANCER, parse_metric
-from quorumshift.files import read_toml
+from quorumshift.files import BadFile, read_text, read_toml
 from quorumshift_rehearsal.counting.protocols import KV
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT, SCHEDULED, VERSION_2, Way
@@ -221,8 +221,10 @@ class Options:
         if wrong:
             raise CannotStart(f"{wrong}; leave it out, or rehearse --service snaketron")
         for name, code in self.functions:
-            if not code.is_file():
-                raise CannotStart(f"--function {name}={code}: there is no such file")
+            try:
+                read_text(code, comment="#")
+            except BadFile as error:
+                raise CannotStart(f"--function {name}={code}: {error.located}") from None
         if self.way.deploys != VERSION_2:
             self._check_without_version_2()
 

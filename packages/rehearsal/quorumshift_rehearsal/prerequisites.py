@@ -13,6 +13,7 @@ from awsstage.lambdas.code import packed
 from awsstage.server import EmbeddedAws
 from awsstage.testing.made import make_role
 from quorumshift.config import Configuration
+from quorumshift.files import read_text
 from quorumshift_rehearsal.database.server import Database
 from quorumshift_rehearsal.faults.table import Fault
 from quorumshift_rehearsal.options import Options
@@ -68,7 +69,7 @@ def _add_function(world: World, name: str, code: Path) -> None:
         Role=make_role(world, "*"),
         Runtime="python3.12",
         Handler="function.handler",
-        Code={"ZipFile": packed({"function.py": code.read_text(encoding="utf-8")})},
+        Code={"ZipFile": packed({"function.py": read_text(code, comment="#")})},
         Timeout=_LONGEST_SECONDS,
     )
 

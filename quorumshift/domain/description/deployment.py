@@ -44,9 +44,11 @@ class Deployment:
     otherwise."""
     approve: tuple[str, ...] = key((), **one_of(APPROVALS))
     """Where each deployment waits for an approval, unless a request says otherwise."""
-    freeze: tuple[str, ...] = key((), pattern=r"[A-Za-z0-9: -]{1,60}", says="a time")
-    """When nothing new is deployed, such as ``Fri 16:00 - Mon 06:00`` or ``2026-12-23 12:00 -
-    2027-01-02 08:00``. A rollback is always allowed."""
+    freeze: tuple[str, ...] = key(
+        (), pattern=r"[A-Za-z0-9: -]{1,60}", says="a span of weekdays or of dates (YYYY-MM-DD)"
+    )
+    """When nothing new is deployed, such as ``Fri 16:00 - Mon 06:00``, ``2026-12-24`` or
+    ``2026-12-23 12:00 - 2027-01-02 08:00``. A rollback is always allowed."""
     freeze_time_zone: str = key("UTC", **TIME_ZONE)
     """The time zone of ``freeze``."""
 

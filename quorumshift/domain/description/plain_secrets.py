@@ -9,7 +9,7 @@ _NAME = re.compile(
     r"(^|_)(PASS|PASSWD|PASSWORD|PWD|SECRET|TOKEN|CREDENTIALS?|(PRIVATE|API|ACCESS)_KEY(_ID)?)$",
     re.I,
 )
-_IN_URL = re.compile(r"://[^/@\s]*:[^/@\s]+@")
+_IN_URL = re.compile(r"://[^/@\s:]*+:[^/@\s]++@")
 
 
 def named_like_one(name: str) -> bool:

@@ -148,8 +148,8 @@ class Database:
     tls: str = key(TLS[0], **one_of(TLS))
     """How the functions connect."""
     ca_file: str = key("")
-    """A PEM file with the authorities to trust, relative to the configuration. Empty: the system's,
-    which lack those of RDS."""
+    """A file (PEM or DER) with the authorities to trust, relative to the configuration. Empty:
+    the system's, which lack those of RDS."""
     region: str = key("", pattern=r"|[A-Za-z0-9._-]{1,50}", says="up to 50 letters, or empty")
     """Only rows with this ``region`` count; required with ``postgres``."""
     environment: Mapping[str, str] = key(

@@ -16,6 +16,13 @@ _DAY = "|".join(DAYS)
 _TIME = r"(?:[01]\d|2[0-3]):[0-5]\d"
 _WEEKLY = re.compile(rf"({_DAY}) ({_TIME}) - ({_DAY}) ({_TIME})")
 _ONCE = re.compile(rf"(\d{{4}}-\d\d-\d\d)(?: ({_TIME}))? - (\d{{4}}-\d\d-\d\d)(?: ({_TIME}))?")
+_NAMES = ("monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday")
+_TYPED_DAY = r"([a-z]{3,9})\.?|(\d{4}-\d\d-\d\d)"
+_TYPED_TIME = r"(\d\d?):(\d\d)(?::00)?"
+_TYPED = re.compile(
+    rf"(?:{_TYPED_DAY})(?:,?[ t]?{_TYPED_TIME})?"
+    rf"(?:(?: ?[-\u2010-\u2015\u2212] ?| to )(?=.)(?:{_TYPED_DAY})?(?:,?[ t]?{_TYPED_TIME})?)?"
+)
 _WEEK = timedelta(days=7)
 _MONDAY = datetime(2024, 1, 1)
 """A Monday at midnight."""
@@ -37,6 +44,29 @@ class Freeze:
             ends += ((now - self.begins) // _WEEK) * _WEEK
         begins = ends - (self.ends - self.begins)
         return ends if begins <= now < ends else None
+
+
+def clean_freeze(text: str) -> str:
+    """What people type, in the form that :func:`parse_freeze` reads, also that of earlier releases.
+    ``text`` itself if its meaning is not certain."""
+    found = _TYPED.fullmatch(" ".join(text.lower().split()))
+    if not found:
+        return text
+    day, date, hour, minute, last_day, last_date, last_hour, last_minute = found.groups()
+    begins = f"{int(hour):02}:{minute}" if hour else ""
+    ends = f"{int(last_hour):02}:{last_minute}" if last_hour else ""
+    if not (last_day or last_date):  # within one day
+        if bool(begins) != bool(ends) or begins > ends:
+            return text
+        last_day, last_date = day, date
+    ends = "" if ends == "24:00" else ends
+    if date and last_date:
+        return f"{f'{date} {begins}'.strip()} - {last_date} {ends}".strip()
+    days = [at for word in (day, last_day) for at in range(7) if _NAMES[at].startswith(word or "-")]
+    if len(days) != 2:
+        return text
+    last = days[1] if ends else (days[1] + 1) % 7
+    return f"{DAYS[days[0]]} {begins or '00:00'} - {DAYS[last]} {ends or '00:00'}"
 
 
 def parse_freeze(text: str) -> Freeze:

@@ -1,0 +1,67 @@
+"""Configurations made from the keys' own rules, so that a new key is tried without being listed."""
+
+from __future__ import annotations
+
+import dataclasses
+import typing
+from pathlib import Path
+from typing import Any
+
+from hypothesis import strategies as st
+
+from quorumshift.config import Configuration, load
+from quorumshift.config.schema import sections
+from quorumshift.domain.description.keys import KeyRule
+from quorumshift.domain.errors import InvalidConfiguration
+from tests.config.files import ROOT
+
+FILES = sorted((ROOT / "quorumshift.toml", *ROOT.glob("examples/*/quorumshift.toml")))
+ODD = (
+    *("a" * length for length in (1, 2, 25, 32, 64, 100, 128, 255, 256, 1025, 4096)),
+    *("internal-api", "aws", "amazon-x", "a--b", "1", "-", "_", "a.b", "a/b", "a b", "é", "\0"),
+    *("Default", "Resource", "TaskRole", "Europe", "localtime", "${Token[TOKEN.1]}", "${A}", "*"),
+)
+"""What limits and reserved words of AWS and the CDK are made of."""
+
+
+def _texts(pattern: str | None) -> st.SearchStrategy[str]:
+    letters = st.characters(min_codepoint=32, max_codepoint=255)
+    # Lookarounds would make Hypothesis discard most of what it draws.
+    plain = pattern and "(?=" not in pattern and "(?!" not in pattern
+    fitting = (
+        st.from_regex(pattern, fullmatch=True, alphabet=letters) if plain else st.text(letters)
+    )
+    return st.sampled_from(ODD) | fitting
+
+
+def _values(kind: Any, rule: KeyRule) -> st.SearchStrategy[Any]:
+    if typing.get_origin(kind) is tuple:
+        return st.lists(_texts(rule.pattern), max_size=3)
+    if typing.get_origin(kind):
+        values = _values(typing.get_args(kind)[1], rule)
+        return st.dictionaries(_texts(rule.names), values, max_size=3)
+    if kind in (int, float):
+        between = st.integers if kind is int else st.floats
+        return st.sampled_from((rule.least, rule.most)) | between(rule.least, rule.most)
+    return st.booleans() if kind is bool else _texts(rule.pattern)
+
+
+VALUES = {
+    f"{table}.{key.name}": _values(typing.get_type_hints(kind)[key.name], key.metadata["rule"])
+    for table, (_, kind) in sections(Configuration).items()
+    if dataclasses.is_dataclass(kind)
+    for key in dataclasses.fields(kind)
+}
+CHANGES = st.sampled_from(sorted(VALUES)).flatmap(lambda key: st.tuples(st.just(key), VALUES[key]))
+
+
+def accepted(file: Path, changes: list[tuple[str, Any]]) -> dict[str, Any]:
+    """Each of the changes with which the file still loads."""
+    kept: dict[str, Any] = {}
+    for key, value in changes:
+        try:
+            load(file, kept | {key: value})
+        except InvalidConfiguration:
+            continue
+        kept[key] = value
+    return kept

@@ -1,0 +1,65 @@
+"""A file that loads also synthesizes, to templates within AWS's limits."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import pytest
+from hypothesis import HealthCheck, Phase, given, note, settings
+from hypothesis import strategies as st
+
+from infra.bundled_node import use_bundled_node
+from quorumshift.config import checked, load
+from quorumshift.settings import RESOURCES, Settings
+from tests.config.generated import CHANGES, FILES, VALUES, accepted
+from tests.infra.template import Template, merged
+from tests.synthesized import AT_THE_LIMITS, SMALLEST, synthesized
+
+ANY = {"deadline": None, "suppress_health_check": list(HealthCheck)}
+
+
+@settings(max_examples=15, **ANY)
+@given(st.sampled_from(FILES), st.lists(CHANGES, min_size=4, max_size=4))
+def test_a_file_is_refused_or_reaches_the_functions(file, changes):
+    found = load(file, accepted(file, changes))
+    assert checked(found) == found
+    given = Settings.of(found, **dict.fromkeys(RESOURCES[:6], "x"))
+    assert Settings.read(given.environment()) == given
+
+
+def test_the_longest_names_synthesize():
+    template = Template(merged(synthesized(SMALLEST, AT_THE_LIMITS)))
+    assert template.one("AWS::SNS::Topic")["DisplayName"] == f"Deployments of {'s' * 85}"
+
+
+@pytest.mark.slow
+def test_every_file_that_loads_synthesizes(tmp_path):
+    use_bundled_node()
+    from aws_cdk import App
+
+    from infra.assembly import WORKFLOWS, LambdaPackages
+    from infra.packaging.artifacts import Artifacts
+    from infra.stacks import add_stacks
+
+    (tmp_path / "layer" / "python").mkdir(parents=True)
+    built = LambdaPackages(tmp_path, tmp_path / "layer")
+
+    # Every key changes at once, as one synthesis takes seconds. For that reason nothing is shrunk.
+    @settings(max_examples=12, phases=[Phase.generate], **ANY)
+    @given(st.sampled_from(FILES), st.fixed_dictionaries(VALUES))
+    def synthesizes(file, changes):
+        kept = accepted(file, list(changes.items()))
+        note(f"accepted: {kept}")
+        found = load(file, kept)
+        app = App(outdir=tempfile.mkdtemp(dir=tmp_path), analytics_reporting=False)
+        add_stacks(app, found, Artifacts(built.code(found), WORKFLOWS, built.layer(found)))
+        app.synth()
+
+    synthesizes()
+    templates = tmp_path.glob("*/*.template.json")
+    command = [Path(sys.executable).with_name("cfn-lint"), "--ignore-checks", "W", "-t", *templates]
+    linted = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert (linted.returncode, linted.stdout) == (0, "")
