@@ -143,13 +143,18 @@ def _patch_reading() -> None:
     def get_execution_history(self: Any) -> Any:
         arn = self._get_param("executionArn")
         events = list(self.stepfunction_backend.get_execution_history(arn)["events"])
+        # A token counts from the oldest event. Counted from the newest, it would move with a
+        # history that grows, and the next page would repeat events.
+        token, size = self._get_param("nextToken"), int(self._get_param("maxResults") or _PAGE)
         if self._get_param("reverseOrder"):
-            events.reverse()
-        first = int(self._get_param("nextToken") or 0)
-        last = first + int(self._get_param("maxResults") or _PAGE)
-        answer: dict[str, Any] = {"events": events[first:last]}
-        if last < len(events):
-            answer["nextToken"] = str(last)
+            left = events[: int(token or len(events))][::-1]
+            following = len(left) - size
+        else:
+            left = events[int(token or 0) :]
+            following = int(token or 0) + size
+        answer: dict[str, Any] = {"events": left[:size]}
+        if len(left) > size:
+            answer["nextToken"] = str(following)
         return ActionResult(answer)
 
     def describe_execution(self: Any) -> Any:

@@ -63,9 +63,10 @@ class DeploymentResponses(TaskResponses):
         size = self._get_int_param("maxResults", LISTED)
         if not 1 <= size <= MOST_LISTED:
             raise refuse("InvalidParameterException", f"maxResults is 1 to {MOST_LISTED}.")
-        start = int(self._get_param("nextToken") or 0)
-        more = {"nextToken": str(start + size)} if len(found) > start + size else {}
-        return ActionResult({"serviceDeployments": found[start : start + size], **more})
+        # A token counts from the oldest, so that a new deployment does not move the pages.
+        left = found[-int(self._get_param("nextToken") or 0) :]
+        more = {"nextToken": str(len(left) - size)} if len(left) > size else {}
+        return ActionResult({"serviceDeployments": left[:size], **more})
 
     def describe_service_deployments(self) -> ActionResult:
         """DescribeServiceDeployments."""

@@ -1,0 +1,53 @@
+"""The command reads a history of the embedded AWS while the execution goes on."""
+
+from __future__ import annotations
+
+import uuid
+from types import SimpleNamespace
+from typing import Any
+
+from awsstage.core.world import World
+from awsstage.testing.machines import Machines, ended, kinds, start
+from awsstage.testing.service import until
+from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
+from quorumshift.domain.messages.chronicle import Chronicle
+
+
+def test_no_event_is_read_twice(world: World, machine: Machines) -> None:
+    """The first page begins with the wait's timeout, and three events are added before the second.
+    Read again after the poll has begun, that timeout would count as the poll's failure."""
+    steps, sqs = world.client("stepfunctions"), world.client("sqs")
+    queue = sqs.create_queue(QueueName=uuid.uuid4().hex)["QueueUrl"]
+    waits = {
+        "Type": "Task",
+        "Resource": "arn:aws:states:::sqs:sendMessage.waitForTaskToken",
+        "Parameters": {"QueueUrl": queue, "MessageBody.$": "$$.Task.Token"},
+    }
+    then = {"Next": "PollDeployment"}
+    late = {"TimeoutSeconds": 6, "Catch": [{"ErrorEquals": ["States.Timeout"], **then}]}
+    states = {
+        "WaitForDeployment": waits | late | then,
+        "PollDeployment": {"Type": "Pass", "Next": "Pass0"},
+        **{f"Pass{n}": {"Type": "Pass", "Next": f"Pass{n + 1}"} for n in range(6)},
+        "Pass6": waits | {"TimeoutSeconds": 86_400, "End": True},
+    }
+    execution = start(world, arn := machine(states))
+    _, token = (
+        sqs.receive_message(QueueUrl=queue, WaitTimeSeconds=20)["Messages"][0]["Body"]
+        for _ in range(2)
+    )
+    until(lambda: kinds(world, execution).count("TaskSubmitted") == 2)
+
+    def page(**asked: Any) -> Any:
+        found = steps.get_execution_history(**asked)
+        if "nextToken" not in asked:
+            steps.send_task_success(taskToken=token, output="{}")
+            ended(world, execution)
+        return found
+
+    reader = StepFunctionsExecutions(SimpleNamespace(get_execution_history=page), arn)
+    events, chronicle = reader.history(execution, after=1), Chronicle()
+    news = [one for event in events for one in chronicle.take(event)]
+    assert [one.text for one in news if one.kind == "error"] == []
+    numbers = [event.number for event in events]
+    assert numbers == sorted(set(numbers))
