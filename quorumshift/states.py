@@ -357,9 +357,9 @@ HANDOVER = (
     State(
         PLAN,
         StateType.TASK,
-        "Chooses the next step on the safest path. If the way to green is blocked before the point "
-        "of no return, or somebody has stopped the deployment, the votes go back to blue. Tells "
-        "people if the way back is blocked.",
+        "Chooses the next step on the safest path. If the way to green is blocked before the "
+        "quorum needs it, or somebody has stopped the deployment, the votes go back to blue. "
+        "Tells people if the way back is blocked.",
         repeats=True,
     ),
     State(

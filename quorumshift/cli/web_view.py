@@ -20,6 +20,8 @@ _STOP = {
     "does": "Stop this deployment and roll it back: the traffic goes back to blue, and so do the "
     "votes.",
 }
+_APPROVE = {"label": "Approve", "style": "go"}
+_REJECT = {"label": "Reject", "style": "back"}
 _ANSWERS = {
     "approve": (
         TRAFFIC,
@@ -56,7 +58,7 @@ class WebView:
         if execution.running:
             waits = waits_for_approval(story.document)
             actions = [
-                {"name": name, "label": "Approve" if approves else "Reject", "does": does}
+                {"name": name, "does": does, **(_APPROVE if approves else _REJECT)}
                 for name, (pause, approves, does) in _ANSWERS.items()
                 if pause is waits
             ]

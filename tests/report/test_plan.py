@@ -66,11 +66,17 @@ def test_many_nodes_are_split_into_several_grids() -> None:
     assert {f"{colour}{at}" for colour in "bg" for at in range(1, 10)} <= set(heads.split())
 
 
-def test_the_point_of_no_return_stands_before_the_step_that_crosses_it() -> None:
+def test_a_line_stands_before_the_step_from_which_the_quorum_needs_green() -> None:
     lines = as_text(prospect("locks-come-before-the-first-change")).splitlines()
-    (mark,) = [at for at, line in enumerate(lines) if "point of no return" in line]
+    (mark,) = [at for at, line in enumerate(lines) if "the quorum needs green" in line]
     assert "yes" in lines[mark - 1].split()
     assert lines[mark + 1].split()[-2:] == ["no", "no"]
+
+
+def test_a_line_stands_before_the_step_from_which_blue_is_a_quorum_again() -> None:
+    lines = as_text(prospect("back-past-the-point-of-no-return")).splitlines()
+    (mark,) = [at for at, line in enumerate(lines) if "blue alone is a quorum again" in line]
+    assert [lines[at].split()[-2] for at in (mark - 1, mark + 1)] == ["no", "yes"]
 
 
 def test_nodes_have_short_names_in_the_order_of_their_addresses() -> None:

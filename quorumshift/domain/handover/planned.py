@@ -54,7 +54,7 @@ class Planned:
     stuck_since: float | None = None
     """Since when nothing has moved, in epoch seconds; ``None``: the last turn got on."""
     rested: bool = False
-    """Whether it has rested before the point of no return, as the policy may require."""
+    """Whether it has paused before the quorum needs green, as the policy may require."""
     last_resort: bool = False
     """Whether the way back was stuck for so long that it needs no locks any more, and replaces
     voters that stay silent."""

@@ -144,7 +144,7 @@ def fallback_goal(
     ``stuck``: the plan is blocked, or waited for too long. Else something outside asks to turn
     back.
 
-    Before the point of no return the answer is blue. After it, the answer is ``goal`` as long as
+    Until the quorum needs green the answer is blue. After that, the answer is ``goal`` as long as
     green is a healthy quorum that can go on, or blue cannot be reached; else it is blue, whose
     voters are promoted before green's leave. Once the goal is blue it stays blue, so the votes
     never go back and forth. Nothing changes while too little is known.

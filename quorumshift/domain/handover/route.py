@@ -29,7 +29,7 @@ class PlanningRules:
     policy: Policy
     """What the team requires."""
     rested: bool
-    """Whether it has rested before the point of no return."""
+    """Whether it has paused before the quorum needs green."""
     last_resort: bool
     """Whether the way back needs no locks any more, and replaces voters that stay silent."""
     memory: Memory

@@ -137,7 +137,7 @@ class Plan:
     path: tuple[PathRow, ...]
     """The present, then each row that follows; empty while the present is not known."""
     crossed: bool
-    """Whether the point of no return has been passed: blue alone is no quorum."""
+    """Whether the quorum needs green: blue alone is no quorum."""
     resting: bool = False
     """Whether it waits only because the policy requires a rest here. To go on, plan again without
     ``bake_before_majority``."""

@@ -17,7 +17,10 @@ BEFORE_TRAFFIC, BEFORE_HANDOVER = APPROVALS = ("before-traffic", "before-handove
 HANDOVER_MINUTES = 15
 """How long the votes wait for a person. CodeDeploy gives the last hook one hour, and the handover
 may need forty minutes of it."""
+HOOK_MINUTES = 60
+"""How long both engines wait for a hook that checks, with the approval that it asks for."""
 _UNTIL = "until"
+_TEST_URL = "testUrl"
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,12 +68,14 @@ class Approval:
     ``question``: the id of the hook call that waits, empty with ECS. ``None``: nobody was asked.
     ``answer``: what a person said, if somebody has.
     ``until``: when a yes comes too late, in epoch seconds. ``None``: when the hook's time is up.
+    ``test_url``: where a person can try green; empty: it is not known, or green has the users.
     """
 
     pause: Pause
     question: str | None = None
     answer: HookResult | None = None
     until: float | None = None
+    test_url: str = ""
 
     @property
     def is_open(self) -> bool:
@@ -89,14 +94,16 @@ def approval_of(checks: Iterable[HookResult], pause: Pause | None = None) -> App
         for check in known.values():
             if each.asks in check.evidence:
                 question, until = str(check.evidence[each.asks]), check.evidence.get(_UNTIL)
-                return Approval(each, question, known.get(each.answer), until)
+                url = str(check.evidence.get(_TEST_URL, ""))
+                return Approval(each, question, known.get(each.answer), until, url)
     return Approval(pause or TRAFFIC)
 
 
-def asking(found: HookResult, question: str) -> HookResult:
+def asking(found: HookResult, question: str, test_url: str = "") -> HookResult:
     """What the hook found before the traffic, and that a person is asked now."""
     reason = f"{found.reason} After that, a person must approve it: `quorumshift approve`."
-    return replace(found, reason=reason, evidence={**found.evidence, TRAFFIC.asks: question})
+    asked = {TRAFFIC.asks: question} | ({_TEST_URL: test_url} if test_url else {})
+    return replace(found, reason=reason, evidence={**found.evidence, **asked})
 
 
 def asking_for_handover(question: str, at: float) -> HookResult:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from quorumshift.domain.rollout.approval import HOOK_MINUTES
 from quorumshift.domain.rollout.rollout import RolloutStage, StageStatus
 from quorumshift.names import HOOKS
 
@@ -40,8 +41,6 @@ GUARDED = (RECONCILE, TEST_SHIFT)
 In a rollback ECS would also ask hooks of ``PRODUCTION_TRAFFIC_SHIFT``. There are none: while Lambda
 is down they would keep the users on green.
 """
-_CHECK_MINUTES = 60
-"""How long a hook may take that only checks."""
 DAY_MINUTES = 1440
 """The longest that ECS waits for a hook."""
 
@@ -60,7 +59,7 @@ def stages_of_hooks(last_minutes: int = DAY_MINUTES) -> tuple[StagesOfHook, ...]
     before tasks end in a rollback."""
     *checks, last = HOOKS
     return (
-        *(StagesOfHook(hook, (stage_of_hook(hook),), _CHECK_MINUTES) for hook in checks),
+        *(StagesOfHook(hook, (stage_of_hook(hook),), HOOK_MINUTES) for hook in checks),
         StagesOfHook(last, (stage_of_hook(last), *GUARDED), last_minutes),
     )
 

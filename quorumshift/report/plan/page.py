@@ -74,7 +74,7 @@ def _head(prospect: Prospect, nodes: Nodes) -> list[str]:
     if not prospect.safe:
         lines.append(_unsafe(prospect))
     if found.crossed and found.decision is not PlanDecision.DONE:
-        lines.append("The point of no return has been passed: green may not vanish any more.")
+        lines.append("The quorum needs green now, so a rollback moves votes back to blue first.")
     if prospect.irreversible and prospect.goal is Colour.GREEN:
         lines.append(_no_way_back(prospect))
     elif prospect.bake_minutes and prospect.goal is Colour.GREEN:
@@ -139,7 +139,7 @@ def _facts(prospect: Prospect, nodes: Nodes) -> list[tuple[str, str]]:
             f"tolerance {policy.tolerance}, at least {_count(policy.minimum_voters, 'voter')}"
             f"; Raft as {prospect.dialect.name} does it"
             + ("" if prospect.dialect.learners_at_a_time else _NO_LEARNERS)
-            + ("; rest before the point of no return" if policy.bake_before_majority else ""),
+            + ("; pause before the quorum needs green" if policy.bake_before_majority else ""),
         ),
         ("locks", _COVERS[found.cover] if len(found.path) > 1 else ""),
     ]

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from quorumshift.domain.handover.steps import PathRow, Step, StepKind
 from quorumshift.report.node_names import Nodes
 
-NO_RETURN = "point of no return: from here on green may not vanish"
+NEEDS_GREEN = "from here the quorum needs green; a rollback moves votes back first"
+BLUE_AGAIN = "from here blue alone is a quorum again"
 LEGEND = {"*": "locked by ECS task protection", "!": "a voter that does not count now"}
 _FACTS = ("#", "step", "voters", "learners", "leader", "quorum", "tolerance")
 _WIDE = ((*_FACTS, "green may vanish", "blue may vanish"),)
@@ -23,17 +24,18 @@ _NARROW = (
 
 
 def path_table(rows: Sequence[PathRow], nodes: Nodes, width: int) -> list[str]:
-    """The lines of the table, with as much space as ``width`` allows. A line marks the point of no
-    return."""
+    """The lines of the table, with as much space as ``width`` allows. A line marks the step from
+    which the quorum needs green, or no longer does."""
     cells = [_cells(at, row, nodes) for at, row in enumerate(rows)]
     for head, gap in ((_WIDE, 2), (_MIDDLE, 2), (_NARROW, 1)):
         lines = columns([*head, *cells], gap)
         whole = max(map(len, lines))
         if whole <= width:
             break
-    for at in reversed(range(len(rows))):
-        if rows[at].point_of_no_return:
-            lines.insert(len(head) + at, f"── {NO_RETURN} ".ljust(whole, "─"))
+    for at in reversed(range(1, len(rows))):
+        if rows[at].green_may_vanish != rows[at - 1].green_may_vanish:
+            mark = BLUE_AGAIN if rows[at].green_may_vanish else NEEDS_GREEN
+            lines.insert(len(head) + at, f"── {mark} ".ljust(whole, "─"))
     marks = [f"{mark} {says}" for mark, says in LEGEND.items() if any(mark in t for t in lines)]
     return lines + ["   ".join(marks)] * bool(marks)
 

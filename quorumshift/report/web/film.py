@@ -23,6 +23,7 @@ from quorumshift.domain.messages.chronicle import Event, EventType
 from quorumshift.domain.messages.findings import (
     Document,
     alarms,
+    approval,
     nodes,
     rollout,
     stages,
@@ -32,6 +33,7 @@ from quorumshift.domain.messages.findings import (
     verdict,
     waits_for_approval,
 )
+from quorumshift.domain.rollout.approval import HOOK_MINUTES, TRAFFIC
 from quorumshift.report.node_names import Nodes
 from quorumshift.report.plan.path_table import step_text
 from quorumshift.states import ACT, OBSERVE, PLAN, STATES, WAITS
@@ -61,7 +63,10 @@ class Film:
     ``nodes``: each node with its name, colour, zone, standing, lock, and lag in log entries.
     ``cluster``: ``{"leader", "term", "voters", "healthy", "quorum", "tolerance"}``.
     ``steps``: of the handover, all of them: ``{"step", "why", "tolerance", "noReturn"}``.
+    ``noReturn`` is true of the step from which the quorum needs green.
     ``votes``: how far it is: ``{"goal", "done", "crossed", "refused"}``; ``done`` counts steps.
+    ``turns``: where the handover changed its goal: ``{"done", "goal", "why"}``.
+    ``approval``: ``{"testUrl", "until"}`` while it waits for a person; empty afterwards.
     """
 
     def __init__(self, policy: Policy) -> None:
@@ -72,6 +77,10 @@ class Film:
         self._planned: Planned | None = None
         self._done: list[dict[str, Any]] = []
         self._ahead: list[dict[str, Any]] = []
+        self._turns: list[dict[str, Any]] = []
+        self._before_hook: float | None = None
+        """The last poll before the hook that may ask for an approval of the traffic. That hook's
+        hour is counted from here: rather a poll too early than too late."""
         self._says = ""
         self._looked = 0.0
         """When the cluster was seen as it is shown."""
@@ -83,7 +92,7 @@ class Film:
                 self._add(event.at, says=_first_sentence(STATES[event.state].comment))
         # A wait ends with the look before it, which the handover may have overtaken.
         elif event.type is EventType.LEFT and event.document and event.state not in WAITS:
-            self._add(event.at, **self._deployment(event.document))
+            self._add(event.at, **self._deployment(event.document), **self._approval(event))
 
     def take_handover(self, event: Event) -> None:
         """Add one event of ``handover``."""
@@ -117,6 +126,18 @@ class Film:
         if told := alarms(document):
             found["alarms"] = [str(one["name"]) for one in told if one["ringing"]]
         return found | self._cluster_of(document)
+
+    def _approval(self, event: Event) -> dict[str, Any]:
+        """What a person needs for an answer, while the deployment waits for one."""
+        document = event.document
+        status = {one["name"]: one["status"] for one in stages(document)}
+        if self._before_hook is None or status.get(TRAFFIC.stage, "pending") == "pending":
+            self._before_hook = event.at
+        if not waits_for_approval(document):
+            return {"approval": {}} if "approval" in self._shown else {}
+        asked = approval(document)
+        until = asked.until or self._before_hook + HOOK_MINUTES * 60
+        return {"approval": {"testUrl": asked.test_url, "until": until}}
 
     def _says_of(self, document: Document, known: list[Document]) -> str:
         stop = table(document, "stop")
@@ -180,7 +201,10 @@ class Film:
             return self._cluster(from_json(Look, document["observation"]).cluster, {})
         refused = ""
         if state == PLAN:
-            self._planned = from_json(Planned, document["plan"])
+            before, self._planned = self._planned, from_json(Planned, document["plan"])
+            if before and before.goal is not self._planned.goal:
+                goal, why = self._planned.goal.value, self._planned.turned
+                self._turns = [*self._turns, {"done": len(self._done), "goal": goal, "why": why}]
             self._ahead = [self._row(row) for row in self._planned.plan.path[1:]]
         elif self._planned is not None:
             refused = from_json(StepResult, document["act"]).refused
@@ -204,7 +228,8 @@ class Film:
             "crossed": planned.plan.crossed,
             "refused": refused,
         }
-        return {"says": self._says, "steps": [*self._done, *self._ahead], "votes": votes}
+        steps = [*self._done, *self._ahead]
+        return {"says": self._says, "steps": steps, "votes": votes, "turns": self._turns}
 
     def _row(self, row: PathRow) -> dict[str, Any]:
         return {

@@ -57,7 +57,7 @@ class Asking:
                 self.service, rollout.id, found.reason, self.test_url, self.dashboard
             )
             self.notifier.publish(notice.subject, notice.message)
-            self.evidence.write(rollout.id, asking(found, question))
+            self.evidence.write(rollout.id, asking(found, question, self.test_url))
         return known.answer
 
     def before_handover(self, rollout: Rollout, question: str = "") -> bool | None:

@@ -48,6 +48,13 @@ def document(schedule: str = "") -> dict[str, Any]:
     return story.whole(execution, execution.started + 1000)
 
 
+def turned_back() -> dict[str, Any]:
+    """The same of a deployment that is stopped as soon as the quorum needs green."""
+    told = document()
+    at = next(frame["at"] for frame in told["frames"] if frame.get("votes", {}).get("crossed"))
+    return document(f"stop:deployment@{at - told['began']:.1f}")
+
+
 def replayed(schedule: str = "") -> Iterator[dict[str, Any]]:
     """What is new on the page after each event; the end last."""
     execution, deploy, handover = deployment(schedule)

@@ -16,7 +16,7 @@ from quorumshift.domain.messages.chronicle import Event, EventType
 from quorumshift.names import HOOKS
 from quorumshift.report.web.film import STAGES_SAY, Film
 from tests.report.recorded import NAMES, recording
-from tests.report.web.histories import deployment
+from tests.report.web.histories import deployment, document, turned_back
 
 
 def whole(film: Film) -> list[dict[str, Any]]:
@@ -62,6 +62,26 @@ def test_the_path_shows_what_is_done_and_what_comes(frames: list[dict[str, Any]]
     assert [one["step"] for one in steps[-1]] == [one["step"] for one in steps[0]]
     assert sum(one["noReturn"] for one in steps[-1]) == 1
     assert any(frame["says"] == "The votes move to green: promote g1" for frame in frames)
+
+
+def test_it_is_known_where_a_handover_turned_back(frames: list[dict[str, Any]]) -> None:
+    assert frames[-1]["turns"] == []
+    told = turned_back()["frames"]
+    (turn,) = [frame["turns"] for frame in told if "turns" in frame][-1]
+    steps = [one["step"] for one in [frame["steps"] for frame in told if "steps" in frame][-1]]
+    before, after = (" ".join(part) for part in (steps[: turn["done"]], steps[turn["done"] :]))
+    assert turn["goal"] == "blue"
+    assert "stopped" in turn["why"]
+    assert ["remove g" in part for part in (before, after)] == [False, True]
+    assert ["promote g" in part for part in (before, after)] == [True, False]
+
+
+def test_an_approval_has_the_test_url_and_a_deadline_until_it_is_answered() -> None:
+    told = document("approve@40")
+    asks, answered = (frame for frame in told["frames"] if "approval" in frame)
+    assert asks["approval"]["testUrl"] == "https://lb.example:9090"
+    assert told["began"] < asks["approval"]["until"] - 3600 < asks["at"]
+    assert answered["approval"] == {}
 
 
 def test_a_frame_holds_only_what_has_changed() -> None:

@@ -24,7 +24,7 @@ from quorumshift.domain.rollout.approval import (
 from quorumshift.report.web.film import STAGES_SAY
 from quorumshift.report.web.page import as_html
 from tests.browser import CHROMIUM, MISSING, chromium
-from tests.report.web.histories import deployment, document, long_story, replayed
+from tests.report.web.histories import deployment, document, long_story, replayed, turned_back
 from tests.report.web.test_page import HOSTILE
 
 if TYPE_CHECKING:
@@ -94,6 +94,15 @@ def test_a_moment_of_a_deployment(page: Page, opened: Open) -> None:
     page.get_by_label("Moment").press("End")
     assert text(page, "says") == "Deployed: task definition current"
     assert text(page, "cause").startswith("</script><script>alert(1)</script>")
+
+
+def test_a_turn_is_marked_among_the_steps_and_on_the_time_strip(page: Page, opened: Open) -> None:
+    opened(turned_back())
+    before, after = text(page, "path").split("turned back to blue: ")
+    assert "from here the quorum needs green" in before
+    assert "remove g" in after
+    assert page.locator(".t-turn").get_attribute("d")
+    assert page.locator("#legend li:visible").count() == page.locator("#track path").count()
 
 
 def test_a_screen_reader_tells_how_each_stage_stands(page: Page, opened: Open) -> None:
@@ -223,6 +232,9 @@ def test_a_person_approves(page: Page) -> None:
         which.append(str(view.story.document["deployment"]["id"]))
         page.goto(view.url)
         shows(page, "says", "Green waits for a person")
+        assert page.locator("#trial a").get_attribute("href") == "https://lb.example:9090"
+        looks = "all => all.map(one => getComputedStyle(one).color)"
+        assert len(set(page.locator("#actions button").evaluate_all(looks))) == 3
         page.keyboard.press("Tab")
         assert focused(page) == "Approve"
         page.keyboard.press("Enter")
@@ -238,6 +250,17 @@ def test_a_person_approves(page: Page) -> None:
         page.keyboard.press("Enter")
         shows(page, "link", "was approved by")
         assert answers == [(which[0], True)]
+
+
+def test_an_approval_shows_the_time_left_and_links_only_to_http(page: Page, opened: Open) -> None:
+    told = document()
+    asks = {"testUrl": "javascript:alert(1)", "until": told["began"] + 100}
+    told["frames"][0]["approval"] = asks
+    opened(told, 10)
+    assert text(page, "left").startswith("About 1:30 left")
+    assert (asks["testUrl"] in text(page, "trial"), page.locator("#trial a").count()) == (True, 0)
+    page.get_by_label("Moment").press("End")
+    assert text(page, "approval") == ""
 
 
 def focused(page: Page) -> str:
@@ -287,6 +310,7 @@ def crowded() -> dict[str, Any]:
     told, long = document(ROLLED_BACK), "registry.example/a/very/long/name" * 4
     votes = {"goal": "green", "done": 0, "crossed": True, "refused": long}
     last = {"at": told["ended"], "alarms": [f"alarm-{long}"], "votes": votes}
+    last["turns"] = [{"done": 0, "goal": "blue", "why": long}]
     return {
         **told,
         "facts": {**told["facts"], "image": long},

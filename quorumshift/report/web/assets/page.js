@@ -9,7 +9,7 @@ const story = {
 };
 const $ = (id) => document.getElementById(id);
 const SIGNS = { done: "✔", running: "▶", failed: "✘", ended: "■", pending: "·", skipped: "–" };
-const NO_RETURN = "Past the point of no return blue alone is no quorum. A stop still works: then the votes go back first.";
+const NEEDS_GREEN = "The quorum needs green: blue alone has too few votes. A rollback moves votes back first.";
 const COLOURS = { blue: "Blue, the version before", green: "Green, the new version", none: "Without a task" };
 
 /** An element with its properties and children. */
@@ -90,6 +90,7 @@ function render() {
   show("when", clock(shownAt - story.began));
   if (document.activeElement !== $("at") || follows) $("at").value = ((shownAt - story.began) / length()) * 1000;
   $("at").setAttribute("aria-valuetext", `${clock(shownAt - story.began)}: ${frame.says ?? ""}`);
+  renderApproval(last ? {} : (frame.approval ?? {}));
   renderTraffic(frame);
   renderCluster(frame);
   renderVotes(frame);
@@ -106,6 +107,19 @@ function stage({ name, status: told }, isEnd) {
   const status = isEnd && told === "running" ? "ended" : told;
   const sign = make("span", { role: "img", ariaLabel: status }, SIGNS[status] ?? "?");
   return make("li", { className: status, title: status }, sign, name);
+}
+
+/** Where green can be tried, and how long the deployment still waits for an answer. */
+function renderApproval({ testUrl, until }) {
+  $("approval").hidden = !until;
+  draw("trial", testUrl, (url) => {
+    if (!url) return [];
+    // No referrer: the address of a live page is its password.
+    const link = /^https?:\/\//.test(url) ? make("a", { href: url, target: "_blank", rel: "noreferrer" }, url) : url;
+    return ["Try the new version at ", link];
+  });
+  const left = until - shownAt;
+  show("left", left > 0 ? `About ${clock(left)} left to answer. Then it is rolled back.` : "The time to answer is up.");
 }
 
 function renderTraffic({ traffic, stages }) {
@@ -159,19 +173,27 @@ function tile(node) {
   );
 }
 
-function renderVotes({ votes, steps }) {
+function renderVotes({ votes, steps, turns = [] }) {
   $("votes").hidden = !votes;
   if (!votes) return;
-  draw("path", [votes.done, steps], ([done, rows]) =>
-    rows.flatMap((row, at) => {
+  const turnsAt = (at) => turns.filter((one) => one.done === at).map(turn);
+  draw("path", [votes.done, steps, turns], ([done, rows]) => [
+    ...rows.flatMap((row, at) => {
       const className = at < done ? "done" : at === done ? "now" : "next";
       const title = `${row.why} Then ${row.tolerance} may fail.`;
-      const item = make("li", { className, title }, at < done ? `✔ ${row.step}` : row.step);
-      return row.noReturn ? [make("li", { className: "mark", title: NO_RETURN }, "point of no return"), item] : [item];
+      const mark = row.noReturn ? make("li", { className: "mark", title: NEEDS_GREEN }, "from here the quorum needs green") : null;
+      return [...turnsAt(at), mark, make("li", { className, title }, at < done ? `✔ ${row.step}` : row.step)];
     }),
-  );
-  show("crossed", votes.crossed ? NO_RETURN : "");
+    ...turnsAt(rows.length),
+  ]);
+  show("crossed", votes.crossed && !(follows && story.ending === "deployed") ? NEEDS_GREEN : "");
   show("refused", votes.refused ? `Refused: ${votes.refused}` : "");
+}
+
+/** Where the handover changed its goal. It has a line of its own: the steps after it go the other way. */
+function turn({ goal, why }) {
+  const what = goal === "blue" ? "↩ turned back to blue" : "↪ on to green again";
+  return make("li", { className: "turn" }, make("strong", {}, what), why ? `: ${why}` : "");
 }
 
 /** What does not depend on the chosen moment. */
@@ -210,10 +232,13 @@ const x = (time) => Math.min(1000, Math.max(0, ((time - story.began) / length())
 /** Over time: the users on green as an area, the votes of green as a line, what went wrong as marks. */
 function renderTrack() {
   const wrong = new Set(story.news.filter((one) => one.bad).map((one) => Math.round(x(one.at))));
+  const turned = frames.filter((frame, at) => frame.turns?.length > (frames[at - 1]?.turns?.length ?? 0));
+  $("key-turn").hidden = !turned.length;
   $("track").replaceChildren(
     shape("path", { class: "t-traffic", d: `M0 60${curve("traffic", (weights) => 60 - 0.6 * weights.green)}V60Z` }),
     shape("path", { class: "t-votes", d: `M0 57${curve("nodes", (nodes) => 57 - 54 * greenShare(nodes))}` }),
     shape("path", { class: "t-bad", d: [...wrong].map((at) => `M${at} 0V12`).join("") }),
+    shape("path", { class: "t-turn", d: turned.map((frame) => `M${x(frame.at)} 0V60`).join("") }),
   );
 }
 
@@ -338,7 +363,7 @@ function renderActions() {
   $("actions").hidden = !story.live || !story.actions.length;
   draw("actions", story.actions, (actions) =>
     actions.map((action) => {
-      const button = make("button", { type: "button", title: action.does }, action.label);
+      const button = make("button", { type: "button", title: action.does, className: action.style ?? "" }, action.label);
       button.addEventListener("click", () => ask(action));
       return button;
     }),
@@ -350,6 +375,7 @@ function ask(action) {
   const [no, yes] = dialog.querySelectorAll("button");
   dialog.querySelector("p").textContent = action.does;
   yes.textContent = action.label;
+  yes.className = action.style ?? "";
   no.onclick = () => dialog.close();
   yes.onclick = async () => {
     dialog.close();
