@@ -74,10 +74,10 @@ libraries:
 	@echo "# What the functions of some services need, as uv.lock has it: \`make libraries\` writes this file." > infra/packaging/libraries.txt
 	@$(RUN)/uv export --frozen --only-group functions --no-emit-project --no-header --no-annotate --quiet >> infra/packaging/libraries.txt
 
-# The wheels of the three distributions.
+# The wheels of the three distributions. Those of another version would conflict in `dist/*.whl`.
 dist:
-	@scripts/setup.sh dev
-	$(RUN)/uv build --quiet --wheel --all-packages --out-dir dist
+	@rm -f dist/*.whl
+	scripts/uv.sh build --quiet --wheel --all-packages --out-dir dist
 
 # After a change of a .proto file.
 proto: RELAY := quorumshift/adapters/raft/snaketron

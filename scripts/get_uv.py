@@ -1,7 +1,7 @@
 """Fetch the uv that ``uv.lock`` names, with the standard library alone.
 
 A fresh machine may have neither pip nor venv, so this downloads the wheel that the lock lists for
-Linux x86-64, checks its SHA-256 against the lock, and takes the one binary out of it.
+this machine, checks its SHA-256 against the lock, and takes the one binary out of it.
 
     get_uv.py PATH                  write the binary to PATH
     get_uv.py --accepts "uv 0.13.9" succeed when that version is at least the lock's
@@ -12,6 +12,7 @@ from __future__ import annotations
 import hashlib
 import io
 import os
+import platform
 import re
 import sys
 import tomllib
@@ -26,7 +27,7 @@ LOCK = Path(__file__).parent.parent / "uv.lock"
 
 def locked_uv() -> dict[str, Any]:
     """The lock's entry for uv."""
-    lock = tomllib.loads(LOCK.read_text())
+    lock = tomllib.loads(LOCK.read_text(encoding="utf-8"))
     return next(package for package in lock["package"] if package["name"] == "uv")
 
 
@@ -37,13 +38,19 @@ def accepts(spoken: str) -> bool:
     return found is not None and tuple(int(part) for part in found.groups()) >= wanted
 
 
+def wheel_for(system: str, machine: str, libc: str) -> dict[str, str]:
+    """The lock's wheel for a machine, in the words of :mod:`platform`. Raises ``SystemExit``."""
+    linux = "manylinux" if libc == "glibc" else "musllinux"
+    tag = {"Linux": linux, "Darwin": "macosx"}.get(system)
+    for wheel in locked_uv()["wheels"]:
+        if tag and re.search(rf"{tag}[\d_]*_{re.escape(machine)}\.", wheel["url"]):
+            return wheel
+    raise SystemExit(f"quorumshift: install uv yourself on {system} {machine}, and try again.")
+
+
 def fetch(target: Path) -> None:
     """Download, check and write the binary. Raises ``SystemExit`` with one sentence."""
-    wheel = next(
-        wheel
-        for wheel in locked_uv()["wheels"]
-        if "manylinux" in wheel["url"] and "x86_64" in wheel["url"]
-    )
+    wheel = wheel_for(platform.system(), platform.machine(), platform.libc_ver()[0])
     try:
         with urllib.request.urlopen(wheel["url"], timeout=120) as answer:
             content = answer.read()

@@ -1,36 +1,22 @@
 #!/bin/sh
-# Prepares .venv for the dependency groups named as arguments, bringing uv along where it is missing.
+# Prepares .venv for the dependency groups named as arguments.
 # Everything it prints goes to standard error, so that standard output stays the command's own.
 set -eu
 exec >&2
 cd "$(dirname "$0")/.."
 
-if [ "$(uname -s) $(uname -m)" != "Linux x86_64" ]; then
-    echo "quorumshift: rehearsals and tests run on Linux x86-64 only; this is $(uname -s) $(uname -m)."
-    exit 1
-fi
-if ! command -v python3 >/dev/null; then
-    echo "quorumshift: Python 3.11 or newer is needed, and there is no python3 on the PATH."
-    exit 1
-fi
-python3 - <<'PYTHON'
-import platform, sys
-if sys.version_info < (3, 11):
-    sys.exit("quorumshift: Python 3.11 or newer is needed; python3 is %s." % platform.python_version())
-if platform.libc_ver()[0] != "glibc":
-    sys.exit("quorumshift: a Linux with glibc is needed; this one has another C library.")
-PYTHON
+scripts/uv.sh --version >/dev/null # checks Python too
 
-uv=.tools/uv
-if [ ! -x "$uv" ]; then
-    # A uv on the PATH is used when it is at least as new as the one that wrote the lock.
-    if command -v uv >/dev/null && python3 scripts/get_uv.py --accepts "$(uv --version)"; then
-        uv=$(command -v uv)
-    else
-        echo "quorumshift: fetching uv"
-        python3 scripts/get_uv.py "$uv"
+case " $* " in *" rehearsal "*)
+    if [ "$(uname -s)" != Linux ]; then
+        echo "quorumshift: rehearsals and tests need Linux, and this is $(uname -s); use a virtual machine."
+        exit 1
     fi
-fi
+    if ! python3 -c 'import platform, sys; sys.exit(platform.libc_ver()[0] != "glibc")'; then
+        echo "quorumshift: rehearsals and tests need a Linux with glibc; this one has another C library."
+        exit 1
+    fi
+esac
 
 # The environment that is there is kept: uv would make it anew, without the other targets' groups,
 # for an interpreter that is named by another path (a shim, a link) than last time.
@@ -43,5 +29,4 @@ groups=""
 for group in "$@"; do groups="$groups --group $group"; done
 # --inexact: another target's groups may be installed already, and stay.
 # shellcheck disable=SC2086 # the groups are words of ours
-UV_PYTHON_DOWNLOADS=never exec "$uv" sync --quiet --locked --inexact --no-default-groups \
-    --python "$python" $groups
+exec scripts/uv.sh sync --quiet --locked --inexact --no-default-groups --python "$python" $groups

@@ -55,7 +55,8 @@ def build(root: Path, target: Path, architecture: str = "arm64") -> Path:
         install = ("pip", "install", "--target", str(installed), "--link-mode", "copy")
         lambdas = ("--python-version", PYTHON, "--python-platform", PLATFORMS[architecture])
         exactly = ("--only-binary", ":all:", "--no-deps", "--require-hashes")
-        _run(uv, *install, *lambdas, *exactly, "--requirements", str(WANTED), folder=work)
+        given = ("--python", sys.executable, "--requirements", str(WANTED))  # PATH may have none
+        _run(uv, *install, *lambdas, *exactly, *given, folder=work)
         for file in _kept(installed):
             copy = target / "python" / file
             copy.parent.mkdir(parents=True, exist_ok=True)
@@ -90,7 +91,8 @@ def _left_out(name: Path) -> bool:
 
 def _uv(root: Path) -> str:
     """Find uv: ``scripts/setup.sh`` puts it into ``.tools``, the group ``dev`` beside Python."""
-    places = (root / ".tools" / "uv", Path(sys.executable).with_name("uv"))
+    name = "uv.exe" if sys.platform == "win32" else "uv"
+    places = (root / ".tools" / name, Path(sys.executable).with_name(name))
     found = next((str(place) for place in places if place.exists()), None) or shutil.which("uv")
     if found is None:
         raise CannotBuild(
@@ -104,7 +106,13 @@ def _uv(root: Path) -> str:
 def _run(*command: str, folder: Path) -> None:
     try:
         done = subprocess.run(
-            command, cwd=folder, capture_output=True, text=True, timeout=SECONDS, check=False
+            command,
+            cwd=folder,
+            capture_output=True,
+            encoding="utf-8",
+            errors="replace",
+            timeout=SECONDS,
+            check=False,
         )
     except subprocess.TimeoutExpired:
         raise CannotBuild(

@@ -12,14 +12,16 @@ from quorumshift.cli.errors import say
 from quorumshift.cli.exit_codes import ExitCode
 
 CODES = "exit codes: 0 written; 1 it broke, or the libraries could not be fetched; 2 bad usage."
-_WITHOUT = "the CDK is not installed here; in the checkout, run: pip install dist/*.whl"
 
 
 def run_module(verb: str, module: str, *arguments: str) -> int:
     """Run a module of ``infra`` for ``verb``; return its exit code."""
     if importlib.util.find_spec("aws_cdk") is None:
-        return say(verb, _WITHOUT, ExitCode.USAGE)
+        from quorumshift.cli.installation import how_to_add
+
+        return say(verb, f"the CDK is not installed here; {how_to_add('cdk')}", ExitCode.USAGE)
     known = [str(bundle.root()), str(bundle.sources()), *filter(None, sys.path)]
     variables = {**os.environ, "PYTHONPATH": os.pathsep.join(dict.fromkeys(known))}
-    command = [sys.executable, "-m", module, *arguments]
+    # -P: many projects have a folder infra/ of their own.
+    command = [sys.executable, "-P", "-m", module, *arguments]
     return subprocess.run(command, env=variables, check=False).returncode

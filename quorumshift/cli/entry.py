@@ -10,6 +10,8 @@ def main() -> int:
     answer_with(leave)
     from quorumshift.cli.errors import tracebacks_made_safe
     from quorumshift.cli.main import main as command
+    from quorumshift.cli.output import encode_everything
 
+    encode_everything()
     tracebacks_made_safe()
     return command()

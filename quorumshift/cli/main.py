@@ -61,9 +61,6 @@ _WEAKENING = frozenset(
     }
 )
 """Options that switch a safeguard off. They are never suggested: a guess is pasted unread."""
-_GROUP = "quorumshift.verbs"
-"""Entry points of other distributions; each adds to the parser of its verb as those modules do."""
-NO_REHEARSALS = "rehearsals are not installed here; in the checkout, run: pip install dist/*.whl"
 _ALL = "`quorumshift --help` lists all verbs"
 
 
@@ -111,7 +108,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
         print(one_line(f"quorumshift: {_no_verb(verb)}"), file=sys.stderr, flush=True)
         return ExitCode.USAGE
     if verb == REHEARSE and _adds(REHEARSE) is None:
-        return say(REHEARSE, NO_REHEARSALS, ExitCode.USAGE)
+        from quorumshift.cli.installation import why_no_rehearsals
+
+        return say(REHEARSE, why_no_rehearsals(), ExitCode.USAGE)
     top = parser(verb)
     options, unknown = top.parse_known_args(given)
     if unknown:
@@ -123,9 +122,9 @@ def _adds(verb: str) -> Any:
     """What adds a verb's description and options to its parser; nothing if it is not installed."""
     if verb != REHEARSE:
         return import_module(f"quorumshift.cli.verbs.{verb}").add_to
-    from importlib.metadata import entry_points
+    from quorumshift.cli.installation import why_no_rehearsals
 
-    return next((one.load() for one in entry_points(group=_GROUP, name=REHEARSE)), None)
+    return None if why_no_rehearsals() else import_module("quorumshift_rehearsal.verb").add_to
 
 
 def _options(top: argparse.ArgumentParser, verb: str) -> list[str]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import io
 import os
 import sys
 from typing import TextIO
@@ -9,11 +11,23 @@ from typing import TextIO
 from quorumshift.domain.shown import page
 
 
+def encode_everything() -> None:
+    """From now on no character makes printing fail. Windows would write pipes and files in a code
+    page without arrows and check marks, and JSON must be UTF-8."""
+    for stream in (sys.stdout, sys.stderr):
+        if isinstance(stream, io.TextIOWrapper):
+            utf8 = sys.platform == "win32" and "PYTHONIOENCODING" not in os.environ
+            stream.reconfigure(encoding="utf-8" if utf8 else None, errors="backslashreplace")
+
+
 def put_out(text: str) -> None:
     """Print a result."""
     try:
         print(page(text), flush=True)
-    except BrokenPipeError:  # the reader left; the exit code still tells how it ended
+    except OSError as error:
+        # The reader left, which is EINVAL on Windows. The exit code still tells how it ended.
+        if not isinstance(error, BrokenPipeError) and error.errno != errno.EINVAL:
+            raise
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 

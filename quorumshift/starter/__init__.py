@@ -42,7 +42,9 @@ def launcher() -> bytes:
     packed.write(b"#!/usr/bin/env python3\n")
     with zipfile.ZipFile(packed, "w") as archive:
         for path, source in sources.items():
-            archive.writestr(zipfile.ZipInfo(path), source, zipfile.ZIP_DEFLATED)
+            entry = zipfile.ZipInfo(path)
+            entry.create_system = 3  # Unix, also if this is Windows
+            archive.writestr(entry, source, zipfile.ZIP_DEFLATED)
     return packed.getvalue()
 
 

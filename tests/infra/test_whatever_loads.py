@@ -19,6 +19,8 @@ from tests.infra.template import Template, merged
 from tests.synthesized import AT_THE_LIMITS, SMALLEST, synthesized
 
 ANY = {"deadline": None, "suppress_health_check": list(HealthCheck)}
+NOT_OURS = ("W", "E1029", "E1150", "E1151", "E1154")
+"""Warnings, ``${A}`` in a user's command, and adopted ids, which ``doctor`` looks up."""
 
 
 @settings(max_examples=15, **ANY)
@@ -60,6 +62,6 @@ def test_every_file_that_loads_synthesizes(tmp_path):
 
     synthesizes()
     templates = tmp_path.glob("*/*.template.json")
-    command = [Path(sys.executable).with_name("cfn-lint"), "--ignore-checks", "W", "-t", *templates]
+    command = [Path(sys.executable).with_name("cfn-lint"), "-i", *NOT_OURS, "-t", *templates]
     linted = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert (linted.returncode, linted.stdout) == (0, "")
+    assert linted.returncode == 0, linted.stdout

@@ -61,7 +61,7 @@ def alone(wheels: list[Path], tmp_path_factory: pytest.TempPathFactory) -> Insta
     Its packages have the versions of the lock, so that nobody else's release changes anything.
     """
     folder = tmp_path_factory.mktemp("alone")
-    make, *prepare, product, _ = in_block("README.md", "Install")
+    make, *prepare, product, _ = in_block("README.md", "From a checkout")
     assert make == ["make", "dist"]
     assert wheels
     script = "\n".join(map(shlex.join, (*prepare, _expanded(product))))
@@ -82,9 +82,25 @@ def whole(wheels: list[Path], tmp_path_factory: pytest.TempPathFactory) -> Insta
     _uv("venv", "--python", sys.executable, str(folder / "quorumshift"))
     ours = [option for wheel in wheels for option in ("--refresh-package", _distribution(wheel))]
     variables = {"VIRTUAL_ENV": str(folder / "quorumshift"), "UV_CONSTRAINT": str(_locked(folder))}
-    words = in_block("README.md", "Install")[-1]
+    words = in_block("README.md", "From a checkout")[-1]
     assert words[:2] == ["pip", "install"]
     _uv(*_expanded(words), *ours, **variables)
+    return _installed(folder)
+
+
+@pytest.fixture(scope="session")
+def from_git(tmp_path_factory: pytest.TempPathFactory) -> Installed:
+    """By the README's first line, from a repository with this checkout's files; uv does it."""
+    folder = tmp_path_factory.mktemp("git")
+    git = ["git", "--git-dir", folder / "repository", "--work-tree", ROOT]
+    _run(["git", "init", "--bare", folder / "repository"])
+    _run([*git, "add", "--all"])
+    _run([*git, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-m", "All"])
+    ((*_, wanted),) = in_block("README.md", "Install")
+    wanted = f"{wanted.partition('git+')[0]}git+{(folder / 'repository').as_uri()}"
+    _uv("venv", "--python", sys.executable, str(folder / "quorumshift"))
+    variables = {"VIRTUAL_ENV": str(folder / "quorumshift"), "UV_CONSTRAINT": str(_locked(folder))}
+    _uv("pip", "install", wanted, **variables)
     return _installed(folder)
 
 

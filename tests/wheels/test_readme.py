@@ -1,7 +1,7 @@
 """What the README tells a new user to type, in an empty folder.
 
-Its installation: ``alone`` and ``whole`` in conftest.py. What needs an account is typed against a
-stage in tests/rehearsal/test_every_verb.py.
+Its installation: ``from_git``, ``alone`` and ``whole`` in conftest.py. What needs an account is
+typed against a stage in tests/rehearsal/test_every_verb.py.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ IN_LESS_TIME = ("--rate", "20", "--output", "json", "--fault", "lost-task")
 """Beside what the README says; the fault is not rehearsed from the checkout as well."""
 
 
-def test_from_an_empty_folder_to_the_templates(whole: Installed) -> None:
+def test_from_an_empty_folder_to_the_templates(from_git: Installed) -> None:
     """Everything in the README that needs no AWS account."""
     make, enter, *typed = (*in_block("README.md", "Rehearse"), *in_block("README.md", "Deploy"))
     assert (make[0], enter[0]) == ("mkdir", "cd")
-    folder = whole.folder / make[1]
+    folder = from_git.folder / make[1]
     folder.mkdir()
-    here = Installed(whole.bin, folder)
+    here = Installed(from_git.bin, folder)
     init, rehearse, doctor, synth, *_ = (words[1:] for words in typed)
 
     ran = here.run(*init)
@@ -58,6 +58,8 @@ def test_from_an_empty_folder_to_the_templates(whole: Installed) -> None:
     ran = here.run(*doctor)
     assert "Traceback" not in ran.stderr
 
+    (folder / "infra").mkdir()  # a project's own, which is not ours
+    (folder / "infra" / "__init__.py").touch()
     ran = here.run(*synth)
     assert (ran.returncode, ran.stderr) == (0, "")
     templates = list((folder / "cdk.out").glob("*.template.json"))
@@ -75,3 +77,8 @@ def test_synth_reads_every_description_that_it_is_given(whole: Installed) -> Non
     ran = whole.run("synth", "--config", str(ROOT / "quorumshift.toml"), "--config", "none.toml")
     assert ran.returncode == 2
     assert ran.stderr.startswith("none.toml: there is no such file")
+
+
+def test_the_three_wheels_bring_the_rehearsal(whole: Installed) -> None:
+    ran = whole.run("rehearse", "--help")
+    assert (ran.returncode, "--fault" in ran.stdout) == (0, True), ran.stderr

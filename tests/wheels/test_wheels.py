@@ -32,9 +32,17 @@ def test_no_general_name_lands_in_site_packages(wheels: list[Path]) -> None:
     }
     assert tops == {
         "awsstage": {"awsstage"},
-        "quorumshift": {"quorumshift"},
+        "quorumshift": {"quorumshift", "quorumshift.pth"},
         "quorumshift_rehearsal": {"quorumshift_rehearsal"},
     }
+
+
+def test_no_extra_asks_an_index_for_a_name_of_ours(wheels: list[Path]) -> None:
+    (wheel,) = (zipfile.ZipFile(one) for one in wheels if one.name.startswith("quorumshift-"))
+    (metadata,) = (wheel.read(name) for name in wheel.namelist() if name.endswith("/METADATA"))
+    assert b"Requires-Dist: moto" in metadata
+    assert b"Requires-Dist: quorumshift" not in metadata
+    assert b"Requires-Dist: awsstage" not in metadata
 
 
 @pytest.mark.parametrize("environment", ["alone", "whole"])
@@ -69,7 +77,7 @@ def test_without_a_terminal_it_asks_for_yes(alone: Installed, verb: str) -> None
 def test_a_verb_that_is_not_installed_names_the_readmes_line(alone: Installed, verb: str) -> None:
     ran = alone.run(verb)
     assert ran.returncode == ExitCode.USAGE
-    assert " ".join(in_block("README.md", "Install")[-1]) in ran.stderr
+    assert " ".join(in_block("README.md", "From a checkout")[-1]) in ran.stderr
     assert ran.stderr.count("\n") == 1
 
 

@@ -30,11 +30,11 @@ def add_to(verb: Any) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Print it; return the exit code."""
-    from quorumshift.cli.main import NO_REHEARSALS
+    from quorumshift.cli.installation import why_no_rehearsals
 
     document = DOCUMENTS.get(options.of) or document_of_another(options.of)
     if document is None:
-        return say("schema", NO_REHEARSALS, ExitCode.USAGE)
+        return say("schema", why_no_rehearsals(), ExitCode.USAGE)
     put_out(as_json(schema(options.of, document)))
     return PRINTED
 

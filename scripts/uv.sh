@@ -1,0 +1,26 @@
+#!/bin/sh
+# Runs uv in the checkout, and fetches it where it is missing.
+set -eu
+cd "$(dirname "$0")/.."
+
+if ! command -v python3 >/dev/null; then
+    echo "quorumshift: Python 3.11 or newer is needed, and there is no python3 on the PATH." >&2
+    exit 1
+fi
+python3 - <<'PYTHON'
+import platform, sys
+if sys.version_info < (3, 11):
+    sys.exit("quorumshift: Python 3.11 or newer is needed; python3 is %s." % platform.python_version())
+PYTHON
+
+uv=.tools/uv
+if [ ! -x "$uv" ]; then
+    # A uv on the PATH is used when it is at least as new as the one that wrote the lock.
+    if command -v uv >/dev/null && python3 scripts/get_uv.py --accepts "$(uv --version)"; then
+        uv=$(command -v uv)
+    else
+        echo "quorumshift: fetching uv" >&2
+        python3 scripts/get_uv.py "$uv"
+    fi
+fi
+UV_PYTHON_DOWNLOADS=never exec "$uv" "$@"

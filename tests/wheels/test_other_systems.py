@@ -1,0 +1,157 @@
+"""What macOS, Windows and Linux on ARM need, as far as one Linux can tell. The workflow `ci` runs
+the installed command on them."""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import re
+import runpy
+import subprocess
+import sys
+import tomllib
+from importlib.metadata import PathDistribution
+
+import pytest
+
+from quorumshift.cli import installation
+from quorumshift.cli.main import main
+from quorumshift.cli.output import encode_everything, put_out
+from tests.pages.blocks import PAGES, ROOT
+
+OURS = r"(quorumshift([-_]rehearsal)?|awsstage)"
+SAFE = "a-mixed-configuration-is-locked-across-both-colours"
+ONLY_POSIX = {
+    "modules": ["fcntl", "grp", "pty", "pwd", "resource", "syslog", "termios", "tty"],
+    "os": [
+        *("fork", "killpg", "setsid", "getpgid", "getuid", "geteuid", "uname", "chown", "mkfifo"),
+        *("sched_getaffinity", "getloadavg", "O_NONBLOCK", "O_NOFOLLOW", "WNOHANG"),
+    ],
+    "signal": ["SIGHUP", "SIGKILL", "SIGQUIT", "SIGPIPE", "SIGALRM", "SIGWINCH", "alarm", "pause"],
+    "socket": ["AF_UNIX"],
+    "time": ["tzset"],
+}
+AS_ON_WINDOWS = f"""
+import importlib, os, pathlib, signal, socket, subprocess, sys, time
+hidden = {ONLY_POSIX!r}
+sys.modules.update(dict.fromkeys(hidden.pop("modules")))
+for module, names in hidden.items():
+    for name in names:
+        delattr(sys.modules[module], name)
+for name in sys.argv[2:]:
+    importlib.import_module(name)
+from quorumshift.cli.entry import main
+sys.platform = "win32"
+for arguments in sys.argv[1].split(";"):
+    sys.argv[1:] = arguments.split()
+    try:
+        print("exit", main())
+    except SystemExit as end:
+        print("exit", end.code)
+"""
+ON_A_LAPTOP = [
+    file.relative_to(ROOT)
+    for folder in ("quorumshift", "infra")
+    for file in sorted((ROOT / folder).rglob("*.py"))
+    if "launcher" not in file.parts
+]
+
+
+def test_the_source_names_nothing_that_windows_lacks():
+    calls = [rf"\b{one}\.({'|'.join(names)})\b" for one, names in ONLY_POSIX.items()]
+    imports = rf"^\s*(import|from) ({'|'.join(ONLY_POSIX['modules'])})\b"
+    default_encoding = r"\.read_text\(\)|\.write_text\([^,()]*\)|text=True\)"
+    pattern = re.compile("|".join([*calls, imports, default_encoding, "%-[dHm]"]), re.M)
+    found = {str(file): pattern.search((ROOT / file).read_text("utf-8")) for file in ON_A_LAPTOP}
+    assert {file: one[0] for file, one in found.items() if one} == {}
+
+
+def test_the_command_runs_without_posix(tmp_path):
+    observation = ROOT / "tests/testdata/handover" / SAFE / "observation.json"
+    (tmp_path / "seen.json").write_text(observation.read_text("utf-8"), "utf-16")
+    typed = "--help; init --server etcd --name orders; plan --observation seen.json; rehearse"
+    modules = [
+        ".".join(file.with_suffix("").parts)
+        for file in ON_A_LAPTOP
+        if file.parts[0] == "quorumshift" and file.stem not in ("__main__", "__init__", "cdk")
+    ]
+    strict = ("-X", "warn_default_encoding", "-W", "error::EncodingWarning:quorumshift")
+    ran = subprocess.run(
+        [sys.executable, *strict, "-c", AS_ON_WINDOWS, typed, *modules, "infra.app"],
+        cwd=tmp_path,
+        env={**os.environ, "PYTHONIOENCODING": "cp1252"},
+        capture_output=True,
+        encoding="cp1252",
+    )
+    assert re.findall(r"^exit (.*)", ran.stdout, re.M) == ["0", "0", "0", "2"], ran.stderr
+    assert "rehearsals need Linux, and this is Windows" in ran.stderr
+
+
+@pytest.mark.parametrize(("system", "written"), [("win32", "é ✔".encode()), ("linux", b"\xe9 \\u")])
+def test_a_pipe_takes_every_character(monkeypatch, system, written):
+    pipe = io.BytesIO()
+    with monkeypatch.context() as patch:
+        patch.delenv("PYTHONIOENCODING", raising=False)
+        patch.setattr(sys, "stdout", io.TextIOWrapper(pipe, "cp1252"))
+        patch.setattr(sys, "stderr", io.StringIO())
+        patch.setattr(sys, "platform", system)
+        encode_everything()
+        put_out("é ✔")
+        assert pipe.getvalue().startswith(written)
+
+
+def test_a_mac_is_told_at_once_that_it_cannot_rehearse(monkeypatch, capsys):
+    monkeypatch.setattr(sys, "platform", "darwin")
+    assert main(["rehearse", "--nodes", "5"]) == 2
+    assert "need Linux, and this is macOS" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("machine", "tag"),
+    [
+        (("Darwin", "arm64", ""), "macosx.*arm64"),
+        (("Darwin", "x86_64", ""), "macosx.*x86_64"),
+        (("Linux", "aarch64", "glibc"), "manylinux.*aarch64"),
+        (("Linux", "x86_64", "glibc"), "manylinux.*x86_64"),
+        (("Linux", "x86_64", ""), "musllinux.*x86_64"),
+    ],
+)
+def test_make_fetches_the_uv_of_the_machine(machine, tag):
+    wheel_for = runpy.run_path(str(ROOT / "scripts" / "get_uv.py"))["wheel_for"]
+    assert re.search(tag, wheel_for(*machine)["url"])
+
+
+def test_the_extra_has_the_dependencies_of_the_code_that_it_stands_for():
+    root, *others = (
+        tomllib.loads(file.read_text("utf-8"))["project"]
+        for file in (ROOT / "pyproject.toml", *ROOT.glob("packages/*/pyproject.toml"))
+    )
+    needed = {one for other in others for one in other["dependencies"] if not re.match(OURS, one)}
+    extra = {one.partition(";")[0] for one in root["optional-dependencies"]["rehearsal"]}
+    assert extra == {*needed, "quorumshift[cdk,functions]"} - {*root["dependencies"]}
+
+
+def test_no_page_installs_a_name_of_ours_from_an_index():
+    by_name = rf"(install|uvx|uv add|pipx run)( -[-\w]+)* [\"']?{OURS}(?!(\[[\w,]+\])? @ )\b"
+    assert [page.name for page in PAGES if re.search(by_name, page.read_text("utf-8"))] == []
+
+
+@pytest.mark.parametrize(
+    ("installer", "left", "line"),
+    [
+        ("pip", "pyvenv.cfg", "pip install"),
+        ("uv", "pyvenv.cfg", "uv pip install"),
+        ("pip", "pipx_metadata.json", "pipx install --force"),
+        ("uv", "uv-receipt.toml", "uv tool install --force"),
+    ],
+)
+def test_a_hint_names_the_same_source_and_installer(monkeypatch, tmp_path, installer, left, line):
+    source = {"url": "https://example.com/q", "vcs_info": {"vcs": "git", "commit_id": "abc"}}
+    (tmp_path / "direct_url.json").write_text(json.dumps(source))
+    (tmp_path / "INSTALLER").write_text(f"{installer}\n")
+    (tmp_path / left).touch()
+    monkeypatch.setattr(sys, "prefix", str(tmp_path))
+    monkeypatch.setattr("importlib.metadata.distribution", lambda _: PathDistribution(tmp_path))
+    wanted = f'run: {line} "quorumshift[cdk] @ git+https://example.com/q@abc"'
+    assert installation.how_to_add("cdk") == wanted
