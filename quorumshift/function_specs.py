@@ -364,6 +364,8 @@ SPECS = tuple(
 """The functions that every service has."""
 FUNCTIONS = tuple(spec.name for spec in SPECS)
 
+READ_THE_GROUP = ("codedeploy:GetDeploymentGroup",)
+"""For what starts deployments of an adopted deployment group, whose alarms it keeps."""
 FIND_RULES = ("elasticloadbalancing:DescribeRules",)
 """For what starts deployments of a service that gets our hooks from no stack."""
 PASS_TO_ECS = "iam:PassRole#ecs"

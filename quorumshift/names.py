@@ -28,6 +28,8 @@ RECOVER = "Recover"
 """The function that `quorumshift recover` calls."""
 SLACK = "Slack"
 """The function that posts messages to Slack."""
+_MEASURES = ("response-time", "failed-requests", "unhealthy-hosts")
+"""What the alarms of each target group watch."""
 PING = {"quorumshift": "ping"}
 """The event that keeps a function active. The handler returns at once."""
 
@@ -141,6 +143,11 @@ class Names:
     def function(self, name: str) -> str:
         """The function of a state or hook, or one that EventBridge calls."""
         return f"{self.root}-{kebab(name)}"
+
+    @property
+    def alarms(self) -> tuple[str, ...]:
+        """All alarms of ours that stop deployments."""
+        return tuple(f"{group}-{one}" for group in (self.blue, self.green) for one in _MEASURES)
 
     def ping(self, function: str) -> str:
         """The schedule that keeps a function active."""

@@ -65,9 +65,9 @@ class Settings:
     hook_prefix: str = _described("names.hook_prefix")
     """The function of a hook is called ``<hook_prefix><hook-name>``."""
     container: str = _described("service.container")
-    """The container that the load balancer talks to."""
+    """The container whose image is deployed."""
     port: int = _described("service.port")
-    """The port of that container."""
+    """The port of a task that the load balancer talks to."""
     health_url: str = _described("service.health_url")
     """Port and path of a task's health check, ``:8080/health``."""
     trial_path: str = _described("trial_path", "")
@@ -118,6 +118,8 @@ class Settings:
     """Who replaces the tasks."""
     moved_from_codedeploy: bool = _described("deployment.moved_from_codedeploy", default=False)
     """Whether CodeDeploy deployed the service before ECS did."""
+    brought_alarms: list[str] | None = _described("brought_alarms", None)  # noqa: RUF009 # a field
+    """What each deployment adds to the alarms of an adopted deployment group; written as JSON."""
     deployment_config: str = _described("deployment.config")
     """How traffic moves, unless a request says otherwise."""
     termination_wait_minutes: int = _described("deployment.termination_wait_minutes", 5)
@@ -235,7 +237,7 @@ def _written(value: Any) -> str:
     if isinstance(value, tuple):  # of checks, each of which uses few of its keys
         used = [{key: one for key, one in check.items() if one} for check in to_json(value)]
         return json.dumps(used, separators=(",", ":"))
-    if isinstance(value, (Policy, ExistingService, Mapping)):
+    if isinstance(value, (Policy, ExistingService, Mapping, list)):
         return json.dumps(to_json(value), separators=(",", ":"))
     return str(value)
 
@@ -251,6 +253,8 @@ def _read(name: str, kind: str, text: str) -> Any:
         )
     if kind == "Policy":
         return from_json(Policy, json.loads(text))
+    if kind.startswith("list"):
+        return list(from_json(tuple[str, ...], json.loads(text)))
     if kind.startswith("Mapping"):
         return from_json(dict[str, str], json.loads(text))
     if "ExistingService" in kind:

@@ -231,6 +231,7 @@ class Wiring:
             settings.deployment_group,
             hooks={stage: settings.hook_prefix + kebab(stage) for stage in HOOKS},
             blueprint=lambda: self.service.blueprint(settings.port),
+            brought_alarms=settings.brought_alarms,
         )
 
     def _takeover(self, existing: ExistingService) -> ServiceTakeover:
@@ -386,6 +387,7 @@ class Wiring:
             self._client("cloudwatch"),
             settings.application,
             settings.deployment_group,
+            settings.brought_alarms,
         )
 
     @functools.cached_property

@@ -13,6 +13,7 @@ from infra.permissions.roles import exact_role
 from infra.shared_resources import ServiceResources, TrafficResources
 from quorumshift.config import Configuration
 from quorumshift.domain.description.adopt import Adopt
+from quorumshift.domain.rollout.appspec import ROLLBACK_EVENTS
 from quorumshift.names import HOOKS, Names
 
 
@@ -60,11 +61,7 @@ class CodeDeploy(Construct):
             ),
             auto_rollback_configuration=group.AutoRollbackConfigurationProperty(
                 enabled=True,
-                events=[
-                    "DEPLOYMENT_FAILURE",
-                    "DEPLOYMENT_STOP_ON_ALARM",
-                    "DEPLOYMENT_STOP_ON_REQUEST",
-                ],
+                events=[*ROLLBACK_EVENTS],
             ),
         )
 

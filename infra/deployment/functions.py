@@ -36,6 +36,7 @@ from quorumshift.function_specs import (
     END_THE_LEADER,
     FIND_RULES,
     READ_SECRET,
+    READ_THE_GROUP,
     READ_THE_LISTENER,
     SLACK_SPEC,
     SPECS,
@@ -103,6 +104,7 @@ class _Shared:
     ``environment``: the variables.
     ``own``: function → its variables, where they differ.
     ``brings_hooks``: whether each deployment gives the service our hooks and its rules.
+    ``brings_alarms``: whether each deployment adds our alarms to those of an adopted group.
     ``settle_seconds``: how long a function may wait for the cluster.
     ``layers``: function → its layers.
     ``of_nodes``: more actions for functions that reach nodes.
@@ -123,6 +125,7 @@ class _Shared:
     environment: Mapping[str, str]
     own: Mapping[str, Mapping[str, str]]
     brings_hooks: bool
+    brings_alarms: bool
     settle_seconds: float
     layers: Mapping[str, Sequence[lambda_.ILayerVersion]]
     of_nodes: tuple[str, ...]
@@ -174,6 +177,7 @@ class Functions(Construct):
             environment,
             own,
             configuration.brings_hooks,
+            configuration.brought_alarms is not None,
             # The last look may begin just before the deadline and still take the stabilisation
             # time.
             configuration.raft.settle_deadline_seconds
@@ -276,6 +280,8 @@ class Functions(Construct):
             actions += WRITE_EVIDENCE
         if spec.name == CREATE_DEPLOYMENT and common.brings_hooks:
             actions += FIND_RULES
+        if spec.name == CREATE_DEPLOYMENT and common.brings_alarms:
+            actions += READ_THE_GROUP
         statements = common.grants.statements(actions)
         streams = arns.log_streams(group)
         statements += [allow(f"logs:{verb}", streams) for verb in _WRITE_LOGS]

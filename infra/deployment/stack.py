@@ -65,10 +65,10 @@ class DeploymentStack(Stack):
         alarms = DeploymentAlarms(self, configuration, traffic, notifications.topic)
         roles = None
         engine: list[Construct] = []
-        if configuration.deployment.engine == CODEDEPLOY:
-            engine = [CodeDeploy(self, configuration, names, arns, service, traffic, alarms.names)]
-        else:
+        if configuration.deployment.engine != CODEDEPLOY:
             roles = EcsRoles(self, arns, traffic, configuration.adopt)
+        elif not configuration.adopt.deployment_group:
+            engine = [CodeDeploy(self, configuration, names, arns, service, traffic, alarms.names)]
         if configuration.build.repository:
             ImageBuild(self, configuration, names, arns)
         if configuration.github.repository:
@@ -138,12 +138,13 @@ class DeploymentStack(Stack):
     def _evidence(self, configuration: Configuration) -> logs.LogGroup:
         """The log in which the hooks keep what they saw."""
         kept = configuration.environment.is_kept
+        adopted = configuration.adopted_from_ecs or configuration.adopt.deployment_group
         return logs.LogGroup(
             self,
-            # If somebody adopts the service that this very stack has created, CloudFormation would
-            # end it with all its votes. With another id it first has to create this group, finds
-            # the name taken, and rolls back before it removes anything.
-            "EvidenceOfAnAdoptedService" if configuration.adopted_from_ecs else "Evidence",
+            # If somebody adopts the service or the deployment group that this very stack has
+            # created, CloudFormation would delete it. With another id it first has to create this
+            # log group, finds the name taken, and rolls back before it removes anything.
+            "EvidenceOfAnAdoptedService" if adopted else "Evidence",
             log_group_name=evidence_group(configuration.names.service),
             retention=logs.RetentionDays.THREE_MONTHS,  # as long as CodeDeploy keeps a deployment
             # Not if the stack is rolled back while it is made: the next try needs the name.

@@ -28,6 +28,7 @@ _NEEDS = {
     "production_listener": ("load_balancer", "blue_target_group"),
     "test_listener": ("production_listener",),
     "service": ("cluster", "tasks_security_group", "test_listener", "execution_role"),
+    "deployment_group": ("service",),
     "task_role": ("service",),
     "execution_role": ("service",),
 }
@@ -129,6 +130,12 @@ def _check_service(configuration: Configuration, origin: Origin) -> None:
         origin.refuse(
             "adopt.hook_roles",
             'is for an existing service with deployment.engine = "ecs"; remove the key',
+        )
+    if configuration.adopt.deployment_group and configuration.adopted_from_ecs:
+        origin.refuse(
+            "adopt.deployment_group",
+            "is for a service that CodeDeploy deploys; remove the key, or set "
+            "deployment.moved_from_codedeploy if the service moves to ECS",
         )
     if configuration.adopt.service and configuration.scaling.enabled:
         origin.refuse(

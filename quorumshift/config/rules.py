@@ -18,6 +18,7 @@ from quorumshift.domain.description.checks import analysis_minutes
 from quorumshift.domain.description.choices import CODEDEPLOY, ECS, TLS_OFF, VERIFY_FULL
 from quorumshift.domain.description.configuration import Configuration
 from quorumshift.domain.description.cron import check_cron
+from quorumshift.domain.description.deployment import OWN_ALARMS
 from quorumshift.domain.description.service import Environment
 from quorumshift.domain.handover.locks import SHORTEST_MINUTES
 from quorumshift.domain.request.freeze import parse_freeze
@@ -26,10 +27,8 @@ from quorumshift.domain.rollout.service_stages import DAY_MINUTES
 from quorumshift.domain.rollout.strategy import minutes_in_all, parse_strategy
 from quorumshift.files import BadFile, NoSuchFile
 
-_OF_CODEDEPLOY = re.compile(r"[A-Za-z0-9_.-]+")
+_OF_CODEDEPLOY = re.compile(r"[A-Za-z0-9+=,.@_-]+")
 _HANDOVER_MINUTES = 60
-_OWN_ALARMS = 4
-"""CodeDeploy watches ten, and each target group has three of ours."""
 _SHARED_PORTS = {("raft.port", "service.port"), ("raft.bootstrap_port", "raft.recovery_port")}
 """The pairs of keys that may name the same port."""
 _FARGATE_MEMORY = {
@@ -150,8 +149,8 @@ def _check_alarms(configuration: Configuration, origin: Origin) -> None:
     own = configuration.alarms.own
     if len(set(own)) < len(own):
         origin.refuse("alarms.own", "names an alarm twice")
-    if len(own) > _OWN_ALARMS:
-        said = f"must name at most {_OWN_ALARMS} alarms, not {len(own)}"
+    if len(own) > OWN_ALARMS:
+        said = f"must name at most {OWN_ALARMS} alarms, not {len(own)}"
         origin.refuse("alarms.own", f"{said}: CodeDeploy takes ten, and six are made for you")
 
 

@@ -20,17 +20,20 @@ def check_variables(configuration: Configuration, origin: Origin) -> None:
         dotted = f"service.environment.{name}"
         if name in service.secrets:
             origin.refuse(dotted, "is in [service.secrets] too; remove one of them")
+        if name in service.not_secret:
+            continue
         if password_in_url(service.environment[name]):
             origin.refuse(
                 dotted,
                 "contains a password in its URL, but everybody with the console can read plain "
                 "variables; put the URL into [service.secrets]",
             )
-        if named_like_one(name):
+        if named_like_one(name, service.environment[name]):
             origin.refuse(
                 dotted,
                 "looks like a secret, but everybody with the console can read plain variables; "
-                "move it to [service.secrets], [adopt.secrets] or [database.environment]",
+                "move it to [service.secrets], [adopt.secrets] or [database.environment]; if it "
+                "is no secret, name it in service.not_secret",
             )
     for name in database.environment:
         for table in ("environment", "secrets"):

@@ -36,13 +36,17 @@ CERTIFICATE = arn("acm", "certificate/12345678-1234-1234-1234-123456789012")
 FUNCTION = arn("lambda", "function:smoke:live")
 
 EXAMPLES = {
-    r"service\.(name|container|secrets)": (["a1", "a" * 25], ["a", "7up", "a" * 26]),
-    r".*path": (["/", "/health?serializable=true"], ["health", "/a b"]),
+    r"service\.(name|secrets)": (["a1", "a" * 25], ["a", "7up", "a" * 26]),
+    r"service\.container": (["a", "App_Container-2", "a" * 255], ["a.b", "a" * 256]),
+    r"service\.not_secret": (["NEXT_TOKEN", "app.token"], ["NEXT_TOKEN=1"]),
+    r"environment\.name": (["prod", "Dev 2", "q"], ["", "dev "]),
+    r"names\.(application|deployment_group)": (["shop.v2@eu"], ["a b"]),
+    r".*path": (["/", "/health?serializable=true", "/v1/node:check"], ["health", "/a b"]),
     r".*command": (["--name=a b", "", "a\nb"], ["a\0"]),
     r"discovery\.cloud_map": (["orders.internal", "local"], ["orders.", "-a.internal"]),
     r"service\.image_tag": (["1.2-rc_3"], ["app:1"]),
     r".*time_zone": (["Europe/Berlin", "Etc/GMT+1"], ["Central Europe"]),
-    r".*secret": (["orders/db", SECRET], [FUNCTION, "db#password"]),
+    r"(?!service).*secret": (["orders/db", SECRET], [FUNCTION, "db#password"]),
     r"raft\.tls_name|.*\.host|.*dns_name": (["orders.example.com"], ["https://example.com"]),
     r"raft\.waits_with": (["JOIN=off", "A=" + "b" * 78], ["JOIN", "JOIN=", "A=" + "b" * 79]),
     r"raft\.voters": (["odd", "1", "9"], ["even", "0", "10"]),
@@ -116,7 +120,7 @@ def test_a_table_takes_only_names_of_its_kind() -> None:
         if FIELDS[key].default_factory is not dataclasses.MISSING
     }
     assert taken == {
-        "service.environment": variables,
+        "service.environment": [*variables, "a-b"],
         "service.secrets": variables,
         "database.environment": variables,
         "adopt.secrets": variables,

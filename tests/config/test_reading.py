@@ -158,7 +158,7 @@ def test_a_configuration_cannot_be_changed_by_who_reads_it(write: Any) -> None:
         (SMALLEST + '[names]\nstack = "a"\n', 4, ["names.stack", "is not known", "repository"]),
         (SMALLEST + "[service.environment]\nA = 1\n", 4, ["service.environment.A", "a string"]),
         (SMALLEST + 'environment = "A=b"\n', 3, ["service.environment", "a table of names"]),
-        (SMALLEST + '[service.environment]\n"A-B" = ""\n', 4, ["service.environment.A-B"]),
+        (SMALLEST + '[service.environment]\n"A=B" = ""\n', 4, ["service.environment.A=B"]),
         (SMALLEST + '[service.secrets]\nKEY = "A B"\n', 4, ["service.secrets.KEY"]),
         (SMALLEST + "[service\n", 3, ["not valid TOML"]),
         (SMALLEST + "name = 'b'\n", 3, ["not valid TOML"]),

@@ -52,3 +52,8 @@ def test_a_secret_is_named_or_given_by_its_whole_arn(write: Any) -> None:
     arn = "arn:aws:secretsmanager:eu-west-1:123456789012:secret:prod/db-a1B2c3"
     for secret in ("prod/db", arn):
         assert load(write(f'{SMALLEST}[database]\nsecret = "{secret}"\n')).database.secret == secret
+
+
+def test_a_variable_that_only_looks_like_a_secret_can_be_named(write) -> None:
+    text = SMALLEST + 'not_secret = ["PAGE_TOKEN"]\nenvironment = { PAGE_TOKEN = "next" }\n'
+    assert load(write(text)).service.environment == {"PAGE_TOKEN": "next"}

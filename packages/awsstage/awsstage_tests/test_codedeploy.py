@@ -350,3 +350,29 @@ def test_a_service_scaled_while_traffic_shifts_must_get_steady(
         group.stage.engine.lacking.clear()
     assert "scaled to 2 while its traffic shifted" in info["errorInformation"]["message"]
     group.undone(deployment)
+
+
+def test_a_service_has_one_group_and_a_group_ten_alarms(world) -> None:
+    api = world.client("codedeploy")
+
+    def create(name: str, service: str, alarms: int) -> None:
+        api.create_application(applicationName=name, computePlatform="ECS")
+        api.create_deployment_group(
+            applicationName=name,
+            deploymentGroupName=name,
+            serviceRoleArn="arn:aws:iam::123456789012:role/codedeploy",
+            ecsServices=[{"clusterName": "limits", "serviceName": service}],
+            alarmConfiguration={"alarms": [{"name": f"a{at}"} for at in range(alarms)]},
+        )
+
+    create("limits-first", "one", 10)
+    with pytest.raises(ClientError, match="ECSServiceMappingLimitExceededException"):
+        create("limits-second", "one", 0)
+    with pytest.raises(ClientError, match="AlarmsLimitExceededException"):
+        create("limits-third", "other", 11)
+
+
+@pytest.mark.slow
+def test_a_load_balancer_must_name_a_port_that_its_container_maps(group: Group) -> None:
+    with pytest.raises(ClientError, match="app did not have a container port"):
+        group.stage.add_task_set(taskDefinition=group.stage.definition(portMappings=[]))

@@ -90,6 +90,9 @@ class Adopt:
     service: bool = key(False)
     """The ECS service ``names.service`` exists. Its live revision defines the tasks;
     ``scaling.enabled`` must be false."""
+    deployment_group: bool = keyword(False)
+    """CodeDeploy's ``names.application`` and ``names.deployment_group`` exist. The group keeps its
+    settings; each deployment adds our alarms and the automatic rollback."""
     task_role: str = _role()
     """The role of the service's tasks."""
     execution_role: str = _role()

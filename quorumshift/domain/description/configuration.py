@@ -78,6 +78,14 @@ class Configuration:
         return self.deployment.engine == ECS and not self.deployment.moved_from_codedeploy
 
     @property
+    def brought_alarms(self) -> list[str] | None:
+        """The alarms that each deployment adds to those of an adopted deployment group. ``None``:
+        CodeDeploy deploys with no such group."""
+        if not self.adopt.deployment_group or self.deployment.engine == ECS:
+            return None
+        return [*self.names.alarms, *self.alarms.own]
+
+    @property
     def redirecting_port(self) -> int | None:
         """The port that sends users from HTTP to HTTPS. ``None``: there is no such listener; port
         80 of an adopted load balancer belongs to its owner."""

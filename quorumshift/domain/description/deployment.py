@@ -12,6 +12,9 @@ from quorumshift.domain.description.keys import OPTIONAL_SECRET, TIME_ZONE, key,
 from quorumshift.domain.rollout.approval import APPROVALS
 from quorumshift.domain.rollout.service_stages import DAY_MINUTES
 
+OWN_ALARMS = 4
+"""CodeDeploy watches ten, and each target group has three of ours."""
+
 
 @dataclass(frozen=True, slots=True)
 class Deployment:
@@ -23,12 +26,13 @@ class Deployment:
     """With ECS: the service was created for CodeDeploy. It stays true for good."""
     config: str = key(
         "CodeDeployDefault.ECSLinear10PercentEvery1Minutes",
-        pattern=r"[A-Za-z0-9_.:%/-]{1,100}",
+        pattern=r"[A-Za-z0-9_.:%/+=,@-]{1,100}",
         says="the name of a CodeDeploy configuration, or a strategy of ECS",
     )
     """How traffic moves, unless a request says otherwise."""
     termination_wait_minutes: int = key(5, least=0, most=2880)
-    """How long blue stays after the traffic has moved; with ECS at most 1,380."""
+    """How long blue stays after the traffic has moved; with ECS at most 1,380. An adopted
+    deployment group has its own time: repeat it here."""
     bake_minutes: int = key(0, least=0, most=1440)
     """With ECS: how long the old tasks stay after the votes have left them, too."""
     hook_minutes: int = keyword(DAY_MINUTES, least=120, most=DAY_MINUTES)

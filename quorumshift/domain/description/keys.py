@@ -22,7 +22,7 @@ COMMAND = {
     "repeats": True,
 }
 PORT = {"least": 1, "most": 65535}
-_PATH = r"/[A-Za-z0-9._~/-]*(\?[A-Za-z0-9._~/:@+,;=&%-]+)?"
+_PATH = r"/[A-Za-z0-9._~/:@+,;=%-]*(\?[A-Za-z0-9._~/:@+,;=&%-]+)?"
 PATH = {"pattern": _PATH, "says": "a path that starts with /, with its query if it has one"}
 OPTIONAL_PATH = {"pattern": f"|{_PATH}", "says": f"{PATH['says']}; or empty"}
 TIME_ZONE = {"pattern": r"[A-Za-z0-9_+/-]{1,50}", "says": "a time zone"}

@@ -9,12 +9,19 @@ _NAME = re.compile(
     r"(^|_)(PASS|PASSWD|PASSWORD|PWD|SECRET|TOKEN|CREDENTIALS?|(PRIVATE|API|ACCESS)_KEY(_ID)?)$",
     re.I,
 )
+_OF_ETCD = ("ETCD_INITIAL_CLUSTER_TOKEN", "ETCD_AUTH_TOKEN")
+"""A label from which the cluster's id is made, and the kind of token that etcd issues."""
+_NO_SECRET = re.compile(
+    r"(true|false|yes|no|on|off)\Z|arn:aws|/(app|etc|home|mnt|opt|run|secrets|tmp|usr|var)(/|\Z)",
+    re.I,
+)
+"""A switch, or the place where a secret is kept."""
 _IN_URL = re.compile(r"://[^/@\s:]*+:[^/@\s]++@")
 
 
-def named_like_one(name: str) -> bool:
-    """Whether a variable with this name is a secret."""
-    return bool(_NAME.search(name))
+def named_like_one(name: str, value: str) -> bool:
+    """Whether the name says that this value is a secret."""
+    return bool(_NAME.search(name)) and name not in _OF_ETCD and not _NO_SECRET.match(value)
 
 
 def password_in_url(value: str) -> bool:
@@ -24,4 +31,4 @@ def password_in_url(value: str) -> bool:
 
 def looks_secret(name: str, value: str) -> bool:
     """Whether the name or the value looks like a secret."""
-    return named_like_one(name) or password_in_url(value)
+    return named_like_one(name, value) or password_in_url(value)

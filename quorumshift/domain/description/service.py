@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
@@ -26,6 +27,13 @@ _GIVEN_NAME = {
     "pattern": "|[A-Za-z0-9_-]{1,100}",
     "says": "up to 100 of A-Z, a-z, 0-9, _ and -, or empty",
 }
+_IN_CODEDEPLOY = {
+    "pattern": "|[A-Za-z0-9+=,.@_-]{1,100}",
+    "says": "up to 100 of A-Z, a-z, 0-9 and +=,.@_-, or empty",
+}
+_PLAIN_VARIABLE = r"[A-Za-z_][A-Za-z0-9_.-]*"
+_PRODUCTION = frozenset({"prod", "production", "prd", "live"})
+_DISPOSABLE = frozenset({"staging", "stage", "dev", "development", "test", "qa", "sandbox"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,10 +43,13 @@ class Service:
     name: str = key(**NAME)
     """The root of all other names, such as the stack ``<name>-service``, the state machine
     ``<name>-deploy`` and the function ``<name>-observe``."""
-    container: str = key("app", **NAME)
-    """The container that the load balancer talks to."""
+    container: str = key(
+        "app", pattern=r"[A-Za-z0-9_-]{1,255}", says="up to 255 of A-Z, a-z, 0-9, _ and -"
+    )
+    """The container whose image is deployed. In an adopted service the load balancer may talk to
+    another one, such as a proxy."""
     port: int = key(8080, **PORT)
-    """The port of that container."""
+    """The port of a task that the load balancer talks to."""
     health_path: str = key("/health", **PATH)
     """Answers 200 to 299 when the task may get traffic. It must not depend on a quorum or on
     leading. ECS also requests it inside the container, with ``curl``, unless there is a
@@ -72,8 +83,10 @@ class Service:
     """From SIGTERM to SIGKILL: the time in which the task's vote can leave. On Spot set 120."""
     health_grace_seconds: int = key(60, least=0, most=3600)
     """How long a new task may fail its health check."""
-    environment: Mapping[str, str] = key({}, names=VARIABLE)
+    environment: Mapping[str, str] = key({}, names=_PLAIN_VARIABLE)
     """Plain variables. A name like ``…_PASSWORD`` or ``…_TOKEN`` is refused."""
+    not_secret: tuple[str, ...] = keyword((), pattern=r"[^=]+", says="the name of a variable")
+    """Plain variables that only look like secrets."""
     secrets: Mapping[str, str] = key({}, names=VARIABLE, **NAME)
     """Variable → name of a secret that is generated as ``<service>/<name>``."""
     capacity_providers: Mapping[str, int] = key(
@@ -117,11 +130,16 @@ class Service:
 class Environment:
     """``[environment]``: what the stacks are for."""
 
-    name: str = key("prod", **one_of(("prod", "staging")))
-    """``prod`` protects stacks and load balancer from deletion, and keeps secrets and evidence when
-    they go."""
+    name: str = key(
+        "prod",
+        pattern=r"[A-Za-z0-9]([A-Za-z0-9 _.:/=+@-]{0,254}[A-Za-z0-9])?",
+        says="a name such as prod, staging or dev-2",
+    )
+    """Stacks and load balancer are protected from deletion, and secrets and evidence outlive them,
+    unless the name has the word ``staging``, ``stage``, ``dev``, ``development``, ``test``, ``qa``
+    or ``sandbox``, and none like ``prod`` or ``live``."""
     nat_gateways: int = key(0, least=0, most=3)
-    """Of a network that the stacks create; 0: one in ``staging``, one per zone in ``prod``. Each
+    """Of a network that the stacks create; 0: one per zone if it is protected, else one. Each
     costs about 33 dollars a month."""
     vpc_range: str = keyword(
         "10.0.0.0/16",
@@ -145,7 +163,8 @@ class Environment:
     @property
     def is_kept(self) -> bool:
         """Whether the stacks are protected from deletion."""
-        return self.name == "prod"
+        words = set(re.findall(r"[a-z]+", self.name.lower()))
+        return bool(words & _PRODUCTION) or not words & _DISPOSABLE
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,9 +209,9 @@ class GivenNames:
     """The ECS cluster; empty: ``<name>-cluster``."""
     family: str = key("", **_GIVEN_NAME)
     """The family of the task definitions."""
-    application: str = key("", **_GIVEN_NAME)
+    application: str = key("", **_IN_CODEDEPLOY)
     """The CodeDeploy application."""
-    deployment_group: str = key("", **_GIVEN_NAME)
+    deployment_group: str = key("", **_IN_CODEDEPLOY)
     """The CodeDeploy deployment group."""
     repository: str = key(
         "",

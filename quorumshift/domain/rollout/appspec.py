@@ -8,6 +8,14 @@ from typing import Any
 
 HANDOVER_STAGE = "AfterAllowTraffic"
 """The stage at which the votes are handed over. CodeDeploy calls no hook after it."""
+ROLLBACK_EVENTS = ("DEPLOYMENT_FAILURE", "DEPLOYMENT_STOP_ON_ALARM", "DEPLOYMENT_STOP_ON_REQUEST")
+"""After each of these CodeDeploy must roll back."""
+MOST_ALARMS = 10
+"""That CodeDeploy watches (CodeDeploy API Reference, AlarmConfiguration)."""
+TOO_MANY_ALARMS = (
+    "combine the team's alarms in a composite alarm (`aws cloudwatch put-composite-alarm`), and "
+    "name that in their place"
+)
 ON_DEMAND, SPOT = "FARGATE", "FARGATE_SPOT"
 """Fargate's capacity providers. AWS may take the capacity of the second one back at any time."""
 

@@ -127,7 +127,7 @@ def hook_roles(configuration: Mapping[str, Any]) -> frozenset[tuple[str, str]]:
     return frozenset(
         (one["hookTargetArn"].rpartition(":function:")[2], one["roleArn"])
         for one in configuration.get("lifecycleHooks") or ()
-        if one.get("hookTargetArn")
+        if one.get("hookTargetArn") and one.get("roleArn")
     )
 
 

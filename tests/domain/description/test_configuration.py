@@ -93,3 +93,12 @@ def test_production_has_a_gateway_in_each_zone_unless_told(
 def test_the_subject_of_a_job_is_written_as_github_writes_it() -> None:
     subject = GitHub("shop/orders", "eu:west/1").subject
     assert subject == "repo:shop/orders:environment:eu%3Awest/1"
+
+
+@pytest.mark.parametrize(
+    ("name", "kept"),
+    [("prod", True), ("Production", True), ("eu-1", True), ("prod-test", True), ("latest", True),
+     ("staging", False), ("Dev2", False), ("qa-eu", False)],
+)  # fmt: skip
+def test_an_environment_is_protected_unless_its_name_says_otherwise(name, kept):
+    assert Environment(name).is_kept is kept

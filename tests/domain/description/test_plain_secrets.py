@@ -12,6 +12,12 @@ from quorumshift.domain.description.plain_secrets import looks_secret
     [
         ("db_pass", "", True),
         ("TOKEN", "", True),
+        ("ETCD_INITIAL_CLUSTER_TOKEN", "orders-prod", False),
+        ("REQUIRE_TOKEN", "True", False),
+        ("DB_PASSWORD", "november", True),
+        ("DB_SECRET", "arn:aws:secretsmanager:eu-west-1:123456789012:secret:db-a1b2c3", False),
+        ("GOOGLE_APPLICATION_CREDENTIALS", "/etc/google.json", False),
+        ("API_KEY", "/9j+4AAQ/Sk", True),
         ("BYPASS", "", False),
         ("TOKEN_SECONDS", "60", False),
         ("DB", "postgres://ada:word@db/orders", True),

@@ -13,12 +13,20 @@ from typing import Any
 
 import botocore.exceptions
 
-from awsstage.codedeploy.errors import Interrupted
+from awsstage.codedeploy.errors import Interrupted, refuse
 from awsstage.codedeploy.models import Deployment
 from awsstage.core.world import World
 
 EVERY = 0.3
 """Real seconds between two looks."""
+MOST = 10
+"""Of a group or a deployment (CodeDeploy API Reference, AlarmConfiguration)."""
+
+
+def check_count(given: Mapping[str, Any] | None) -> None:
+    """Raises ``AlarmsLimitExceededException`` for an alarm configuration with too many."""
+    if len((given or {}).get("alarms") or ()) > MOST:
+        raise refuse("AlarmsLimitExceededException", f"At most {MOST} alarms are allowed.")
 
 
 def configuration(raw: Any) -> dict[str, Any]:

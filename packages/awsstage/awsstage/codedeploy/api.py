@@ -12,7 +12,7 @@ from moto.codedeploy import urls
 from moto.codedeploy.responses import CodeDeployResponse, _deployment_group_info
 from moto.core.responses import ActionResult, EmptyResult
 
-from awsstage.codedeploy.alarms import configuration
+from awsstage.codedeploy.alarms import check_count, configuration
 from awsstage.codedeploy.errors import refuse
 from awsstage.codedeploy.task_sets import TaskSets
 from awsstage.core.times import aware
@@ -85,6 +85,22 @@ class Responses(CodeDeployResponse):
             and (end is None or deployment.created <= end)
         ]
         return ActionResult({"deployments": ids})
+
+    def create_deployment_group(self) -> ActionResult:
+        """CreateDeploymentGroup, which refuses more than moto does."""
+        check_count(self._get_param("alarmConfiguration"))
+        own = (self._get_param("applicationName"), self._get_param("deploymentGroupName"))
+        services = self._get_param("ecsServices") or []
+        for application, groups in self.codedeploy_backend.deployment_groups.items():
+            for name, other in groups.items():
+                shared = [one for one in other.ecs_services or () if one in services]
+                if shared and (application, name) != own:
+                    raise refuse(
+                        "ECSServiceMappingLimitExceededException",
+                        f"The service {shared[0]['serviceName']} has the deployment group {name} "
+                        "already. A service can be associated with only one.",
+                    )
+        return super().create_deployment_group()
 
     def get_deployment_group(self) -> ActionResult:
         """GetDeploymentGroup, with what moto leaves out."""

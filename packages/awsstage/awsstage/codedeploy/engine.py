@@ -62,6 +62,7 @@ class CodeDeployEngine:
         steps = self.configs.steps(config)
         revision = request.get("revision")
         override = request.get("overrideAlarmConfiguration")
+        codedeploy_alarms.check_count(override)
         alarms = group.alarm_configuration if override is None else override
         deployment = Deployment(
             group=group,

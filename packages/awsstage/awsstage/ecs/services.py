@@ -135,7 +135,7 @@ class Service:
         started_by: str = "",
     ) -> TaskSet:
         """Add one; its tasks start at the next look. Raises ``InvalidParameterException`` without a
-        subnet."""
+        subnet, or if a load balancer names a port that its container does not map."""
         identity = new_id()
         places = placement.places(self._world, network)
         if not places:
@@ -146,6 +146,7 @@ class Service:
         described = self._world.client("ecs").describe_task_definition(
             taskDefinition=task_definition
         )
+        _check_containers(described["taskDefinition"], balancers)
         task_set = TaskSet(
             world=self._world,
             arn=f"arn:aws:ecs:{REGION}:{ACCOUNT}:task-set/{self.cluster}/{self.name}/{identity}",
@@ -329,6 +330,22 @@ class Service:
         self._ended[:] = filter(remembered, self._ended)
         for task_set in self.task_sets:
             task_set.lives[:] = filter(remembered, task_set.lives)
+
+
+def _check_containers(definition: Mapping[str, Any], balancers: list[Mapping[str, Any]]) -> None:
+    """Amazon ECS API Reference, LoadBalancer, ``containerPort``."""
+    mapped = {
+        (container["name"], mapping.get("containerPort"))
+        for container in definition["containerDefinitions"]
+        for mapping in container.get("portMappings") or ()
+    }
+    for balancer in balancers:
+        name, port = balancer["containerName"], balancer["containerPort"]
+        if (name, port) not in mapped:
+            raise ECSException(
+                "InvalidParameterException",
+                f"The container {name} did not have a container port {port} defined.",
+            )
 
 
 def _is_about_to_deactivate(task: TaskRecord) -> bool:

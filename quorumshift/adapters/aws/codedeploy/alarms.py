@@ -23,12 +23,17 @@ class AlarmConfiguration:
     off: bool
 
 
-def alarm_configuration(group: Mapping[str, Any]) -> AlarmConfiguration:
+def alarm_configuration(
+    group: Mapping[str, Any], brought: Sequence[str] | None = None
+) -> AlarmConfiguration:
     """Read ``deploymentGroupInfo`` of GetDeploymentGroup. The alarms are on unless it says that
-    they are off."""
+    they are off. ``brought``: those that each deployment adds, if the group is adopted."""
     configuration = group.get("alarmConfiguration") or {}
     names = tuple(str(one["name"]) for one in configuration.get("alarms") or ())
-    return AlarmConfiguration(names, configuration.get("enabled") is False)
+    off = configuration.get("enabled") is False
+    if brought is None:
+        return AlarmConfiguration(names, off)
+    return AlarmConfiguration(tuple(dict.fromkeys((*brought, *(() if off else names)))), off=False)
 
 
 def described(cloudwatch: Any, names: Sequence[str]) -> Iterator[dict[str, Any]]:
@@ -61,7 +66,15 @@ def _page(cloudwatch: Any, **arguments: Any) -> dict[str, Any]:
 class GroupAlarms:
     """Implements ``ports.AlarmReader`` for one deployment group."""
 
-    def __init__(self, codedeploy: Any, cloudwatch: Any, application: str, group: str) -> None:
+    def __init__(
+        self,
+        codedeploy: Any,
+        cloudwatch: Any,
+        application: str,
+        group: str,
+        brought: Sequence[str] | None = None,
+    ) -> None:
+        self._brought = brought
         self._codedeploy = codedeploy
         self._cloudwatch = cloudwatch
         self._application = application
@@ -72,4 +85,4 @@ class GroupAlarms:
         group = self._codedeploy.get_deployment_group(
             applicationName=self._application, deploymentGroupName=self._group
         )["deploymentGroupInfo"]
-        return alarms_of(self._cloudwatch, alarm_configuration(group))
+        return alarms_of(self._cloudwatch, alarm_configuration(group, self._brought))

@@ -14,9 +14,16 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import code, message
+from quorumshift.adapters.aws.codedeploy.alarms import alarm_configuration
 from quorumshift.adapters.aws.codedeploy.marked import ACTIVE, MarkedDeployments, started_by
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
-from quorumshift.domain.rollout.appspec import Blueprint, app_spec
+from quorumshift.domain.rollout.appspec import (
+    MOST_ALARMS,
+    ROLLBACK_EVENTS,
+    TOO_MANY_ALARMS,
+    Blueprint,
+    app_spec,
+)
 from quorumshift.domain.rollout.marks import describe, mark_for
 from quorumshift.ports import StartedDeployment
 
@@ -33,9 +40,12 @@ class CodeDeployStarter:
         group: str,
         hooks: Mapping[str, str],
         blueprint: Callable[[], Blueprint],
+        brought_alarms: Sequence[str] | None = None,
     ) -> None:
         """``hooks``: stage → the function that CodeDeploy calls there. ``blueprint``: reads how the
-        serving tasks run; called once a start."""
+        serving tasks run; called once a start. ``brought_alarms``: what each deployment adds to the
+        alarms of an adopted group; ``None``: our stack has made the group."""
+        self._brought_alarms = brought_alarms
         self._codedeploy = codedeploy
         self._marked = MarkedDeployments(codedeploy, application, group)
         self._name = group
@@ -78,7 +88,7 @@ class CodeDeployStarter:
                     "revisionType": "AppSpecContent",
                     "appSpecContent": {"content": content},
                 },
-                **({"overrideAlarmConfiguration": {"enabled": False}} if unwatched else {}),
+                **self._overrides(unwatched),
             )
         except ClientError as error:
             if code(error) == "DeploymentLimitExceededException":
@@ -88,6 +98,27 @@ class CodeDeployStarter:
                 f"({code(error)}); nothing was deployed. `quorumshift doctor` checks the group"
             ) from error
         return StartedDeployment(str(created["deploymentId"]), adopted=False)
+
+    def _overrides(self, unwatched: bool) -> dict[str, Any]:
+        """What the deployment does otherwise than its group. An adopted group is never changed, so
+        its owner has nothing to undo."""
+        found: dict[str, Any] = {}
+        if unwatched:
+            found["overrideAlarmConfiguration"] = {"enabled": False}
+        if self._brought_alarms is None:
+            return found
+        found["autoRollbackConfiguration"] = {"enabled": True, "events": [*ROLLBACK_EVENTS]}
+        if unwatched:
+            return found
+        group = self._codedeploy.get_deployment_group(**self._marked.group)["deploymentGroupInfo"]
+        names = alarm_configuration(group, self._brought_alarms).names
+        if len(names) > MOST_ALARMS:
+            raise DeploymentRefused(
+                f"{len(names)} alarms would watch the deployment of {self._name}, and CodeDeploy "
+                f"takes {MOST_ALARMS}; nothing was deployed. In the group, {TOO_MANY_ALARMS}"
+            )
+        alarms = {"enabled": True, "alarms": [{"name": name} for name in names]}
+        return {**found, "overrideAlarmConfiguration": alarms}
 
     def _adopt_after_refusal(
         self, error: ClientError, execution: str, since: str

@@ -153,12 +153,15 @@ class EcsService:
         return str(self._primary(self._describe_service())["taskDefinition"])
 
     def blueprint(self, port: int) -> Blueprint:
-        """How the serving task set runs. ``port``: the container's, behind the load balancer."""
+        """How the serving task set runs. ``port``: the one behind the load balancer, which may be
+        another container's than the one that is deployed."""
         service = self._describe_service()
         primary = self._primary(service)
         vpc = (primary.get("networkConfiguration") or {}).get("awsvpcConfiguration")
+        targets = primary.get("loadBalancers") or ()
+        fronts = (one["containerName"] for one in targets if one.get("containerPort") == port)
         return Blueprint(
-            container=self._container,
+            container=next(fronts, self._container),
             port=port,
             # The service has what was configured. The task set has the version that LATEST was
             # then.

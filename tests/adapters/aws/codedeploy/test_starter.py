@@ -23,13 +23,14 @@ from tests.adapters.aws.codedeploy.deployment_group import ARN, EXECUTION, SINCE
 from tests.adapters.aws.loopback import DROPPED, Reply, client, serving
 
 
-def starter(codedeploy: Client) -> CodeDeployStarter:
+def starter(codedeploy: Client, brought: list[str] | None = None) -> CodeDeployStarter:
     return CodeDeployStarter(
         codedeploy,
         "sample",
         "sample",
         hooks={"BeforeInstall": "sample-before-install"},
         blueprint=lambda: Blueprint("app", 8080, None, None, ()),
+        brought_alarms=brought,
     )
 
 
@@ -94,6 +95,34 @@ def test_codedeploy_does_not_watch_the_alarms_of_what_cannot_be_undone() -> None
     (asked,) = api.asked("create_deployment")
     assert asked["overrideAlarmConfiguration"] == {"enabled": False}
     assert asked["description"].endswith(" one-way]")
+
+
+def adopted(alarms: list[str], enabled: bool = True) -> Api:
+    api = Group().api({"deploymentId": "d-NEW"})
+    has = {"enabled": enabled, "alarms": [{"name": name} for name in alarms]}
+    api.answers["get_deployment_group"] = {"deploymentGroupInfo": {"alarmConfiguration": has}}
+    return api
+
+
+@pytest.mark.parametrize(
+    ("enabled", "ignored", "watched"),
+    [(True, False, ["ours", "both", "theirs"]), (False, False, ["ours", "both"]), (True, True, [])],
+)
+def test_an_adopted_group_keeps_its_alarms_and_gets_ours_and_a_rollback(enabled, ignored, watched):
+    api = adopted(["both", "theirs"], enabled)
+    begin(starter(Client(lambda: api), ["ours", "both"]), ignore_alarms=ignored)
+    (asked,) = api.asked("create_deployment")
+    override = asked["overrideAlarmConfiguration"]
+    assert [one["name"] for one in override.get("alarms", ())] == watched
+    assert override["enabled"] is not ignored
+    assert len(asked["autoRollbackConfiguration"]["events"]) == 3
+
+
+def test_no_alarm_of_an_adopted_group_is_dropped_to_fit_the_limit():
+    api = adopted(list("abcde"))
+    with pytest.raises(DeploymentRefused, match=r"11 alarms .* composite alarm"):
+        begin(starter(Client(lambda: api), list("123456")))
+    assert not api.asked("create_deployment")
 
 
 def lost_reply(group: Group, *, seen: bool) -> Any:

@@ -373,6 +373,12 @@ def test_the_blueprint_is_the_primary_task_sets() -> None:
     assert ours.live() == f"{DEFINITION}11"
 
 
+def test_the_load_balancer_keeps_talking_to_the_proxy() -> None:
+    front = [{"containerName": "proxy", "containerPort": 8080}]
+    ours, _ = service([], sets=[{"id": "ecs-svc/1", "status": "PRIMARY", "loadBalancers": front}])
+    assert ours.blueprint(8080).container == "proxy"
+
+
 def test_what_must_exist_is_named() -> None:
     with pytest.raises(MissingResource, match="no active service sample in the cluster c"):
         service([], status="INACTIVE")[0].roster(None)
