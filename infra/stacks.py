@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from aws_cdk import Stack
+from aws_cdk import CfnOutput, Stack
 from aws_cdk import aws_iam as iam
 from constructs import Construct
 
@@ -17,6 +17,7 @@ from infra.packaging.artifacts import Artifacts
 from infra.service.stack import ServiceStack
 from infra.shared_resources import NetworkResources, ServiceResources, TrafficResources
 from quorumshift.config import Configuration
+from quorumshift.domain.releases import VERSION
 
 
 def add_stacks(scope: Construct, configuration: Configuration, artifacts: Artifacts) -> None:
@@ -41,6 +42,8 @@ def add_stacks(scope: Construct, configuration: Configuration, artifacts: Artifa
     deployment = DeploymentStack(scope, configuration, network, traffic, service, artifacts)
     _after(deployment, before)
     for stack in (*before, deployment):
+        # Not a tag: CloudFormation would update every resource with each release, listeners too.
+        CfnOutput(stack, f"{stack.node.id.rpartition('-')[2].title()}Version", value=VERSION)
         # The CDK writes that a function depends on its role, which its reference says too. That is
         # harmless, and cfn-lint warns of it.
         stack.add_metadata("cfn-lint", {"config": {"ignore_checks": ["W3005"]}})

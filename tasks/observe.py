@@ -8,6 +8,8 @@ from typing import Any
 from quorumshift.domain.data import to_json
 from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.domain.recovery.gaps import needs_hooks
+from quorumshift.domain.releases import VERSION, StackRelease
+from quorumshift.domain.request.request import KEYS
 from tasks.wiring import answers_ping, evidence, wiring
 
 
@@ -18,6 +20,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     serves."""
     w, asked = wiring(), HandoverInput.read(event)
     look = w.handover.look(asked.deployment or None)
+    if asked.goal is None:  # a command asks, which may be of another release
+        look = replace(look, release=StackRelease(VERSION, KEYS))
     if asked.deployment and asked.goal is None:  # for ``status`` and ``doctor``
         rollout = w.deployments.brief(asked.deployment)
         if needs_hooks(rollout, look.cluster) and not evidence().read(rollout.id):

@@ -157,6 +157,7 @@ class DeploymentStack(Stack):
         values = {
             "Deploy": arns.state_machine(names.deploy),
             "Handover": arns.state_machine(names.handover),
+            "HandOver": arns.state_machine(names.handover),  # its first released name
             "Topic": arns.topic(),
             **({"Snapshots": snapshots} if snapshots else {}),
         }

@@ -64,6 +64,7 @@ class NetworkStack(Stack):
             "PrivateSubnets": ",".join(resources.private_subnets),
             "PublicSubnets": ",".join(resources.public_subnets),
             "OutgoingAddresses": ",".join(outgoing),
+            "OutgoingAddress": outgoing[0],  # released when there was only one
             "LoadBalancerSecurityGroup": resources.balancer,
         }
         for name, value in values.items():

@@ -17,7 +17,12 @@ from quorumshift.cli.exit_codes import ExitCode
 from quorumshift.cli.output import put_out
 from quorumshift.cli.signals import heed
 from quorumshift.domain.description.choices import ECS
-from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest, QuorumshiftError
+from quorumshift.domain.errors import (
+    InvalidConfiguration,
+    InvalidRequest,
+    ObservationFailed,
+    QuorumshiftError,
+)
 from quorumshift.domain.shown import as_json, page
 
 if TYPE_CHECKING:
@@ -32,6 +37,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.stepfunctions.handover_histories import HandoverHistories
     from quorumshift.config import Configuration
     from quorumshift.domain.messages.execution import Execution
+    from quorumshift.domain.releases import StackRelease
     from quorumshift.ports import Deployments
     from quorumshift.usecases.checks.approving import Approving
     from quorumshift.usecases.stopping import Stopping
@@ -199,6 +205,14 @@ class Service:
         from quorumshift.adapters.aws.observe_function import ObserveFunction
 
         return ObserveFunction(self.account.client("lambda"), self.deployments, self.names)
+
+    @functools.cached_property
+    def release(self) -> StackRelease | None:
+        """The release of its stacks; ``None``: their function does not answer now."""
+        try:
+            return self.observe.release or self.observe_at_once.look(None).release
+        except ObservationFailed:
+            return None
 
     @functools.cached_property
     def shifts(self) -> TrafficShifts | ServiceShifts:

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.config.admin_api import check_readable
+from quorumshift.config.formats import take_format, upgrade
 from quorumshift.config.rules import check
 from quorumshift.config.schema import Origin, read_section, read_tables, sections
 from quorumshift.domain.description.configuration import Configuration
@@ -26,6 +27,8 @@ def load(path: Path | str, overrides: Mapping[str, Any] | None = None) -> Config
     text, tables = _parsed(path)
     origin = Origin(str(path), text, frozenset(overrides or ()))
     override(tables, overrides or {})
+    if take_format(tables, origin) is None:
+        upgrade(tables, origin)
     configuration = _placed(read_tables(Configuration, tables, origin), path.parent)
     check(configuration, origin)
     return configuration
@@ -36,6 +39,7 @@ def load_raft(path: Path) -> Raft:
     :func:`load`."""
     text, tables = _parsed(path)
     origin = Origin(str(path), text, frozenset())
+    take_format(tables, origin)
     raft: Raft = read_section(Raft, "raft", tables, origin)
     check_readable(raft, origin)
     return raft

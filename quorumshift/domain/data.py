@@ -40,6 +40,23 @@ class _Misfit(Exception):
         return _Misfit(self.said, place + self.place)
 
 
+def also_written_as(key: str) -> dict[str, Any]:
+    """Return the metadata of a field that programs also know by an earlier key."""
+    return {"alias": key}
+
+
+def once_stored_as(key: str, convert: Reader) -> dict[str, Any]:
+    """Return the metadata of a field that an earlier release stored under ``key``. ``convert``
+    makes today's value of that one. Today's key has precedence."""
+    return {"once": (key, convert)}
+
+
+def aliases(kind: Any) -> tuple[tuple[str, str], ...]:
+    """Return the earlier key and the name of each field of a dataclass that is written twice."""
+    marked = (field for field in dataclasses.fields(kind) if "alias" in field.metadata)
+    return tuple((field.metadata["alias"], field.name) for field in marked)
+
+
 def to_json(value: Any) -> Any:
     """Return ``value``, a dataclass or anything that one may hold, as plain JSON values."""
     kind: type = type(value)
@@ -63,7 +80,7 @@ def _writer(kind: type) -> Callable[[Any], Any]:
     """A function that writes values of this class. Raises ``TypeError`` if the class is not
     supported."""
     if dataclasses.is_dataclass(kind):
-        return functools.partial(_write_dataclass, _keys(kind))
+        return functools.partial(_write_dataclass, (*_keys(kind), *aliases(kind)))
     if issubclass(kind, enum.Enum):
         return lambda value: value.value
     if issubclass(kind, (set, frozenset)):
@@ -176,7 +193,10 @@ def _fields(kind: Any) -> tuple[tuple[str, str, Reader, Any], ...]:
     """For each field: its key and name, the function that reads it, and the type that needs no
     reading."""
     hints = typing.get_type_hints(kind)
-    return tuple((key, name, _reader(hints[name]), hints[name]) for key, name in _keys(kind))
+    stored = ((field.name, field.metadata.get("once")) for field in dataclasses.fields(kind))
+    earlier = [(once[0], name, once[1], None) for name, once in stored if once]
+    keys = (*aliases(kind), *_keys(kind))
+    return (*earlier, *((key, name, _reader(hints[name]), hints[name]) for key, name in keys))
 
 
 @functools.cache

@@ -23,7 +23,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.domain.data import camel, to_json
+from quorumshift.domain.data import aliases, camel, to_json
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
 _PLAIN = {str: "string", int: "integer", float: "number", bool: "boolean", type(None): "null"}
@@ -104,6 +104,10 @@ def _object(kind: Any, defs: dict[str, Schema]) -> Schema:
         key = camel(name) if dataclasses.is_dataclass(kind) else name
         properties[key] = {**about, **_schema(hint, defs), **default}
     needed = [key for key, name in zip(properties, hints, strict=True) if name not in optional]
+    for alias, name in aliases(kind) if dataclasses.is_dataclass(kind) else ():
+        earlier = f"An earlier name of `{camel(name)}`."
+        properties[alias] = {**properties[camel(name)], "description": earlier}
+        needed += [alias] if name not in optional else []
     summary = _text((kind.__doc__ or "").partition("\n\n")[0])
     about = {} if summary.startswith("`") else {"description": summary}
     return {**about, "type": "object", "properties": properties, "required": needed}

@@ -15,6 +15,7 @@ from quorumshift.cli.verbs import replace as verb
 from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.cluster.replacement import LONGEST_SECONDS, ReplacementProgress
+from quorumshift.domain.releases import unnumbered
 from quorumshift.usecases.observer import Observer
 from tests.cli.test_recover import on_a_terminal
 from tests.config.files import IN_THE_CLEAR
@@ -83,6 +84,16 @@ def test_it_tells_how_the_keeper_has_ended_it(
     scene.ecs.starts, scene.meanwhile = starts, the_laptop_sleeps
     assert main(["replace", "b2", "--yes"]) == code
     assert text in "".join(capsys.readouterr())
+
+
+def test_stacks_that_would_never_finish_it_are_not_touched(
+    scene: Scene, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    look = replace(scene.look(None), release=unnumbered({"stopped": False}))
+    monkeypatch.setattr(scene, "look", lambda _: look)
+    assert main(["replace", "b2", "--yes", "--no-wait"]) == 4
+    assert "0.1.0 (format 1), which does not know replace" in capsys.readouterr().err
+    assert (scene.service.size, scene.service.deeds, scene.service.replacement) == (3, [], None)
 
 
 def half_begun(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:

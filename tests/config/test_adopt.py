@@ -61,7 +61,7 @@ def write(tmp_path: Path) -> Any:
 
 def refusal(path: Path) -> str:
     with pytest.raises(InvalidConfiguration) as caught:
-        load(path)
+        load(path, {"format": 3})
     return str(caught.value)
 
 

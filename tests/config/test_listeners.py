@@ -38,7 +38,7 @@ def test_what_users_say_is_secret_unless_the_file_asks_for_plain_http(
     write: Any, text: str, line: int, says: list[str]
 ) -> None:
     path = write(f"{SMALLEST}[load_balancer]\n{text}")
-    message = refusal(path)
+    message = refusal(path, {"format": 3})
     assert message.startswith(f"{path}:{line}: ")
     for words in says:
         assert words in message

@@ -305,7 +305,7 @@ def test_values_that_do_not_fit_each_other(
     write: Any, text: str, line: int, says: list[str]
 ) -> None:
     path = write(SMALLEST + text)
-    message = refusal(path)
+    message = refusal(path, {"format": 3})
     assert message.startswith(f"{path}:{line}: ")
     for words in says:
         assert words in message

@@ -25,6 +25,7 @@ from quorumshift.config.schema import MOST_CHARACTERS, MOST_ITEMS, sections
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.description.keys import PORT, KeyRule
 from quorumshift.domain.messages.ending import Ending
+from quorumshift.domain.releases import FORMAT
 from quorumshift.files import MOST_BYTES, MOST_LEVELS
 from quorumshift.function_specs import SPECS, SPECS_BY_ECS, action_of
 from tests.pages.blocks import ROOT
@@ -172,6 +173,7 @@ def configuration() -> str:
         f"{MOST_BYTES // 2**20} MiB and {MOST_LEVELS} levels of nesting. Here, a list may have "
         f"{MOST_ITEMS:,} items and a value {MOST_CHARACTERS:,} characters; the container's "
         "variables and commands may have 64 KiB together.",
+        f"The file begins with `format = {FORMAT}`; see [upgrading](upgrading.md#versions).",
         *parts,
     )
 

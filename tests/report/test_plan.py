@@ -138,6 +138,7 @@ def test_the_keys_of_the_json_do_not_change() -> None:
         "tolerance": 0,
         "election": True,
         "outlook": "goesOn",
+        "fate": "goesOn",
     }
     row = document["plan"]["path"][1]
     assert {"voters", "learners", "leader", "locked", "quorum", "tolerance"} <= set(row)

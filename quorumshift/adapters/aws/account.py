@@ -11,7 +11,7 @@ import botocore.exceptions
 import botocore.session
 from botocore.config import Config
 
-from quorumshift.adapters.aws.client import Client, code, message
+from quorumshift.adapters.aws.client import Client, code, message, missing_action
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed, QuorumshiftError
 from quorumshift.names import Names
 
@@ -103,6 +103,11 @@ def _refused(error: botocore.exceptions.ClientError, names: Names) -> NoReturn:
         raise ObservationFailed(
             f"the service {names.service} is not deployed here ({asked}); check region, profile "
             "and --config, or deploy the stack"
+        ) from error
+    if action := missing_action(error):
+        raise ObservationFailed(
+            f"your credentials lack {action}; add it to their policy (docs/permissions.md lists "
+            f"what each command needs). AWS refused {asked}"
         ) from error
     raise ObservationFailed(f"AWS refused {asked}") from error
 

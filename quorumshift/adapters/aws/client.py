@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
@@ -39,6 +40,18 @@ refuse the second one. Our own next try first looks for what the earlier one did
 _ONCE_WITH = {"UpdateService": b"forceNewDeployment", "Invoke": b'{"way":'}
 """The same, if the request has this in it. A second deployment would stop the first. A second
 ``Recover`` would run beside the first, and report that nothing was done."""
+_DENIED = frozenset(
+    {
+        *("AccessDenied", "AccessDeniedException", "AuthorizationError", "Forbidden"),
+        *("NotAuthorized", "UnauthorizedOperation", "AuthorizationErrorException"),
+    }
+)
+_IN_IAM = {
+    "lambda:Invoke": "lambda:InvokeFunction",
+    "s3:GetPublicAccessBlock": "s3:GetBucketPublicAccessBlock",
+}
+"""Operations whose action has another name."""
+_ACTION = "quorumshift.action"
 _BEGAN = "quorumshift.began"
 _MOST_PAGES = 1000
 
@@ -77,6 +90,7 @@ class Client:
         newer_fields.listen(events)
         events.register(f"before-call.{service}", self._begin)
         events.register(f"before-parse.{service}", refuse_foreign_responses)
+        events.register(f"after-call.{service}", _note_action)
         events.register_first(f"needs-retry.{service}", self._judge_retry)
 
     def _begin(self, context: dict[str, Any], **_: Any) -> None:
@@ -93,6 +107,22 @@ class Client:
         if self._limits is not None and not self._limits.allows(attempts, waited):
             return False
         return None
+
+
+def _note_action(parsed: dict[str, Any], model: Any, **_: Any) -> None:
+    """An error does not say which service it is from, and not every denial names its action."""
+    if "Error" in parsed:
+        service = model.service_model.signing_name
+        action = f"{service}:{model.name}"
+        parsed[_ACTION] = _IN_IAM.get(action, action).replace("monitoring:", "cloudwatch:")
+
+
+def missing_action(error: botocore.exceptions.ClientError) -> str:
+    """The IAM action that the caller was denied; empty: the error is no denial."""
+    if code(error) not in _DENIED:
+        return ""
+    named = re.search(r"not authorized to perform: ([a-z0-9-]+:[A-Za-z*]+)", message(error))
+    return named[1] if named else str(error.response.get(_ACTION, error.operation_name))
 
 
 def _is_sent_once(operation: Any, request: dict[str, Any]) -> bool:

@@ -6,12 +6,14 @@ The function runs in the service's network, which a person's machine cannot reac
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.function_calls import call, call_patiently, other_version
 from quorumshift.domain.cluster.look import Look, look_from
 from quorumshift.domain.handover.execution_input import HandoverInput
+from quorumshift.domain.releases import StackRelease, unnumbered
 from quorumshift.names import Names
 from quorumshift.ports import DeploymentReader
 from quorumshift.states import OBSERVE
@@ -33,6 +35,8 @@ class ObserveFunction:
         self._names = names
         self._lambdas = lambdas
         self._deployments = deployments
+        self.release: StackRelease | None = None
+        """Of the function, from its last answer."""
 
     def under_way(self) -> str | None:
         """The deployment that runs, or the one that is being rolled back. Raises
@@ -49,6 +53,8 @@ class ObserveFunction:
         else:
             answer = call_patiently(self._lambdas, self._names, OBSERVE, asked, self._tell)
         try:
-            return look_from(answer)
+            look = look_from(answer)
         except ValueError as error:
             raise other_version(OBSERVE, error) from None
+        self.release = look.release or unnumbered(answer)
+        return replace(look, release=self.release)

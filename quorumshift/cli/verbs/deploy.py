@@ -6,6 +6,7 @@ import argparse
 import re
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
@@ -184,12 +185,18 @@ def _start(
     target: Target,
     words: dict[str, Any],
 ) -> int:
+    from quorumshift.cli.requests import fitted, without_defaults
+
     known = service.executions.find(name) if options.execution_name else None
     asked = {**target(service, known), **words}
     request = {key: value for key, value in asked.items() if value is not None}
     refused = None if known else _shown(verb, service, options, request)
     if refused is not None:
         return refused
+    if known:
+        request = without_defaults(request, service.configuration.deployment, known.request)
+    else:
+        request, _ = fitted(service, request)
     execution, new = service.executions.start(name, request)
     tell(f"{'started' if new else 'was started before'}: {execution.id}")
     if link := execution_page(execution.id):
@@ -201,20 +208,12 @@ def _shown(
     verb: str, service: Service, options: argparse.Namespace, request: dict[str, Any]
 ) -> int | None:
     """Show what it would do, and ask; the exit code if it must not be started."""
+    from quorumshift.cli import requests
     from quorumshift.cli.preview import gather
     from quorumshift.domain.data import to_json
-    from quorumshift.domain.request.request import parse_request
     from quorumshift.report.preview import as_text
 
-    usual = service.configuration.deployment
-    checked = parse_request(
-        request,
-        usual.config,
-        irreversible=usual.irreversible,
-        approval=usual.approve,
-        engine=usual.engine,
-        minutes=usual.deadline_minutes - usual.minutes_after_traffic,
-    )
+    checked = requests.checked(request, service.configuration.deployment)
     if (pause := ASKS.get(options.wait_until)) and pause.name not in checked.approval:
         what = (
             f"--wait-until {options.wait_until}: nobody is asked before {pause.then}; add "
@@ -222,6 +221,8 @@ def _shown(
         )
         return say(verb, what, ExitCode.USAGE)
     preview = gather(service, checked)
+    if not preview.refusals and (too_old := requests.fitted(service, request)[1]):
+        preview = replace(preview, refusals=(too_old,))
     tell(as_text(preview))
     refused = _refused(verb, preview, options, unwatched=checked.ignore_alarms)
     if refused is not None and options.output == "json":

@@ -70,6 +70,8 @@ def _run(service: Service, options: argparse.Namespace) -> int:
 
     cluster = Cluster(service)
     look = cluster.look(None)
+    if look.release and VERB in look.release.cannot:
+        return say(VERB, f"nothing was changed: {look.release.lacks(VERB)}", ExitCode.REFUSED)
     found = look.cluster.replacement
     if found is None or not _is_meant(found, look.cluster, options):
         node = _find(look.cluster, options)

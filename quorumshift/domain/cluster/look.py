@@ -12,6 +12,7 @@ from typing import Any
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.data import from_json
+from quorumshift.domain.releases import StackRelease
 
 MOST_NODES = 36
 """How many nodes are planned for: twice what the largest service has during a deployment."""
@@ -31,6 +32,8 @@ class Look:
     """Why the votes no longer belong to this deployment (``rollout.overtaken``); empty: they do."""
     unguarded: str = ""
     """If only a look was wanted: the deployment's id if it runs without our hooks."""
+    release: StackRelease | None = None
+    """If only a look was wanted: the release of the function that answers."""
 
     @property
     def goal(self) -> Colour:

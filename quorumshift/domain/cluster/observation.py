@@ -12,6 +12,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
+from quorumshift.domain.data import once_stored_as
+
 
 class Colour(StrEnum):
     """Which task set a node belongs to.
@@ -56,6 +58,10 @@ class NodeCapabilities(StrEnum):
     LIMITED = "limited"
 
 
+def _capabilities(joins_only: object) -> NodeCapabilities:
+    return NodeCapabilities.FULL if joins_only is False else NodeCapabilities.LIMITED
+
+
 @dataclass(frozen=True, slots=True)
 class Report:
     """What one member says about itself. Indexes count log entries."""
@@ -72,7 +78,9 @@ class Report:
     """The last entry that it has applied."""
     voters: frozenset[str] | None = None
     """The Raft ids of the voters, as it knows them; ``None``: the service cannot tell."""
-    capabilities: NodeCapabilities = NodeCapabilities.FULL
+    capabilities: NodeCapabilities = field(
+        default=NodeCapabilities.FULL, metadata=once_stored_as("joinsOnly", _capabilities)
+    )
     """What it can do while it leads."""
     connections: int | None = None
     """How many users are connected to it; ``None``: it does not tell."""

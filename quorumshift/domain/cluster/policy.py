@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+
+from quorumshift.domain.data import also_written_as
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,5 +88,7 @@ class Dialect:
     """Whether it refuses to admit a node while a voter is not connected."""
     learners_in_all: int | None = None
     """How many learners it takes, however long they stay; ``None``: not known."""
-    limited_contract: LimitedContract = UNNAMED_CONTRACT
+    limited_contract: LimitedContract = field(
+        default=UNNAMED_CONTRACT, metadata=also_written_as("firstContract")
+    )
     """How to tell people about nodes that can do less than this."""

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from quorumshift.domain.description.choices import ECS, ETCD_PEER_PORT, ETCD_PORT
 from quorumshift.domain.description.plain_secrets import looks_secret
 from quorumshift.domain.handover.ending_voters import DEPARTURE_SECONDS
+from quorumshift.domain.releases import FORMAT
 from quorumshift.domain.rollout.appspec import SPOT
 from quorumshift.names import HOOKS, kebab
 
@@ -244,6 +245,7 @@ def _opening(seen: RunningService) -> Iterator[str]:
     yield "# docs/configuration.md explains every key. `quorumshift doctor` says what is missing."
     for sentence in to_do(seen):
         yield f"# TO DO: {' '.join(sentence.split())}"
+    yield _key("format", FORMAT)
 
 
 def _service(seen: RunningService) -> Iterator[str]:
@@ -393,6 +395,8 @@ def _key(name: str, value: str | int | bool | tuple[str, ...]) -> str:
 _FRESH = """\
 # The service, its tasks, and how it is deployed. docs/configuration.md explains every key.
 # `quorumshift doctor` says what is missing.
+format = 3
+
 [service]
 # All other names are made from this one.
 name = "NAME"

@@ -8,7 +8,7 @@ went well until then: tasks are ready, and new members have caught up.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from quorumshift.domain.cluster.capabilities import fully_capable
@@ -22,6 +22,7 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Dialect, Policy
 from quorumshift.domain.cluster.reading import membership_doubts, read
+from quorumshift.domain.data import also_written_as
 from quorumshift.domain.handover.locks import is_locked, is_pinned
 from quorumshift.domain.handover.planner import fallback_goal, goal_for, last_resort_policy, plan
 from quorumshift.domain.handover.situation import awaits_tasks, last_removal_impossible
@@ -55,7 +56,7 @@ class TaskLoss:
     """How many more voters could fail then; negative: the quorum is lost."""
     election: bool
     """Whether it leads, so that another leader must be elected first."""
-    outlook: Outlook
+    outlook: Outlook = field(metadata=also_written_as("fate"))
     """How the handover would go on."""
 
 

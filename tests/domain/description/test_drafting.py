@@ -216,6 +216,7 @@ def test_a_draft_has_no_key_for_what_was_not_read(
 ) -> None:
     seen = RunningService("shop", "orders", "ECS", 3, container=container)
     assert tomllib.loads(draft_of(seen)) == {
+        "format": 3,
         "service": {"name": "orders", "desired_count": 3, **known},
         "adopt": {"cluster": True},
         "names": {"cluster": "shop"},

@@ -27,6 +27,8 @@ ALL = (
 WHILE_BLUE_VOTES = ALL[:-1]
 STEPS = (Phase.STEP,)
 LONGEST_OUTAGE = 10_800
+_RENAMED = {"hand-over-killed": "handover-killed"}
+"""Names that a release has offered → today's."""
 _DURING = Moment(Phase.DURING)
 
 
@@ -328,7 +330,7 @@ def parse_fault(text: str) -> Fault:
     Raises ``ValueError`` with one line that says what can be typed instead.
     """
     name, at, when = text.partition("@")
-    fault = FAULTS.get(name)
+    fault = FAULTS.get(_RENAMED.get(name, name))
     if fault is None:
         close = difflib.get_close_matches(name, FAULTS, 1)
         meant = f"did you mean {close[0]}? " if close else ""

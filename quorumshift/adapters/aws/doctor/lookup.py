@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import threading
 from collections.abc import Callable
 from typing import TypeVar
@@ -11,7 +10,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from botocore.parsers import ResponseParserError
 
 from quorumshift.adapters.aws.account import Account, one_line
-from quorumshift.adapters.aws.client import Client, code, message
+from quorumshift.adapters.aws.client import Client, code, message, missing_action
 from quorumshift.domain.doctor.checks import Fact
 from quorumshift.domain.errors import QuorumshiftError, Transient
 
@@ -19,13 +18,6 @@ T = TypeVar("T")
 
 READ_SECONDS = 6
 """How long we wait for one answer. There are three tries, and AWS needs less than a second."""
-_DENIED = frozenset(
-    {
-        *("AccessDenied", "AccessDeniedException", "AuthorizationError", "Forbidden"),
-        *("NotAuthorized", "UnauthorizedOperation", "AuthorizationErrorException"),
-    }
-)
-_ACTION = re.compile(r"not authorized to perform: ([a-z0-9-]+:[A-Za-z*]+)")
 
 
 class Clients:
@@ -67,9 +59,7 @@ def _refused(error: ClientError, absent: tuple[str, ...]) -> Fact[T]:
 def refusal(error: ClientError) -> str:
     """Why AWS refused; if a permission is missing, its action."""
     said = message(error)
-    if code(error) in _DENIED:
-        action = _ACTION.search(said)
-        what = action[1] if action else error.operation_name
+    if what := missing_action(error):
         return f"not allowed: the permission {what} is missing"
     first, *_ = said.split(". ")
     return one_line(f"{error.operation_name}: {code(error)}: {first}")

@@ -1,0 +1,41 @@
+"""A policy that was written for an earlier release lacks actions. The message names them."""
+
+from __future__ import annotations
+
+import io
+import json
+
+import botocore.session
+import pytest
+from botocore.awsrequest import AWSResponse
+
+from quorumshift.adapters.aws.account import readable_errors
+from quorumshift.adapters.aws.client import Client
+from quorumshift.domain.errors import ObservationFailed
+from quorumshift.names import Names
+
+
+class Body(io.BytesIO):
+    def stream(self):
+        yield self.getvalue()
+
+
+@pytest.mark.parametrize(
+    ("service", "operation", "given", "said", "action"),
+    [
+        ("stepfunctions", "list_state_machines", {}, "denied", "states:ListStateMachines"),
+        ("lambda", "invoke", {"FunctionName": "f"}, "denied", "lambda:InvokeFunction"),
+        ("ecs", "list_tasks", {}, "ada is not authorized to perform: iam:PassRole", "iam:PassRole"),
+    ],
+)
+def test_a_denial_names_the_action(service, operation, given, said, action):
+    made = botocore.session.Session().create_client(
+        service, "us-east-1", aws_access_key_id="a", aws_secret_access_key="b"
+    )
+    denial = "AccessDeniedException"
+    body = Body(json.dumps({"__type": denial, "message": said}).encode())
+    answer = AWSResponse("", 403, {"x-amzn-errortype": denial, "x-amzn-requestid": "1"}, body)
+    made.meta.events.register("before-send", lambda **_: answer)
+    wanted = f"your credentials lack {action}; .*docs/permissions.md"
+    with pytest.raises(ObservationFailed, match=wanted), readable_errors(Names("sample")):
+        getattr(Client(lambda: made), operation)(**given)

@@ -1,0 +1,180 @@
+"""Records what a release offers and what it stores.
+
+    python -m tests.releases.record tests/releases/0.2.0
+
+Run it once, when the release is made. Never edit a record to make a test pass: keep the old name.
+
+``interface.txt`` has a line for each subject, with one word for each promise. A later release must
+have all of these words. ``stored.json.xz`` has the state machines, the events that their functions
+got in simulated deployments, and an answer of ``Observe``.
+"""
+
+from __future__ import annotations
+
+import argparse
+import dataclasses
+import inspect
+import json
+import lzma
+import sys
+from collections import defaultdict
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+from unittest import mock
+
+import yaml
+
+import quorumshift.config
+from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.main import parser
+from quorumshift.config.schema import sections
+from quorumshift.domain import errors
+from quorumshift.domain.request.request import KEYS
+from quorumshift.report.documents import DOCUMENTS, schema
+from quorumshift_rehearsal.faults.table import FAULTS
+from tests.crash import functions, machines
+from tests.crash.faults import read
+from tests.crash.world import World
+
+Promises = Iterator[tuple[str, str]]
+ROOT = Path(quorumshift.config.__file__).parents[2]
+RUNS = {"build@0": "Deployed", "alarm@80+600": "RolledBack"}
+"""Faults of the crash matrix → how the execution ends. Together they call most functions."""
+EVENTS_OF_A_FUNCTION = 2
+"""The second one has what the first has added to the state."""
+
+
+def interface() -> dict[str, set[str]]:
+    """Subject → promises, of the code that is imported."""
+    found = defaultdict(set)
+    for subject, word in (*_commands(), *_documents(), *_python(), *_files()):
+        found[subject].add(word)
+    found["request"] = set(KEYS)
+    found["faults"] = set(FAULTS)
+    found["exit codes"] = {f"{code.name}={code.value}" for code in ExitCode}
+    found["errors"] = {name for name, one in vars(errors).items() if inspect.isclass(one)}
+    return found
+
+
+def _commands() -> Promises:
+    (verbs,) = (one for one in parser()._actions if isinstance(one, argparse._SubParsersAction))
+    for name, command in verbs.choices.items():
+        for action in command._actions:
+            for option in action.option_strings:
+                yield f"command {name}", option + ("" if action.nargs == 0 else "=")
+                yield from ((f"command {name}", f"{option}={one}") for one in action.choices or ())
+
+
+def _documents() -> Promises:
+
+    for verb, document in DOCUMENTS.items():
+        whole = schema(verb, document)
+        yield from _keys(f"json {verb} ", whole, whole["$defs"], ())
+
+
+def _keys(place: str, node: Any, defs: Any, above: tuple[str, ...]) -> Promises:
+    """``key:string`` says that a value is a string and nothing else, ``key!`` that it is always
+    there, and ``key=a`` that it may be ``a``."""
+    for one, seen in _alternatives(node, defs, above):
+        if "items" in one:
+            yield from _keys(f"{place}[]", one["items"], defs, seen)
+        for key, value in one.get("properties", {}).items():
+            forms = [each for each, _ in _alternatives(value, defs, ())]
+            types = [each.get("type", "string" if "enum" in each else "any") for each in forms]
+            names = {name for each in types for name in ([each] if isinstance(each, str) else each)}
+            yield place.strip(), f"{key}:{'|'.join(sorted(names))}"
+            words = [key, *(f"{key}={word}" for each in forms for word in each.get("enum", ()))]
+            words += [f"{key}!"] if key in one["required"] else []
+            yield from ((place.strip(), word) for word in words)
+            yield from _keys(f"{place}.{key}", value, defs, seen)
+
+
+def _alternatives(node: Any, defs: Any, above: tuple[str, ...]) -> Iterator[tuple[Any, Any]]:
+    if name := node.get("$ref", "").rpartition("/")[2]:
+        if name not in above:
+            yield defs[name], (*above, name)
+    elif "anyOf" in node:
+        for each in node["anyOf"]:
+            yield from _alternatives(each, defs, above)
+    else:
+        yield node, above
+
+
+def _python() -> Promises:
+    for name in quorumshift.config.__all__:
+        found = inspect.signature(getattr(quorumshift.config, name)).parameters.values()
+        for place, one in enumerate(found):
+            position = "" if one.kind is one.KEYWORD_ONLY else f"@{place}"
+            yield f"python {name}", one.name + position
+    for table, (_, hint) in sections(quorumshift.config.Configuration).items():
+        for field in dataclasses.fields(getattr(hint, "__args__", [hint])[0]):
+            yield f"table {table}", field.name
+
+
+def _files() -> Promises:
+    action = yaml.safe_load((ROOT / "action.yml").read_text())
+    for part in ("inputs", "outputs"):
+        yield from ((f"action {part}", name) for name in action[part])
+    contract = yaml.safe_load((ROOT / "docs" / "raft-over-http.yaml").read_text())
+    for path, calls in contract["paths"].items():
+        yield from ((f"http {path}", method) for method in calls if method != "parameters")
+
+
+def stored() -> dict[str, Any]:
+    """What running executions hold, and what ``Observe`` answers to a command."""
+    events: dict[str, dict[str, list[Any]]] = {}
+    real, answers = functions.handler, []
+
+    def handler(state):
+        def recording(event, context):
+            if not answers:
+                answers.append(real("Observe")({}, context))
+            kept = events[faults].setdefault(state, [])
+            if len(kept) < EVENTS_OF_A_FUNCTION:
+                kept.append(json.loads(json.dumps(event)))
+            return real(state)(event, context)
+
+        return recording
+
+    for faults in RUNS:
+        events[faults] = {}
+        with mock.patch.object(functions, "handler", handler):
+            World(read(faults), strict=True).run()
+    definitions = {name: machines.definition(name) for name in machines.ARNS}
+    return {"machines": definitions, "events": events, "observe": answers[0]}
+
+
+def as_text(promises: dict[str, set[str]]) -> str:
+    """Subjects with the same promises share a line."""
+    subjects = defaultdict(list)
+    for subject, words in promises.items():
+        subjects[" ".join(sorted(words))].append(subject)
+    return "".join(sorted(f"{', '.join(each)}\t{words}\n" for words, each in subjects.items()))
+
+
+def from_text(text: str) -> dict[str, set[str]]:
+    """The reverse of :func:`as_text`."""
+    lines = (line.split("\t") for line in text.splitlines())
+    return {one: set(words.split()) for subjects, words in lines for one in subjects.split(", ")}
+
+
+def main(folder: Path) -> None:
+    """Write the record, with the shipped configurations and the sample's outputs."""
+    from quorumshift_rehearsal.synthesis import assembly
+    from tests.infra.template import merged
+
+    folder.mkdir()
+    sample = ROOT / "examples" / "etcd" / "quorumshift.toml"
+    outputs = merged(assembly(sample, {}, print))["Outputs"]
+    promises = {**interface(), "outputs": set(outputs)}
+    (folder / "interface.txt").write_text(as_text(promises))
+    (folder / "stored.json.xz").write_bytes(lzma.compress(json.dumps(stored()).encode()))
+    for file in (ROOT / "quorumshift.toml", *ROOT.glob("examples/*/quorumshift.toml")):
+        lines = (line for line in file.read_text().splitlines() if line and line[0] != "#")
+        name = "snaketron" if file.parent == ROOT else file.parent.name
+        (folder / f"{name}.toml").write_text("".join(f"{line}\n" for line in lines))
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]))

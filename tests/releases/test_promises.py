@@ -1,0 +1,191 @@
+"""What each release offered still works, and what it stored still opens (see record.py)."""
+
+from __future__ import annotations
+
+import io
+import json
+import lzma
+import tomllib
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from botocore.exceptions import ClientError
+
+from quorumshift.adapters.aws.observe_function import ObserveFunction
+from quorumshift.cli.requests import fitted
+from quorumshift.config import Deployment, load
+from quorumshift.domain.cluster.capabilities import limited_nodes
+from quorumshift.domain.errors import QuorumshiftError
+from quorumshift.domain.handover.lock_record import LockRecord, read_lock_record
+from quorumshift.domain.releases import VERSION
+from quorumshift.domain.request.request import KEYS
+from quorumshift.domain.rollout.marks import Mark, read_mark
+from quorumshift.names import Names
+from quorumshift_rehearsal.faults.table import parse_fault
+from tests.crash import functions, machines
+from tests.crash.faults import read
+from tests.crash.world import FIRST, World
+from tests.releases import record
+from tests.releases.record import ROOT
+
+RECORDS = {file.parent.name: file.parent for file in Path(__file__).parent.glob("*/interface.txt")}
+FORMAT_1, FORMAT_2 = "0.1.0-format-1", "0.1.0-format-2"
+LOST = {
+    FORMAT_1: {
+        "json plan .dialect": ["jointConsensus"],
+        "json plan .observation.nodes[].report": ["joinsOnly"],
+        "json plan .plan.path[].step": ["voters"],
+        "json plan .plan.step": ["voters"],
+    }
+}
+"""What format 2 had dropped already; docs/upgrading.md lists it. Nothing may be added here."""
+EACH = pytest.mark.parametrize("release", sorted(RECORDS))
+EACH_RUN = pytest.mark.parametrize(
+    ("release", "faults"),
+    # docs/upgrading.md: the stacks of format 1 are updated only while nothing runs.
+    [(one, faults) for one in sorted(RECORDS.keys() - {FORMAT_1}) for faults in record.RUNS],
+)
+
+
+def promised(release):
+    return record.from_text((RECORDS[release] / "interface.txt").read_text())
+
+
+def stored(release):
+    return json.loads(lzma.decompress((RECORDS[release] / "stored.json.xz").read_bytes()))
+
+
+def test_the_three_distributions_have_the_version_that_the_stacks_report():
+    files = (ROOT / "pyproject.toml", *ROOT.glob("packages/*/pyproject.toml"))
+    assert [tomllib.loads(one.read_text())["project"]["version"] for one in files] == [VERSION] * 3
+
+
+@EACH
+def test_no_word_of_its_interface_is_gone(release):
+    was, now = promised(release), record.interface()
+    for name in was.pop("faults"):
+        parse_fault(name)
+    del was["outputs"]  # tests/infra/test_upgrades.py
+    gone = {one: sorted(words - now[one]) for one, words in was.items() if words - now[one]}
+    assert gone == LOST.get(release, {})
+
+
+@pytest.mark.parametrize(
+    "file",
+    sorted(file for folder in RECORDS.values() for file in folder.glob("*.toml")),
+    ids=lambda file: f"{file.parent.name}/{file.name}",
+)
+def test_its_files_load_with_every_value(file):
+    found, tables = load(file), tomllib.loads(file.read_text())
+    tables.pop("format", None)
+    tables.get("database", {}).pop("ca_file", None)  # it becomes absolute
+    for table, values in tables.items():
+        loaded = getattr(found, "given_names" if table == "names" else table)
+        for key, value in values.items():
+            assert getattr(loaded, key) == (tuple(value) if isinstance(value, list) else value)
+
+
+@pytest.mark.parametrize(
+    ("reader", "text", "means"),
+    [
+        (read_mark, "why [quorumshift 0123456789ab r7]", Mark("0123456789ab", 7)),
+        (
+            read_mark,
+            "[quorumshift 0123456789ab r7 over r6 one-way handover-approval]",
+            Mark("0123456789ab", 7, 6, irreversible=True, approve=("before-handover",)),
+        ),
+        (read_lock_record, "until:1790000000 before:-", LockRecord(1790000000.0)),
+    ],
+)
+def test_marks_and_tags_keep_their_meaning(reader, text, means):
+    assert reader(text) == means
+
+
+def look_at(answer):
+    payload = io.BytesIO(json.dumps(answer).encode())
+    lambdas = SimpleNamespace(invoke=lambda **_: {"Payload": payload})
+    return ObserveFunction(lambdas, None, Names("sample")).look(None)
+
+
+@EACH
+def test_its_stacks_are_recognized_by_their_answer(release):
+    found = look_at(stored(release)["observe"]).release
+    assert set(found.request_keys) == promised(release)["request"]
+    assert ("replace" in found.cannot) == ("command replace" not in promised(release))
+
+
+def test_todays_stacks_report_themselves():
+    found = look_at(record.stored()["observe"]).release
+    assert (found.version, found.request_keys, found.cannot) == (VERSION, KEYS, ())
+
+
+def test_a_node_that_was_stored_as_joins_only_is_limited():
+    answer = stored(FORMAT_1)["observe"]
+    nodes = answer["cluster"]["nodes"]
+    marked = tuple(one["address"] for one in nodes if (one["report"] or {}).get("joinsOnly"))
+    assert limited_nodes(look_at(answer).cluster) == marked != ()
+
+
+BACK = {"taskDefinition": "sample:1"}
+ROLLBACK = {**BACK, "approval": False, "overrideFreeze": "a rollback"}
+
+
+@pytest.mark.parametrize(
+    ("release", "usual", "asked", "sent", "refusal"),
+    [
+        (FORMAT_1, {}, ROLLBACK, BACK, ""),
+        (None, {}, ROLLBACK, BACK, ""),
+        (FORMAT_2, {}, ROLLBACK, ROLLBACK, ""),
+        (
+            None,
+            {"approve": ("before-traffic",), "freeze": ("Fri 16:00 - Mon 06:00",)},
+            ROLLBACK,
+            ROLLBACK,
+            "",
+        ),
+        (FORMAT_1, {}, {"irreversible": False}, {}, ""),
+        (FORMAT_1, {}, {"irreversible": True}, {"irreversible": True}, "not know irreversible"),
+        (FORMAT_1, {}, {"approval": True}, {"approval": True}, "update the stacks first"),
+    ],
+)
+def test_a_request_has_only_what_the_stacks_read_or_is_refused(
+    release, usual, asked, sent, refusal
+):
+    service = SimpleNamespace(
+        release=release and look_at(stored(release)["observe"]).release,
+        configuration=SimpleNamespace(deployment=Deployment(**usual)),
+    )
+    found, why = fitted(service, asked)
+    assert (found, bool(why), refusal in why) == (sent, bool(refusal), True)
+
+
+@EACH_RUN
+def test_its_state_machines_end_right_with_todays_functions(release, faults, monkeypatch):
+    """An execution keeps its definition when the stack is updated."""
+    monkeypatch.setattr(machines, "definition", stored(release)["machines"].get)
+    ran = World(read(faults), strict=True).run()
+    assert (ran.ends[f"deploy/{FIRST}"], ran.wrong) == (record.RUNS[faults], ())
+
+
+@EACH_RUN
+def test_todays_functions_read_the_state_of_its_executions(release, faults, monkeypatch):
+    """Each gets the recorded events at the moment when the same deployment calls it first."""
+    events, real, misread = stored(release)["events"][faults], functions.handler, []
+
+    def handler(state):
+        def with_recorded_events(event, context):
+            for old in events.pop(state, ()):
+                try:
+                    real(state)(old, context)
+                except (QuorumshiftError, ClientError):
+                    pass  # it has read the event, and the world is not the recorded one
+                except Exception as error:  # noqa: BLE001 # the simulation would hide it
+                    misread.append(f"{state}: {error!r}")
+            return real(state)(event, context)
+
+        return with_recorded_events
+
+    monkeypatch.setattr(functions, "handler", handler)
+    World(read(faults), strict=True).run()
+    assert (misread, list(events)) == ([], [])
