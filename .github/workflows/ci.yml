@@ -51,6 +51,7 @@ jobs:
           cd ..
           python -m venv installed
           PATH="$PWD/installed/bin:$PWD/installed/Scripts:$PATH"
+          python -m pip install --upgrade pip # an older one refuses a file URL without a host
           pip install "quorumshift[rehearsal] @ git+$url"
           mkdir orders && cd orders
           quorumshift --help

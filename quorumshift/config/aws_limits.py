@@ -13,6 +13,8 @@ from quorumshift.settings import Settings
 _IN_ECR = re.compile(r"\d{12}\.dkr[.-]ecr[^/]*\.(?:amazonaws\.com(?:\.cn)?|on\.aws)(?:/|$)(.*)")
 _TASK_DEFINITION_BYTES = 64 * 1024
 """Amazon ECS service quotas, "Task definition size"."""
+_MOST_SECRETS = 450
+"""Each is a resource, and a stack takes 500."""
 _FUNCTION_VARIABLES_BYTES = 4096
 """Lambda quotas, "Function environment variables"."""
 
@@ -30,6 +32,8 @@ def check_aws_limits(configuration: Configuration, origin: Origin) -> None:
             'must not begin with "internal-": it names the load balancer too, and AWS reserves '
             "that beginning; choose another name, and keep the ECS service's with names.service",
         )
+    if len(configuration.service.health_path) > 1024:  # Elastic Load Balancing's limit
+        origin.refuse("service.health_path", "may have 1,024 characters")
     if not configuration.adopt.service:
         _check_task_definition(configuration, origin)
 
@@ -91,6 +95,8 @@ def _check_task_definition(configuration: Configuration, origin: Origin) -> None
             f"is too long: variables and commands have {size:,} bytes, and a task definition may "
             f"have {_TASK_DEFINITION_BYTES:,}; put long texts into the image or a secret",
         )
+    if (count := len(service.secrets)) > _MOST_SECRETS:
+        origin.refuse("service.secrets", f"may have {_MOST_SECRETS} entries, not {count:,}")
     owners: dict[str, str] = {}
     for variable, secret in service.secrets.items():
         if (other := owners.setdefault(secret, variable)) != variable:

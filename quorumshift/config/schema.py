@@ -21,6 +21,7 @@ from quorumshift.config.spelling import cleaned, is_verbatim
 from quorumshift.domain.description.keys import KeyRule
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.domain.shown import one_line
+from quorumshift.files import MOST_LEVELS
 
 T = TypeVar("T")
 
@@ -52,12 +53,13 @@ class Origin:
         given = {dotted, dotted.partition("[")[0]}
         if any(each in given or each.startswith(f"{dotted}.") for each in self.overridden):
             raise InvalidConfiguration(f"{dotted}, given as an option, {problem}")
-        raise InvalidConfiguration(f"{self.place(dotted)}: {dotted} {problem}")
+        name = dotted if len(dotted) <= 200 else dotted[:197] + "..."
+        raise InvalidConfiguration(f"{self.place(dotted)}: {name} {problem}")
 
     def place(self, dotted: str) -> str:
         """``file:line`` of a key, or of its table if the key is missing, or only the file."""
         lines = dict(_positions(self.text))
-        wanted = dotted.split(".")
+        wanted = dotted.split(".")[:MOST_LEVELS]
         while wanted:
             if line := lines.get(".".join(wanted)):
                 return f"{self.path}:{line}"

@@ -22,7 +22,7 @@ _UNSAFE = re.compile(
     "\u2028\u2029"  # ends of a line and of a paragraph
     "\ud800-\udfff]"  # half a pair
 )
-_BREAKS = re.compile(r"\s*[\n\r\x0b\x0c\x85\u2028\u2029]\s*")
+_BREAKS = re.compile(r"(?<!\s)\s*[\n\r\x0b\x0c\x85\u2028\u2029]\s*")
 _COMMAND = re.compile(r"^(\s*)::")
 _MEANT_BY_MARKDOWN = re.compile(r"[\\`*\[\]|]")
 

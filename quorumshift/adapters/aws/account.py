@@ -86,6 +86,11 @@ def readable_errors(names: Names) -> Iterator[None]:
             "no AWS credentials were found; give --profile, or set AWS_PROFILE or the variables "
             "that `quorumshift rehearse --keep` prints"
         ) from error
+    except botocore.exceptions.ConfigParseError as error:
+        raise ObservationFailed(
+            f"{one_line(error)}. AWS's libraries take no byte-order mark and no UTF-16: save it as "
+            "plain UTF-8, with each profile and key once"
+        ) from error
     except botocore.exceptions.NoRegionError as error:
         raise ObservationFailed("no AWS region is set; give --region, or set AWS_REGION") from error
     except botocore.exceptions.LoginError as error:

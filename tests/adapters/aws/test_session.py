@@ -56,3 +56,10 @@ def test_a_login_that_is_gone_names_the_command(profile):
     profile.unlink()
     with pytest.raises(ObservationFailed, match="run `aws login` again"):
         Account(NAMES, None, "p").client("sts")
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_profile_that_windows_saved_is_explained(tmp_path, encoding):
+    (tmp_path / "config").write_text("[profile p]\nregion = sa-east-1\n", encoding)
+    with pytest.raises(ObservationFailed, match="byte-order mark"):
+        Account(NAMES, None, "p").client("ecs")
