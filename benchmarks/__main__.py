@@ -34,7 +34,7 @@ from benchmarks.handover.arms import Arm
 from benchmarks.page import ROOT, Section, section, spread
 from benchmarks.peers.measure import beside_the_peers
 from benchmarks.peers.tools import ACTION_FROM
-from benchmarks.rehearsals import Run, rehearse
+from benchmarks.rehearsals import RATE, Run, rehearse
 from quorumshift.domain.data import from_json
 from quorumshift_rehearsal.result import Outcome, Result
 from quorumshift_rehearsal.views.side_by_side import as_text
@@ -190,7 +190,7 @@ def handovers(options: argparse.Namespace) -> Section:
 def baseline(_options: argparse.Namespace) -> Section:
     """CodeDeploy's deployment alone beside the product's, as the command prints it."""
     command = [str(Path(sys.executable).parent / "quorumshift"), "rehearse", "--baseline"]
-    command += ["--output", "json"]
+    command += ["--rate", str(RATE), "--output", "json"]
     run = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True)
     both = {name: from_json(Result, arm) for name, arm in json.loads(run.stdout).items()}
     shown = "\n".join(line for line in as_text(both).splitlines() if not line.startswith("logs"))

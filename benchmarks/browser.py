@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from benchmarks.page import Section, section, spread
+from benchmarks.rehearsals import RATE
 from quorumshift.report.web.page import as_html
 from tests.browser import CHROMIUM, MISSING, chromium
 from tests.report.web.histories import long_story
@@ -97,7 +98,7 @@ def _rehearsal(browser: Browser) -> tuple[list[float], dict[str, Any]]:
     command = [str(Path(sys.executable).parent / "quorumshift"), "rehearse"]
     page = browser.new_page()
     with subprocess.Popen(
-        [*command, "--service", "etcd", "--web", "--output", "json"],
+        [*command, "--service", "etcd", "--rate", str(RATE), "--web", "--output", "json"],
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,

@@ -12,6 +12,9 @@ from typing import Any
 
 from benchmarks.memory import Peak
 
+RATE = 200
+"""Requests a second, on every machine."""
+
 
 @dataclass(frozen=True, slots=True)
 class Run:
@@ -25,6 +28,7 @@ class Run:
 def rehearse(*arguments: str) -> Run:
     """Run ``quorumshift rehearse`` once. Raises ``RuntimeError`` with what it said if it broke."""
     command = [str(Path(sys.executable).parent / "quorumshift"), "rehearse", "--output", "json"]
+    command += ["--rate", str(RATE)]  # unless the arguments have one
     began = time.monotonic()
     with subprocess.Popen(
         [*command, *arguments], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True

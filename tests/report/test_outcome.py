@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 
-from quorumshift.report.folding import WIDTH
 from quorumshift_rehearsal.players import PlayersResult, Presence
 from quorumshift_rehearsal.result import (
     Duration,
@@ -64,16 +63,34 @@ PLAYERS = PlayersResult(
 
 def test_the_page_is_no_wider_than_it_says_and_tells_everything() -> None:
     page = as_text(RESULT)
-    assert max(len(line) for line in page.splitlines()) <= WIDTH
+    assert max(len(line) for line in page.splitlines()) <= 80
     for said in ("Rolled back", "slow-green", "3,258 sent, 0 failed", "1 change;", "0.25 s"):
         assert said in page
-    assert "  AfterAllowTestTraffic  proceed" in page
+    assert "hooks     1 passed" in page
     assert "asked by  schedule" in page
+
+
+def test_states_and_reasons_are_for_debugging_and_the_verdict_is_last() -> None:
+    plain, whole = as_text(RESULT), as_text(RESULT, debug=True)
+    for detail in ("Receive → ValidateRequest", "10 requests were answered"):
+        assert (detail in plain, detail in whole) == (False, True)
+    assert whole.endswith(plain)
+    assert plain.endswith("\noutcome   Rolled back")
+    lossy = replace(RESULT, outcome=Outcome.DEPLOYED, losses=("stale reads: 2",))
+    assert as_text(lossy).endswith("stale reads: 2\noutcome   Deployed, with LOSSES")
+
+
+def test_lesser_rows_give_way_to_a_long_cause() -> None:
+    crowded = replace(RESULT, players=PlayersFound.of(PLAYERS), cause="it went wrong " * 60)
+    page = as_text(crowded)
+    assert len(page.splitlines()) < 24 < len(as_text(crowded, debug=True).splitlines())
+    assert " ".join(page.split()).count("it went wrong") == 60
 
 
 def test_an_end_without_a_fault_names_a_machine_that_was_too_busy() -> None:
     busy = replace(RESULT, fault=None, busy_percent=97)
     assert "machine   its processors were 97 % busy" in as_text(busy)
+    assert "--rate 10" in " ".join(as_text(replace(busy, rate=40)).split())
     assert "--players" not in as_text(busy)
     assert "--players 30" in as_text(replace(busy, players=PlayersFound.of(PLAYERS)))
     for other in ({"fault": "slow-green"}, {"busy_percent": 40}, {"outcome": Outcome.DEPLOYED}):
@@ -113,7 +130,7 @@ def test_a_service_without_players_says_nothing_of_them() -> None:
 def test_players_stand_on_the_page_and_in_json() -> None:
     result = replace(RESULT, players=PlayersFound.of(PLAYERS))
     page = as_text(result)
-    assert max(len(line) for line in page.splitlines()) <= WIDTH
+    assert max(len(line) for line in page.splitlines()) <= 80
     said = " ".join(page.split())
     for part in (
         "players 299 connected; 280 changed over when their node told them, 12 because their",

@@ -47,8 +47,10 @@ BAD = replace(
 BOTH = {"baseline": BAD, "quorumshift": GOOD}
 
 PAGE = """\
+logs of baseline: /tmp/quorumshift-rehearsal-a
+logs of quorumshift: /tmp/quorumshift-rehearsal-b
+
                           baseline                quorumshift
-outcome                   Deployed                Deployed
 serves                    version 2               version 2
 requests sent             5,844                   7,488
 requests failed           2,344                   0
@@ -60,11 +62,8 @@ acknowledged, unreadable  1,752                   0
 longest stall of a write  10,980 ms               39 ms
 without a quorum          24.4 s, to the end      0.0 s
 without a leader          24.4 s                  0.0 s
-
-baseline: no quorum answers; nothing can be read or written any more
-
-logs of baseline: /tmp/quorumshift-rehearsal-a
-logs of quorumshift: /tmp/quorumshift-rehearsal-b"""
+outcome                   Deployed                Deployed
+baseline: no quorum answers; nothing can be read or written any more"""
 
 
 def test_the_page() -> None:
@@ -77,7 +76,7 @@ def test_players_get_rows_of_their_own() -> None:
     page = as_text(
         {"baseline": replace(BAD, players=angry), "quorumshift": replace(GOOD, players=happy)}
     )
-    at = PAGE.index("\n\nbaseline:")
+    at = PAGE.index("\noutcome")
     rows = """
 players connected         112                     300
 connections broken        1,902                   0

@@ -366,3 +366,24 @@ def test_a_machine_without_time_makes_no_alarm_ring(world: World, metric: str) -
         put(bucket, 9.0, late=BUSY_SECONDS / 4)
     engine.evaluate(first + 12)
     assert rang()
+
+
+def test_data_from_before_the_release_never_count(world: World) -> None:
+    """The stage's own engine looks at none of these minutes."""
+    alarm, engine, length = Watched(world, EvaluationPeriods=1), AlarmEngine(world), period(world)
+    of = [{"Name": "Of", "Value": alarm.name}]
+    told: list[str] = []
+    engine._set = lambda one, state, *_: told.append(state) if one.name == alarm.name else None
+
+    def fires(at: float) -> bool:
+        datum = {"MetricName": "Slowness", "Dimensions": of, "Timestamp": at, "Value": 9.0}
+        alarm.cloudwatch.put_metric_data(Namespace="Test", MetricData=[datum])
+        engine.evaluate(int(at // length))
+        return ALARM in told
+
+    engine.hold()
+    assert not fires(time.time() // 1 + 3600)
+    engine.release()
+    assert not fires(time.time() // 1 - 30)
+    assert fires(time.time() // 1 + 7200)
+    alarm.close()

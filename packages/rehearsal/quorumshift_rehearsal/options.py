@@ -47,7 +47,8 @@ _AUTHORITY = "SNAKETRON_DB_CA"
 @dataclass(frozen=True, slots=True)
 class Options:
     """What the command line asked for, checked. ``writes``: percent of the requests.
-    ``functions``: name and code of the team's own. ``command``: their own program."""
+    ``functions``: name and code of the team's own. ``command``: their own program.
+    ``free_processors``: from which ``rate`` was chosen; ``None``: it was given."""
 
     nodes: int
     rate: int
@@ -64,6 +65,7 @@ class Options:
     uncertain: tuple[tuple[str, str | bool], ...] = ()
     functions: tuple[tuple[str, Path], ...] = ()
     command: tuple[str, ...] = ()
+    free_processors: float | None = None
 
     @property
     def program(self) -> Program:

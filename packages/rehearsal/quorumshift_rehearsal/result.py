@@ -13,6 +13,9 @@ if TYPE_CHECKING:  # the command line reads results without anything that makes 
     from quorumshift_rehearsal.observer import ObserverResult
     from quorumshift_rehearsal.players import PlayersResult
 
+INITIATOR = "rehearsal"
+"""Who asks for a deployment that the rehearsal starts."""
+
 
 class Outcome(StrEnum):
     """How the deployment ended. ``SETTLED``: nothing was deployed, and the end was the expected
@@ -204,7 +207,7 @@ class Result:
     command, ``writes``, ``quorum`` and ``leader`` may have ``measured`` false: their numbers then
     say nothing. ``grpc``: ``None`` unless the launcher ran, and a quorum answers in the end.
     ``overwrites``: ``None`` without writes. ``losses``: what was lost and should not have been, a
-    sentence each."""
+    sentence each. ``rate``: the requests a second that were offered."""
 
     outcome: Outcome
     cause: str
@@ -233,6 +236,7 @@ class Result:
     grpc: GrpcClient | None = None
     overwrites: Overwrites | None = None
     losses: tuple[str, ...] = ()
+    rate: int = 0
 
 
 def losses(result: Result) -> tuple[str, ...]:

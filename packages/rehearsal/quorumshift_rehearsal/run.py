@@ -192,12 +192,9 @@ class Rehearsal:
         balancer = BalancerEngine(world)
         test_port = self.configuration.load_balancer.test_listener_port
         balancer.delays.seconds[test_port] = LISTENER_SECONDS
-        engines: list[Engine] = [
-            balancer,
-            self.ecs,
-            CodeDeployEngine(world),
-            AlarmEngine(world),
-        ]
+        alarms = AlarmEngine(world)
+        alarms.hold()  # the first tasks start in real seconds, and each is one of AWS's minutes
+        engines: list[Engine] = [balancer, self.ecs, CodeDeployEngine(world), alarms]
         aws = EmbeddedAws(world, engines)
         # Nothing deploys beside what is rehearsed, unless it is to. The keeper's schedule runs.
         aws.schedules.hold(self.configuration.names.canary)
@@ -224,8 +221,7 @@ class Rehearsal:
             world.drops_events.set()
             self._wait_until(aws.lambdas.is_idle, "the end of the bootstrap")
         self._calls_before = aws.calls.count()
-        # Before the fault, as what that brings about may make an alarm ring, and for good.
-        self._wait_until(self._quiet, "the alarms to be quiet")
+        alarms.release()
         described = functools.partial(options.described, world.directory)
         self.deeds = Deeds(world, self.configuration, self.ecs, self.observer, aws, described)
         if options.fault is not None:
@@ -241,6 +237,9 @@ class Rehearsal:
         url = f"http://{world.block.balancer}:{self.configuration.load_balancer.listener_port}"
         mix = f"GET {service.trial}" if protocol == GET else f"{options.writes} % of them writes"
         say("stage", f"load: {options.rate} requests/s to {url}, {mix}")
+        if options.free_processors is not None:
+            fits = f"{options.nodes} nodes on {options.free_processors:.1f} free processors"
+            say("stage", f"that load suits {fits}; --rate sets another")
         first = next(iter(read_instances(instances).values()))
         how = {"protocol": protocol, "path": service.trial, "instances": instances, "first": first}
         how["overwrites"] = "no" if protocol == GET else "yes"
@@ -289,7 +288,7 @@ class Rehearsal:
         return any(each is not None and each.active for each in made)
 
     def _quiet(self) -> bool:
-        """No alarm rings: one that rang while the first tasks started would stop a deployment."""
+        """No alarm is in ALARM: one that fired when the load began would stop a deployment."""
         alarms = self.world.client("cloudwatch").describe_alarms(StateValue="ALARM")
         return not alarms["MetricAlarms"]
 
@@ -378,6 +377,7 @@ class Rehearsal:
             etcd_version=program.etcd_version,
             grpc=grpc,
             overwrites=load.overwrites,
+            rate=self.options.rate,
         )
         return result if self.options.loses_quorum else replace(result, losses=losses(result))
 

@@ -137,7 +137,7 @@ def _run_one(options: argparse.Namespace) -> int:
     fault = options.fault
     if scenario := options.between:
         what = Options(
-            **scale_of(options, speed=scenario.speed) | {"nodes": scenario.tasks},
+            **scale_of(options, scenario.tasks, scenario.speed) | {"nodes": scenario.tasks},
             fault=None,
             way=without_deployment(scenario),
         )
@@ -151,7 +151,7 @@ def _run_one(options: argparse.Namespace) -> int:
     with Rehearsal(what) as rehearsal, live_view(rehearsal, sys.stderr, options.web) as view:
         result = rehearsal.run()
         view.close()
-        _print(result, options.output)
+        _print(result, options)
         if options.keep:
             print(page(rehearsal.how_to_reach()), file=sys.stderr, flush=True)
             with contextlib.closing(Kept(rehearsal, sys.stderr)):
@@ -159,7 +159,7 @@ def _run_one(options: argparse.Namespace) -> int:
         return exit_code(result)
 
 
-def _print(result: Result, form: str) -> None:
+def _print(result: Result, options: argparse.Namespace) -> None:
     from quorumshift_rehearsal.views.outcome import as_json, as_text
 
-    put_out(as_json(result) if form == "json" else as_text(result))
+    put_out(as_json(result) if options.output == "json" else as_text(result, debug=options.debug))

@@ -12,6 +12,7 @@ INSUFFICIENT_DATA.
 from __future__ import annotations
 
 import json
+import math
 import threading
 import time
 from collections.abc import Sequence
@@ -59,6 +60,8 @@ class AlarmEngine:
         self._store = MetricStore(world)
         self._told: set[str] = set()
         self._busy_told = -_TELL_BUSY_EVERY
+        self._first: float = 0
+        """The first scaled minute whose data count."""
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, name="alarms", daemon=True)
 
@@ -79,6 +82,14 @@ class AlarmEngine:
         self._stopping.set()
         if self._thread.is_alive():
             self._thread.join(3)
+
+    def hold(self) -> None:
+        """Let the alarms see no data of the time until :meth:`release`, not even afterwards."""
+        self._first = math.inf
+
+    def release(self) -> None:
+        """Let data count again, from the next scaled minute on."""
+        self._first = time.time() // period(self.world) + 1
 
     def evaluate(self, bucket: int) -> None:
         """Judge every alarm by the data up to and with the scaled minute ``bucket``."""
@@ -132,8 +143,9 @@ class AlarmEngine:
         return result(question.expression, values)
 
     def _value(self, measure: Measure, minutes: range) -> float | None:
+        counted = (minute for minute in minutes if minute >= self._first)
         statistic = self._store.statistic(
-            measure.namespace, measure.metric, measure.dimensions, minutes
+            measure.namespace, measure.metric, measure.dimensions, counted
         )
         return value(statistic, measure.statistic) if statistic is not None else None
 

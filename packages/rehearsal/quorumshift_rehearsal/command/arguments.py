@@ -13,6 +13,7 @@ from quorumshift.cli.service import default_configuration
 from quorumshift.domain.description.choices import CODEDEPLOY, ENGINES
 from quorumshift_rehearsal.between.scenarios import Scenario, parse_scenario
 from quorumshift_rehearsal.faults.table import Fault, parse_fault
+from quorumshift_rehearsal.processors import LEAST_RATE, carried_rate, free_processors
 from quorumshift_rehearsal.samples import CONTRACTS, SAMPLES, SNAKETRON, Contract
 from quorumshift_rehearsal.service.node import EXTENDED
 
@@ -38,7 +39,8 @@ def add_scale_to(verb: Any) -> None:
         "--rate",
         type=rate,
         metavar="N",
-        help=f"requests a second, {RATE[0]} to {RATE[1]} (default {SNAKETRON.rate})",
+        help=f"requests a second, {RATE[0]} to {RATE[1]} (default: what the free processors carry "
+        f"with so many nodes, {LEAST_RATE} to {SNAKETRON.rate})",
     )
     verb.add_argument(
         "--writes",
@@ -224,9 +226,12 @@ def scale_of(
     """What :func:`add_scale_to` added, as arguments of ``Options``. ``nodes``, ``speed``: unless
     the command says otherwise."""
     sample = SAMPLES.get(options.service, SNAKETRON)
+    nodes = options.nodes or max(nodes, sample.nodes)
+    free = None if options.rate else free_processors()
     return {
-        "nodes": options.nodes or max(nodes, sample.nodes),
-        "rate": options.rate or sample.rate,
+        "nodes": nodes,
+        "rate": options.rate if free is None else carried_rate(sample.rate, nodes, free),
+        "free_processors": free,
         "writes": options.writes,
         "speed": options.speed or min(speed, sample.speed),
         "configuration": configuration_of(options),

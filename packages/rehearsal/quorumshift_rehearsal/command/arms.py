@@ -39,6 +39,7 @@ def compare(options: argparse.Namespace) -> int:
 
     results: dict[str, Result] = {}
     code = 0
+    options.rate = arguments.scale_of(options)["rate"]  # the same load for both
     for number, way in enumerate(WAYS.values(), 1):
         what = f"{number} of {len(WAYS)}: {way.name}: {way.about}"
         print(one_line(what), file=sys.stderr, flush=True)

@@ -14,7 +14,7 @@ from quorumshift.domain.messages.ending import Ending, ending
 from quorumshift.domain.messages.findings import checks
 from quorumshift.names import Names
 from quorumshift.states import STATES, StateType
-from quorumshift_rehearsal.result import Hook, Outcome
+from quorumshift_rehearsal.result import INITIATOR, Hook, Outcome
 
 _OUTCOMES = {
     Ending.DEPLOYED: Outcome.DEPLOYED,
@@ -22,7 +22,6 @@ _OUTCOMES = {
     Ending.REFUSED: Outcome.FAILED,
     Ending.FAILED: Outcome.FAILED,
 }
-INITIATOR = "rehearsal"
 RUNNING = "RUNNING"
 
 

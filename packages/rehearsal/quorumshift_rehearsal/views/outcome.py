@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from quorumshift.domain import shown
 from quorumshift.domain.data import to_json
-from quorumshift.report.folding import folded
+from quorumshift.report.folding import folded, width
 from quorumshift_rehearsal.counting.failures import Overwrites
 from quorumshift_rehearsal.result import (
+    INITIATOR,
     Between,
     GrpcClient,
+    Hook,
     Leader,
     Outcome,
     PlayersFound,
@@ -24,6 +28,10 @@ KINDLY = {
     Outcome.SETTLED: "Settled",
 }
 """How an outcome reads."""
+COLUMNS, LINES = 80, 23
+"""A standard terminal, without the line of the next prompt."""
+_DISPENSABLE = ("hooks", "took", "leader", "hot keys", "etcdctl", "players", "asked by")
+"""The rows that give way to a long cause, in this order. Losses have their own row."""
 _TOO_BUSY_PERCENT = 80
 _NOT_OBSERVED = "not measured: the observer asks only etcd, and GET /raft/status"
 
@@ -33,21 +41,35 @@ def as_json(result: Result) -> str:
     return shown.as_json(to_json(result))
 
 
-def as_text(result: Result) -> str:
-    """The result as a page of text, 100 columns wide."""
+def as_text(result: Result, *, debug: bool = False) -> str:
+    """The result as text that ends with the verdict, and fits a terminal of 80 by 24 unless its
+    cause is very long. ``debug``: with every row, each hook's reason, and the states."""
+    rows = {
+        name: folded(f"{name:<10}", text, min(width(), COLUMNS))
+        for name, text in _rows(result)
+        if text
+    }
+    for name in () if debug else _DISPENSABLE:
+        if sum(map(len, rows.values())) > LINES:
+            rows.pop(name, None)
+    lines = [line for row in rows.values() for line in row]
+    return "\n".join([*_details(result), *lines] if debug else lines)
+
+
+def _rows(result: Result) -> list[tuple[str, str]]:
     requests, quorum = result.requests, result.quorum
-    rows = [
-        ("outcome", KINDLY[result.outcome]),
-        ("LOST", "; ".join(result.losses)),
-        ("cause", result.cause),
-        ("machine", _too_busy(result)),
+    rate = f" ({result.rate}/s)" if result.rate else ""
+    return [
         ("ran", result.program),
-        ("asked by", result.initiator),
-        ("serves", f"version {result.version_served}"),
+        ("asked by", result.initiator if result.initiator != INITIATOR else ""),
+        ("took", f"{result.duration.seconds:.1f} s, and {result.api_calls:,} calls of AWS"),
+        ("logs", result.logs),
+        ("report", result.report),
+        ("hooks", _hooks(result.hooks)),
         (
             "requests",
-            f"{requests.total:,} sent, {requests.failed:,} failed; "
-            f"median {requests.p50_ms:.1f} ms, 99th percentile {requests.p99_ms:.1f} ms",
+            f"{requests.total:,} sent{rate}, {requests.failed:,} failed; "
+            f"median {requests.p50_ms:.1f} ms, 99 % in {requests.p99_ms:.1f} ms",
         ),
         ("writes", _writes(result.writes)),
         ("hot keys", _overwrites(result.overwrites) if result.overwrites else ""),
@@ -55,23 +77,28 @@ def as_text(result: Result) -> str:
         ("players", players(result.players) if result.players else ""),
         ("quorum", f"{without_quorum(quorum)} without it" if quorum.measured else _NOT_OBSERVED),
         ("leader", _leader(result.leader)),
-        ("AWS calls", f"{result.api_calls:,} by the deployment's functions"),
-        ("took", f"{result.duration.seconds:.1f} s"),
-        ("logs", result.logs),
-        ("report", f"{result.report} (open it in a browser)" if result.report else ""),
+        *(_between(result.between) if result.between else ()),
+        ("fault", result.fault or ""),
+        ("serves", f"version {result.version_served}"),
+        ("machine", _too_busy(result)),
+        ("cause", result.cause),
+        ("LOST", "; ".join(result.losses)),
+        ("outcome", KINDLY[result.outcome] + (", with LOSSES" if result.losses else "")),
     ]
-    if result.fault:
-        rows.insert(1, ("fault", result.fault))
-    if result.between:
-        rows[1:1] = _between(result.between)
-    lines = [line for name, text in rows if text for line in folded(f"{name:<10}", text)]
-    if result.hooks:
-        lines += ["", "hooks"]
-        for hook in result.hooks:
-            lines += folded(f"  {hook.name:<23}{hook.verdict:<9}", hook.reason)
+
+
+def _hooks(hooks: Sequence[Hook]) -> str:
+    failed = [f"{hook.name} failed" for hook in hooks if hook.verdict != "proceed"]
+    return "; ".join([f"{len(hooks) - len(failed)} passed", *failed]) if hooks else ""
+
+
+def _details(result: Result) -> list[str]:
+    lines = []
     if result.states:
-        lines += ["", "states", *folded("  ", " → ".join(result.states))]
-    return "\n".join(lines)
+        lines += ["states", *folded("  ", " → ".join(result.states)), ""]
+    for hook in result.hooks:
+        lines += folded(f"{hook.name:<23}{hook.verdict:<9}", hook.reason)
+    return [*lines, ""] if result.hooks else lines
 
 
 def _writes(writes: Writes) -> str:
@@ -112,7 +139,8 @@ def _too_busy(result: Result) -> str:
     ended_well = result.outcome in (Outcome.DEPLOYED, Outcome.SETTLED)
     if ended_well or result.fault or result.busy_percent < _TOO_BUSY_PERCENT:
         return ""
-    less = "--rate 50 --players 30" if result.players else "--rate 50"
+    rate = max(1, result.rate // 4) if result.rate else 50
+    less = f"--rate {rate}{' --players 30' if result.players else ''}"
     return (
         f"its processors were {result.busy_percent} % busy. Healthy nodes may then answer too "
         f"late. If that is the cause, end other work, or try less load, such as {less}"

@@ -8,12 +8,11 @@ from quorumshift.domain import shown
 from quorumshift.domain.data import to_json
 from quorumshift.report.folding import folded
 from quorumshift_rehearsal.result import PlayersFound, Result
-from quorumshift_rehearsal.views.outcome import KINDLY, lost, without_quorum
+from quorumshift_rehearsal.views.outcome import COLUMNS, KINDLY, lost, without_quorum
 
 HEAD = 26
 COLUMN = 24
 ROWS: tuple[tuple[str, Callable[[Result], str]], ...] = (
-    ("outcome", lambda result: KINDLY[result.outcome]),
     ("serves", lambda result: f"version {result.version_served}"),
     ("requests sent", lambda result: f"{result.requests.total:,}"),
     ("requests failed", lambda result: f"{result.requests.failed:,}"),
@@ -44,20 +43,21 @@ def as_json(results: Mapping[str, Result]) -> str:
 
 
 def as_text(results: Mapping[str, Result]) -> str:
-    """A table, a row a figure; it fits 80 columns with two results."""
-    lines = [_row("", results)]
+    """A table, a row a figure, and then the verdict; it fits 80 columns with two results."""
+    lines = []
+    for name, result in results.items():
+        lines += folded(f"{name} ran ", result.program, COLUMNS)
+    lines += [f"logs of {name}: {result.logs}" for name, result in results.items()]
+    lines += ["", _row("", results)]
     lines += [_row(name, [show(result) for result in results.values()]) for name, show in ROWS]
     players = [result.players for result in results.values() if result.players]
     if len(players) == len(results):
         lines += [_row(name, [show(found) for found in players]) for name, show in OF_PLAYERS]
+    lines.append(_row("outcome", [KINDLY[result.outcome] for result in results.values()]))
     for name, result in results.items():
-        said = [f"{name}: {result.cause}"] if result.cause else []
+        lines += folded(f"{name}: ", result.cause, COLUMNS)
         if result.quorum.lost_at_end:
-            said.append(f"{name}: no quorum answers; nothing can be read or written any more")
-        lines += ["", *said] if said else []
-    for name, result in results.items():
-        lines += ["", *folded(f"{name} ran ", result.program, 80)] if result.program else []
-    lines += ["", *(f"logs of {name}: {result.logs}" for name, result in results.items())]
+            lines.append(f"{name}: no quorum answers; nothing can be read or written any more")
     return "\n".join(lines)
 
 
