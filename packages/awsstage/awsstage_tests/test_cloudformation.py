@@ -13,6 +13,7 @@ import botocore.session
 import pytest
 from botocore.exceptions import ClientError
 
+from awsstage.cloudformation import engine
 from awsstage.cloudformation.kinds import MADE, NATIVE, RECORDED
 from awsstage.cloudformation.shapes import parameters
 from awsstage.core.loud import NotStaged
@@ -66,6 +67,36 @@ def refused(create: Create, resources: dict[str, Any]) -> str:
 def test_an_unknown_type_names_its_logical_id(create: Create) -> None:
     said = refused(create, {"Cache": resource("ElastiCache::CacheCluster", Engine="redis")})
     assert "Cache (AWS::ElastiCache::CacheCluster): the stage does not know" in said
+
+
+@pytest.mark.parametrize(
+    ("policy", "objects", "status"),
+    [
+        ("Delete", 1, "ROLLBACK_FAILED"),
+        ("RetainExceptOnCreate", 1, "ROLLBACK_FAILED"),
+        ("Retain", 1, "CREATE_FAILED"),
+        ("Delete", 0, "CREATE_FAILED"),
+    ],
+)
+def test_a_failed_stack_cannot_roll_back_over_a_bucket_with_objects(
+    world: World, monkeypatch: pytest.MonkeyPatch, policy: str, objects: int, status: str
+) -> None:
+    name, client = unique("logs"), world.client("cloudformation")
+
+    def fail(*_: Any) -> None:
+        for key in range(objects):
+            world.client("s3").put_object(Bucket=name, Key=str(key), Body=b"written meanwhile")
+        raise ValueError("it did not stabilize")
+
+    monkeypatch.setattr(engine, "_make", fail)
+    resources = {
+        "Logs": resource("S3::Bucket", BucketName=name) | {"DeletionPolicy": policy},
+        "App": resource("CodeDeploy::Application") | {"DependsOn": "Logs"},
+    }
+    with pytest.raises(ClientError, match="did not stabilize") as caught:
+        client.create_stack(StackName=name, TemplateBody=json.dumps({"Resources": resources}))
+    assert client.describe_stacks(StackName=name)["Stacks"][0]["StackStatus"] == status
+    assert ("failed to delete [Logs]" in str(caught.value)) is (status == "ROLLBACK_FAILED")
 
 
 def test_a_property_that_moto_would_drop(create: Create) -> None:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from botocore.exceptions import ClientError
 
 from awsstage.core.calls import Calls
 from awsstage.core.world import ACCOUNT, REGION, World
@@ -18,6 +19,7 @@ from awsstage.lambdas.engine import LambdaEngine
 from awsstage.server import EmbeddedAws
 from awsstage.testing.made import make_role
 from awsstage.testing.plugin import Functions
+from awsstage.testing.service import until
 from awsstage.testing.waiting import waited_for
 
 SOURCE = """
@@ -374,3 +376,39 @@ def test_after_the_end_nothing_is_started_any_more(
     assert outcome.failed
     assert "has ended" in outcome.payload
     assert list(engine.folder.iterdir()) == []
+
+
+def test_reserved_concurrency_throttles_calls_and_delays_events(
+    world: World, functions: Functions, tmp_path: Path
+) -> None:
+    name = functions(SOURCE, "overlaps", MEETING=str(tmp_path))["overlaps"]
+    client = world.client("lambda")
+    client.put_function_concurrency(FunctionName=name, ReservedConcurrentExecutions=1)
+    for _ in range(2):
+        client.invoke(FunctionName=name, InvocationType="Event")
+    until(lambda: os.listdir(tmp_path))
+    with pytest.raises(ClientError, match="TooManyRequestsException"):
+        invoke(world, name)
+    assert len(os.listdir(tmp_path)) == 1
+    for other in "ab":  # lets the first one end
+        (tmp_path / other).touch()
+    until(lambda: len(os.listdir(tmp_path)) == 4)
+
+
+def test_embedded_metrics_become_metrics(world: World, functions: Functions) -> None:
+    name = functions("def say(event, context): print(event)", "say")["say"]
+    metrics = [{"Namespace": name, "Dimensions": [["Of"]], "Metrics": [{"Name": "Gaps"}]}]
+    now = time.time()
+    line = {"_aws": {"Timestamp": round(now * 1000), "CloudWatchMetrics": metrics}, "Of": "orders"}
+    for more in ({"Gaps": 0}, {"Gaps": [1, 2]}, {"Gaps": "many"}, {}):
+        assert invoke(world, name, json.dumps(line | more)) == (None, None)
+    (point,) = world.client("cloudwatch").get_metric_statistics(
+        Namespace=name,
+        MetricName="Gaps",
+        Dimensions=[{"Name": "Of", "Value": "orders"}],
+        StartTime=now - 60,
+        EndTime=now + 60,
+        Period=120,
+        Statistics=["Sum", "SampleCount"],
+    )["Datapoints"]
+    assert (point["Sum"], point["SampleCount"]) == (3, 3)

@@ -290,7 +290,8 @@ class Rehearsal:
     def _quiet(self) -> bool:
         """No alarm is in ALARM: one that fired when the load began would stop a deployment."""
         alarms = self.world.client("cloudwatch").describe_alarms(StateValue="ALARM")
-        return not alarms["MetricAlarms"]
+        stops_none = self.configuration.names.unguarded  # and a fault may be meant to raise it
+        return all(alarm["AlarmName"] == stops_none for alarm in alarms["MetricAlarms"])
 
     def _healthy(self, nodes: int) -> bool:
         elb = self.world.client("elbv2")

@@ -13,7 +13,7 @@ import json
 from typing import Any
 
 from awsstage.cloudformation import update
-from awsstage.cloudformation.blame import blame
+from awsstage.cloudformation.blame import CreationFailed, blame
 from awsstage.cloudformation.kinds import MADE, NATIVE, RECORDED, Kind
 from awsstage.cloudformation.shapes import parameters
 from awsstage.core.loud import NotStaged
@@ -38,6 +38,7 @@ class CloudFormationEngine:
         for name in RECORDED:
             kinds[name] = type(name.replace("::", ""), (model,), {"kind": None, "type_name": name})
         _patch_creation(parsing)
+        _patch_failure()
         _patch_reading()
         update.install(self.world)
 
@@ -157,6 +158,40 @@ def _patch_creation(parsing: Any) -> None:
     find = replace(parsing, "resource_class_from_type", resource_class_from_type, "resource_type")
     names = "logical_id resource_json resources_map account_id region_name"
     create = replace(parsing, "parse_and_create_resource", parse_and_create_resource, names)
+
+
+def _patch_failure() -> None:
+    """What was made stays, as with ``DisableRollback``. But where CloudFormation's rollback would
+    fail, the stack says so: it cannot delete a bucket that holds objects (its template reference,
+    "AWS::S3::Bucket")."""
+    from moto.cloudformation.models import Stack
+
+    def create_resources(self: Any) -> None:
+        try:
+            create(self)
+        except CreationFailed as error:
+            full = ", ".join(_undeletable(self))
+            self.status = "ROLLBACK_FAILED" if full else "CREATE_FAILED"
+            said = str(error)
+            if full:
+                said += f"; then the rollback failed to delete [{full}]: the bucket is not empty"
+            self._add_stack_event(self.status, resource_status_reason=said)
+            raise CreationFailed(said) from error
+
+    create = replace(Stack, "create_resources", create_resources, "self")
+
+
+def _undeletable(stack: Any) -> list[str]:
+    """The buckets with objects that a rollback deletes. Only ``Retain`` keeps a new resource."""
+    made = stack.resource_map._parsed_resources
+    return [
+        logical_id
+        for logical_id, resource in stack.template_dict["Resources"].items()
+        if resource["Type"] == "AWS::S3::Bucket"
+        and resource.get("DeletionPolicy") != "Retain"
+        and made.get(logical_id) is not None
+        and made[logical_id].keys
+    ]
 
 
 def _check(kind: str, properties: dict[str, Any]) -> None:

@@ -149,7 +149,7 @@ def namespace(client: Any, answer: dict[str, Any], _: Properties) -> None:
 
 def function_concurrency(client: Any, answer: dict[str, Any], properties: Properties) -> None:
     """A part of the account's concurrent executions is reserved with a call of its own."""
-    if reserved := properties.get("ReservedConcurrentExecutions"):
+    if (reserved := properties.get("ReservedConcurrentExecutions")) is not None:
         client.put_function_concurrency(
             FunctionName=answer["FunctionName"], ReservedConcurrentExecutions=reserved
         )

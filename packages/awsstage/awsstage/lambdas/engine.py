@@ -2,7 +2,7 @@
 
 Everything that invokes a function in moto (the API, SNS, EventBridge) ends in
 ``LambdaFunction.invoke``; Step Functions comes through :meth:`LambdaEngine.invoke`. When
-invocations of one function overlap, another environment is started.
+invocations of one function overlap, another environment is started, up to its reserved concurrency.
 """
 
 from __future__ import annotations
@@ -14,9 +14,11 @@ import socket
 import threading
 import time
 import uuid
+from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
+from awsstage.cloudwatch.embedded_metrics import extract_metrics
 from awsstage.core.calls import Calls
 from awsstage.core.patching import replace
 from awsstage.core.world import World
@@ -40,6 +42,7 @@ Around = Callable[[Any, Callable[[], Outcome]], Outcome]
 WAKING_SECONDS = 90.0
 """AWS's seconds from the first call of an inactive function until it runs again."""
 _PENDING = "Lambda.CodeArtifactUserPendingException"
+_THROTTLED = "Lambda.TooManyRequestsException"
 _INITIALIZING = "Lambda is initializing your function. It will be ready to invoke shortly."
 
 
@@ -59,6 +62,7 @@ class LambdaEngine:
         self._idle: dict[str, list[Environment]] = {}
         self._busy: set[Environment] = set()
         self._invoking: set[int] = set()
+        self._concurrent: Counter[str] = Counter()
         self._lock = threading.Lock()
         self._making = threading.Lock()
         self._stopped = False
@@ -176,7 +180,10 @@ class LambdaEngine:
             return b""
         outcome = self.invoke(function, event)
         if outcome.in_lambda:
-            raise _refusal("ServiceException", 500, json.loads(outcome.payload)["errorMessage"])
+            error = json.loads(outcome.payload)
+            if error["errorType"] == _THROTTLED:
+                raise _refusal(_THROTTLED.removeprefix("Lambda."), 429, error["errorMessage"])
+            raise _refusal("ServiceException", 500, error["errorMessage"])
         if outcome.failed:
             response_headers["x-amz-function-error"] = "Unhandled"
         tail = base64.b64encode(outcome.log.encode()[-4096:])
@@ -207,7 +214,18 @@ class LambdaEngine:
             return failed_in_lambda("Lambda.ServiceException", "Lambda is unavailable")
         if self._is_waking(function.function_name):
             return failed_in_lambda(_PENDING, _INITIALIZING)
-        request = request or str(uuid.uuid4())
+        name, reserved = function.function_name, function.reserved_concurrency
+        with self._lock:
+            if reserved is not None and self._concurrent[name] >= int(reserved):
+                return failed_in_lambda(_THROTTLED, "Rate Exceeded.")
+            self._concurrent[name] += 1
+        try:
+            return self._run(function, event, request or str(uuid.uuid4()))
+        finally:
+            with self._lock:
+                self._concurrent[name] -= 1
+
+    def _run(self, function: Any, event: Any, request: str) -> Outcome:
         began = time.monotonic()
         environment, answer = self._acquire(function)
         if answer is None and environment is not None and not self._down.is_set():
@@ -307,4 +325,5 @@ def _report(
     now = int(time.time() * 1000)
     events = [{"timestamp": now, "message": line} for line in lines]
     logs.put_log_events(environment.group, environment.stream, events)
+    extract_metrics(lines)
     return "\n".join(lines)
