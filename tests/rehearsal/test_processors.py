@@ -8,7 +8,9 @@ import pytest
 
 from quorumshift.cli.main import parser
 from quorumshift_rehearsal.command import arguments
+from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.processors import Processors, free_processors
+from quorumshift_rehearsal.samples import SNAKETRON
 
 
 def test_all_but_waiting_counts_and_a_guest_only_once(tmp_path: Path) -> None:
@@ -38,6 +40,17 @@ def test_the_load_suits_the_machine_unless_it_is_given(
 ) -> None:
     monkeypatch.setattr(arguments, "free_processors", lambda: free)
     assert arguments.scale_of(parser().parse_args(["rehearse", *asked.split()]))["rate"] == rate
+
+
+@pytest.mark.parametrize(
+    ("asked", "crowd"), [("", (150, 25)), ("--rate 100", (300, 50)), ("--players 9", (9, 50))]
+)
+def test_players_shrink_with_a_rate_that_was_chosen(
+    monkeypatch: pytest.MonkeyPatch, asked: str, crowd: tuple[int, int]
+) -> None:
+    monkeypatch.setattr(arguments, "free_processors", lambda: 0.75)
+    scale = arguments.scale_of(parser().parse_args(["rehearse", *asked.split()]))
+    assert Options(**scale, fault=None).crowd(SNAKETRON) == crowd
 
 
 def test_a_containers_quota_counts(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -24,6 +24,7 @@ from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT, SCHEDULED, VERSION
 from quorumshift_rehearsal.faults.moments import Moment, Phase
 from quorumshift_rehearsal.faults.table import INTERRUPTS, Deed, Fault
 from quorumshift_rehearsal.greenfield import greenfield, in_the_clear
+from quorumshift_rehearsal.players import PACE
 from quorumshift_rehearsal.programs.choice import Program, choose
 from quorumshift_rehearsal.samples import (
     CONTRACTS,
@@ -196,6 +197,14 @@ class Options:
         copy = folder / file.name
         copy.write_bytes(tomli_w.dumps(tables).encode())
         return copy
+
+    def crowd(self, sample: Sample) -> tuple[int, float]:
+        """How many players, and their commands a second. They are load too: where the rate was
+        lowered for this machine, so are they, unless their number is given."""
+        if self.players is not None:
+            return self.players, PACE
+        share = 1.0 if self.free_processors is None else self.rate / sample.rate
+        return round(sample.players * share), PACE * share
 
     def check(self, sample: Sample) -> None:
         """Raise :class:`CannotStart` for what this sample does not have."""

@@ -251,10 +251,10 @@ class Rehearsal:
             self.etcdctl = Etcdctl(world, lambda: self.ecs.resolve(name), service.port)
             self._exits.callback(self.etcdctl.close)
             self.etcdctl.start()
-        count = self.sample.players if options.players is None else options.players
+        count, pace = options.crowd(self.sample)
         if count and self.configuration.service.websocket_path:
             say("stage", f"{count} players, each with a WebSocket that stays open")
-            self.players = Players(world, url, count)
+            self.players = Players(world, url, count, pace)
             self.players.start()
 
     def _begin_database(self) -> Database:

@@ -112,7 +112,8 @@ def add_scale_to(verb: Any) -> None:
         type=players,
         metavar="N",
         help=f"players who keep a WebSocket open, {PLAYERS[0]} to {PLAYERS[1]:,} (default "
-        f"{SNAKETRON.players} for SnakeTron; other samples have none)",
+        f"{SNAKETRON.players} for SnakeTron, fewer if the default rate is lowered; "
+        "other samples have none)",
     )
 
 
