@@ -13,16 +13,16 @@ inputs:
     description: AWS region
     required: true
   task-definition:
-    description: "What to deploy: current, previous, family:revision, or a revision's ARN"
+    description: "What to deploy: current, previous, family:revision, a revision's ARN, or the path of a JSON file to register"
     default: ""
   image:
-    description: "What to deploy: an image, by tag or digest; everything else comes from the live revision"
+    description: "What to deploy: an image, by tag or digest; everything else comes from task-definition, or from the live revision"
     default: ""
   source:
     description: "What to deploy: a commit that CodeBuild builds first, as owner/name@commit"
     default: ""
   description:
-    description: Why you deploy, for people; at most 200 characters
+    description: Why you deploy, such as a commit message; its first line is kept, up to 200 characters
     default: ""
   deployment-config:
     description: "How traffic moves: the name of a CodeDeploy configuration, or a strategy of ECS; the service's own by default"

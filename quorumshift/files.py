@@ -88,7 +88,12 @@ def read_text(file: Path | str, comment: str = "") -> str:
 
 def read_json(file: Path | str) -> Any:
     """The value in a JSON file. Raises ``BadFile``."""
-    text = _tidied(decode(read_bytes(file), file), _JSON_TEXT, file)
+    return parse_json(decode(read_bytes(file), file), file)
+
+
+def parse_json(text: str, file: Path | str) -> Any:
+    """The same for the text of that file, once its template is filled in."""
+    text = _tidied(text, _JSON_TEXT, file)
 
     def no_number(word: str) -> NoReturn:
         raise BadFile(file, f"not valid JSON: {word} is not a number")

@@ -257,6 +257,7 @@ class Wiring:
             self.service.live,
             self.deployments.ended_well,
             environment(self.settings.dialect, self.settings.raft_waits_with),
+            self.service.digest,
         )
 
     @functools.cached_property

@@ -32,6 +32,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         ignore_alarms=request.ignore_alarms,
         irreversible=is_irreversible(event),
         approve=request.approval,
+        was=event["revision"].get("serves", ""),
     )
     suspended = w.scaling.suspend(started.id)
     return {**to_json(started), "scalingSuspended": suspended}

@@ -6,13 +6,15 @@ from typing import Any
 
 from quorumshift.domain.data import from_json
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.request.request import CURRENT, Request
+from quorumshift.domain.request.request import Request
+from quorumshift.usecases.revisions import Revisions
 from tasks.wiring import answers_ping, wiring
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.revision``: ``{"from", "to", "image", "registered"}``; from and to are ARNs.
+    """→ ``$.revision``: ``{"from", "to", "image", "registered"}``; from and to are ARNs. If they
+    apply, also ``"serves"``, ``"moved"`` and ``"warnings"`` (``usecases/revisions.py``).
 
     Raises ``InvalidRequest`` if the image or the revision does not exist, if ECS could not start
     the image, if its nodes would vote by themselves, or if an irreversible deployment lies between
@@ -20,16 +22,16 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     w = wiring()
     request = from_json(Request, event["request"])
-    image = (event.get("build") or {}).get("image") or request.image
-    live = w.definitions.live()
-    base = live if image else w.definitions.resolve(request.task_definition or CURRENT)
-    if why := w.definitions.why_self_promoting(base):
-        raise InvalidRequest(why)
-    if image:
-        to, registered = w.definitions.with_image(w.images.resolve(image))
-    else:
-        to, registered = base, False
-        if why := w.definitions.why_not_back(to):
-            raise InvalidRequest(why)
-        w.images.check(w.definitions.image(to))
-    return {"from": live, "to": to, "image": w.definitions.image(to), "registered": registered}
+    revisions = Revisions(w.definitions, w.images)
+    choice = revisions.choose(request, (event.get("build") or {}).get("image"))
+    if choice.refusals:
+        raise InvalidRequest(choice.refusals[0])
+    warnings = [*choice.warnings]
+    if (request.image or request.source) and not request.task_definition:
+        warnings += revisions.passed_over(choice.live)
+    to, new = choice.base, False
+    if choice.copy:
+        to, new = w.definitions.with_image(choice.image, choice.base)
+    more = {"serves": choice.serves, "moved": choice.moved, "warnings": warnings}
+    found = {"from": choice.live, "to": to, "image": choice.image, "registered": new}
+    return found | {key: value for key, value in more.items() if value}

@@ -30,6 +30,7 @@ SHIPPED = sorted((SNAKETRON, *ROOT.glob("examples/*/quorumshift.toml")))
 SLACK_SECRET = {"notifications.slack_secret": "snaketron-prod/slack"}
 ADOPTS_EVERYTHING = {f"adopt.{name}": value for name, value in ALL.items()}
 OPEN_TO_GITHUB = {"github.repository": "owner/name", "github.environment": "staging"}
+GITHUB_REGISTERS = {**OPEN_TO_GITHUB, "github.register": True}
 BASE_ON_DEMAND = {"service.on_demand_base": 3}
 WITHOUT_RECONCILE = {"raft.reconcile": False}
 SECURED = {
@@ -147,7 +148,7 @@ def _described() -> list[Described]:
         (SNAKETRON, with_database(**SLACK_SECRET)),
         (SNAKETRON, rehearsed_snaketron()),
         *((ADOPT, changed) for changed in (BASE_ON_DEMAND, BY_ECS)),
-        *((ETCD, changed) for changed in (ADOPTS_EVERYTHING, OPEN_TO_GITHUB)),
+        *((ETCD, changed) for changed in (ADOPTS_EVERYTHING, OPEN_TO_GITHUB, GITHUB_REGISTERS)),
         *((ETCD, changed) for changed in (WITHOUT_RECONCILE, SECURED, BY_ECS, MOVED)),
         (ETCD, {**MOVED, **ADOPTS_EVERYTHING}),
         *((ETCD, {**BY_ECS, **more}) for more in (SCALING, OWN, SLOWLY)),

@@ -25,7 +25,9 @@ _COMMENT = (
     "Start it with {}, which deploys the current revision again, or with a request, such as "
     '{"image": "v2", "description": "why"}. What to deploy, at most one of: image (a tag or a '
     'digest); source ({"repository": "owner/name", "commit": "0a1b2c3"}, which is built first); '
-    "taskDefinition (current, previous, family:revision or an ARN). How: deploymentConfig (the "
+    "taskDefinition (current, previous, family:revision or an ARN; the last two also with image). "
+    "How: asServed (true: the digest that the revision served, even if its tag has moved); "
+    "deploymentConfig (the "
     "CodeDeploy configuration, or the strategy of ECS, that moves the traffic); whenBusy (while "
     "another deployment is under way: fail; skip, which ends quietly; or replace, which stops that "
     "one first); ignoreAlarms (true: no alarm stops it; to go back to a revision that served); "

@@ -52,7 +52,7 @@ jobs:
           source: ${{ github.event_name == 'push' && format('{0}@{1}', github.repository, github.sha) || '' }}
           task-definition: ${{ inputs.task-definition }}
           image: ${{ inputs.image }}
-          description: ${{ inputs.description }}
+          description: ${{ inputs.description || github.event.head_commit.message }}
           deployment-config: ${{ inputs.deployment-config }}
       # The page of the deployment, which anybody who may read the repository can open.
       - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2

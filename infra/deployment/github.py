@@ -6,11 +6,13 @@ An account has only one identity provider for GitHub, so the stack uses it and d
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from aws_cdk import CfnOutput, Duration, Stack
 from aws_cdk import aws_iam as iam
 from constructs import Construct
 
-from infra.permissions.grants import Arns, allow
+from infra.permissions.grants import Arns, Grants, allow
 from infra.permissions.roles import role_of
 from quorumshift.config import Configuration
 from quorumshift.names import Names
@@ -18,22 +20,30 @@ from quorumshift.names import Names
 ISSUER = "token.actions.githubusercontent.com"
 AUDIENCE = "sts.amazonaws.com"
 """The audience of the tokens that aws-actions/configure-aws-credentials requests."""
+_REGISTERS = ("ecs:RegisterTaskDefinition", "ecs:TagResource", "iam:PassRole")
 LONGEST_HOURS = 6
 """The longest time of a GitHub job, so that a job can follow the longest deployment."""
 
 
 class GitHubRole(Construct):
     """A role that may only start executions of ``deploy``, and read them and their handovers. It
-    may not stop a deployment: people do that with their own credentials."""
+    may not stop a deployment: people do that with their own credentials. With ``github.register``
+    it may also register task definitions."""
 
     def __init__(
-        self, scope: Construct, configuration: Configuration, names: Names, arns: Arns
+        self,
+        scope: Construct,
+        configuration: Configuration,
+        names: Names,
+        arns: Arns,
+        task_roles: Iterable[str],
     ) -> None:
         super().__init__(scope, "GitHub")
         github = configuration.github
         provider = Stack.of(self).format_arn(
             service="iam", region="", resource="oidc-provider", resource_name=ISSUER
         )
+        registers = Grants(arns, task_roles).statements(_REGISTERS)
         role = role_of(
             self,
             "Role",
@@ -44,7 +54,7 @@ class GitHubRole(Construct):
                 provider,
                 {"StringEquals": {f"{ISSUER}:aud": AUDIENCE, f"{ISSUER}:sub": github.subject}},
             ),
-            _statements(arns, names),
+            [*_statements(arns, names), *(registers if github.register else ())],
             description=f"GitHub Actions: starts and follows deployments of {names.service}",
             role_name=f"{names.root}-github",
             longest=Duration.hours(LONGEST_HOURS),

@@ -72,7 +72,7 @@ class DeploymentStack(Stack):
         if configuration.build.repository:
             ImageBuild(self, configuration, names, arns)
         if configuration.github.repository:
-            GitHubRole(self, configuration, names, arns)
+            GitHubRole(self, configuration, names, arns, service.task_roles)
         evidence = self._evidence(configuration)
         days = configuration.raft.snapshot_days
         snapshots = SnapshotBucket(self, days).name if days else ""

@@ -45,8 +45,10 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
     ),
     ("deploy", "rollback"): Needs(
         "states:StartExecution codedeploy:GetDeploymentConfig cloudwatch:DescribeAlarms "
-        "ecs:ListTaskDefinitions ecr:DescribeImages",
+        "ecs:ListTaskDefinitions ecr:DescribeImages DescribeRepositories BatchGetImage",
         ("status",),
+        "A task definition from a file also needs `ecs:RegisterTaskDefinition`, `ecs:TagResource`, "
+        "and `iam:PassRole` for its roles.",
     ),
     ("stop",): Needs(
         "states:StopExecution codedeploy:ListDeployments BatchGetDeployments GetDeployment "

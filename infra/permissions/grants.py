@@ -246,6 +246,7 @@ def _resources(arns: Arns) -> dict[str, list[str]]:
         "dynamodb:PutItem": [arns.bootstrap_table()],
         "ecr:BatchGetImage": [arns.repository()],
         "ecr:DescribeImages": [arns.repository()],
+        "ecr:DescribeRepositories": [arns.repository()],
         "ecs:DescribeServiceDeployments": [arns.service(), arns.service_deployments()],
         "ecs:DescribeServices": [arns.service()],
         "ecs:DescribeTasks": [arns.tasks()],

@@ -19,6 +19,7 @@ _LAMBDA = (
 _BUILD = "stops a build that its execution left running"
 _REVISION = "CodeDeploy requires it if CreateDeployment contains the revision"
 _PREVIOUS = "finds the previous revision, for a request that asks for it"
+_DIGEST = "reads the digest that serves, if the live revision names a tag; not recorded yet"
 _SERVES = "measures which revision serves"
 _IN_THE_WAY = "finds out whether another deployment is why the cluster is not healthy"
 _UNWATCHED = "CodeDeploy requires it for a deployment that no alarm may stop"
@@ -117,6 +118,10 @@ OWN: Mapping[str, Mapping[str, str]] = {
     "RegisterTaskDefinition": {
         "codedeploy:BatchGetDeployments": _PREVIOUS,
         "codedeploy:ListDeployments": _PREVIOUS,
+        "ecr:BatchGetImage": _PLATFORMS,
+        "ecr:DescribeRepositories": "finds out whether a revision's tag can move; not recorded yet",
+        "ecs:DescribeTasks": _DIGEST,
+        "ecs:ListTasks": _DIGEST,
         "ecs:TagResource": _REGISTER,
         "iam:PassRole": _REGISTER,
     },

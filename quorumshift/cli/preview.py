@@ -2,48 +2,52 @@
 
 from __future__ import annotations
 
+import re
 import time
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import Any
 
 from quorumshift.cli.cluster import Cluster
 from quorumshift.cli.service import Service
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.handover.prospect import Prospect, look_ahead
 from quorumshift.domain.request.freeze import why_frozen
+from quorumshift.domain.request.images import with_digest
 from quorumshift.domain.request.preview import Preview
 from quorumshift.domain.request.request import CURRENT, REPLACE, Request
 from quorumshift.domain.request.revision_changes import Change, changes
 from quorumshift.domain.rollout.rollout import Alarm
+from quorumshift.usecases.revisions import Choice, Revisions
 
 _LOOKS_BACK = 5
 """Who deploys a version again that was rolled back does it soon. Each execution costs two calls."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Target:
-    after: str | None
-    image: str | None
-    changes: tuple[Change, ...] | None
-    too_old: str = ""
+class DefinitionFile:
+    """A task definition that is registered once the operator has said yes."""
+
+    path: str
+    contents: dict[str, Any]
 
 
-def gather(service: Service, request: Request) -> Preview:
-    """What ``request`` would do now.
+def gather(service: Service, request: Request, file: DefinitionFile | None = None) -> Preview:
+    """What ``request`` would do now. ``file`` gets the digest of its image.
 
     Raises ``InvalidRequest`` when what it names does not exist, and ``ObservationFailed``.
     """
     shifts = service.shifts
-    live = service.definitions.live()
-    target = _target(service, request, live)
+    choice, differ = _of_file(service, request, file) if file else _of_request(service, request)
+    live, after = choice.live, None if choice.copy else choice.base
     active = service.deployments.active()
     replaces = bool(active) and request.when_busy == REPLACE
     refusals, notes = ([], []) if replaces else _running(service, active)
-    eager = service.definitions.why_self_promoting(target.after or live)
-    refusals += filter(None, (target.too_old, eager))
+    refusals += choice.refusals
     refusals += _frozen(service, request)
-    if target.image and target.image != service.definitions.image(live):
-        notes += _rolled_back(service, target.image)
+    if choice.image and choice.image != service.definitions.image(live):
+        notes += _rolled_back(service, choice.image)
     if request.skip_snapshot:
         notes.append("no snapshot is saved before this deployment")
     rings = ringing(service)
@@ -60,39 +64,78 @@ def gather(service: Service, request: Request) -> Preview:
         notes += waits
     return Preview(
         before=live,
-        after=target.after,
-        image=target.image,
-        changes=target.changes,
+        after=after,
+        image=choice.image or None,
+        changes=differ,
         config=request.deployment_config,
         steps=shifts.steps(request.deployment_config),
         termination_minutes=shifts.termination_minutes(),
         handover=handover,
-        irreversible=request.irreversible and target.after != live,
+        irreversible=request.irreversible and (after != live or choice.moved),
         bake_minutes=service.configuration.deployment.bake_minutes,
         approve=request.approval,
         replaces=f"deployment {active}{_whose(service)}" if replaces else "",
         refusals=tuple(refusals),
         notes=tuple(notes),
+        warnings=choice.warnings,
+        account=service.account.id,
+        region=service.account.region,
+        asked=_asked(request, file),
+        as_served=choice.as_served,
     )
 
 
-def _target(service: Service, request: Request, live: str) -> _Target:
+def _asked(request: Request, file: DefinitionFile | None) -> str:
+    if file:
+        return f"{request.what()} in {file.path}" if request.image else file.path
+    return re.sub(r"arn:\S*/", "", request.what())
+
+
+def _of_request(service: Service, request: Request) -> tuple[Choice, tuple[Change, ...] | None]:
     definitions = service.definitions
+    revisions = Revisions(definitions, service.images)
     if request.source is not None:
-        return _Target(None, None, None)
-    if request.image is not None:
-        image = service.images.resolve(request.image)
-        was = definitions.image(live)
-        if image == was and definitions.is_active(live):
-            return _Target(live, image, ())
-        if image == was:
-            return _Target(None, image, (Change("status", "deregistered", "active"),))
-        what = f"{service.configuration.service.container}.image"
-        return _Target(None, image, (Change(what, was, image),))
-    after = definitions.resolve(request.task_definition or CURRENT)
-    differ = changes(definitions.contents(live), definitions.contents(after))
-    service.images.check(definitions.image(after))
-    return _Target(after, definitions.image(after), differ, definitions.why_not_back(after))
+        live = definitions.live()
+        refusals = tuple(filter(None, [definitions.why_self_promoting(live)]))
+        warnings = tuple(revisions.passed_over(live))
+        return Choice(live, live, "", copy=True, refusals=refusals, warnings=warnings), None
+    choice = revisions.choose(request)
+    if request.task_definition in (None, CURRENT):
+        choice = replace(choice, warnings=(*choice.warnings, *revisions.passed_over(choice.live)))
+    before = with_digest(definitions.image(choice.live), choice.serves) if choice.moved else ""
+    image = service.images.resolve(choice.image) if choice.moved else choice.image
+    differ = changes(
+        definitions.contents(choice.live, before), definitions.contents(choice.base, image)
+    )
+    if choice.copy and not differ and not definitions.is_active(choice.live):
+        differ = (Change("status", "deregistered", "active"),)
+    return choice, differ
+
+
+def pin_file(
+    service: Service, file: DefinitionFile, image: str | None
+) -> tuple[str, dict[str, Any]]:
+    """Check the file, and put the digest of ``image``, or of its own image, into it. Returns that
+    image, and the contents without their tags. Raises ``InvalidRequest``."""
+    container = service.definitions.container_of_file(file.contents, file.path)
+    try:
+        if not image:
+            service.images.check(container.get("image", ""))
+    except InvalidRequest as error:
+        raise InvalidRequest(f"{file.path}: {error}. Or add --image") from error
+    container["image"] = service.images.resolve(image or container["image"])
+    return container["image"], {key: one for key, one in file.contents.items() if key != "tags"}
+
+
+def _of_file(
+    service: Service, request: Request, file: DefinitionFile
+) -> tuple[Choice, tuple[Change, ...]]:
+    definitions, images, live = service.definitions, service.images, service.definitions.live()
+    image, contents = pin_file(service, file, request.image)
+    differ = changes(definitions.contents(live), contents)
+    refusals = tuple(filter(None, [definitions.why_file_self_promoting(contents, file.path)]))
+    warnings = tuple(Revisions(definitions, images).movable(contents))
+    return Choice(live, live, image, bool(differ), refusals=refusals, warnings=warnings), differ
 
 
 def _running(service: Service, active: str | None) -> tuple[list[str], list[str]]:

@@ -9,6 +9,7 @@ from quorumshift.cli.service import Service
 from quorumshift.domain.description.deployment import Deployment
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.releases import ALWAYS_KNOWN
+from quorumshift.domain.request.preview import Preview
 from quorumshift.domain.request.request import Request, parse_request
 
 
@@ -36,6 +37,20 @@ def fitted(service: Service, request: dict[str, Any]) -> tuple[dict[str, Any], s
     known = stack.request_keys if stack else ()
     sent = without_defaults(request, service.configuration.deployment, known)
     return sent, stack.refusal(sent) if stack else ""
+
+
+def why_not_copied(service: Service, request: dict[str, Any], preview: Preview) -> str:
+    """Return why the stacks cannot copy the revision that the request names; empty: they can, or
+    need not. They learnt that together with ``asServed``."""
+    if preview.after and "image" not in request:
+        return ""
+    stack = service.release
+    if stack is None or "asServed" in stack.request_keys:
+        return ""
+    return (
+        f"{stack.lacks('how to copy a named revision')}, or register the copy yourself: "
+        "`quorumshift deploy --task-definition FILE.json`"
+    )
 
 
 def without_defaults(

@@ -60,6 +60,7 @@ class DeploymentStarter(Protocol):
         ignore_alarms: bool = False,
         irreversible: bool = False,
         approve: tuple[str, ...] = (),
+        was: str = "",
     ) -> StartedDeployment:
         """Start a deployment, or adopt the one that ``execution`` started after ``since``.
 
@@ -71,6 +72,7 @@ class DeploymentStarter(Protocol):
         ``ignore_alarms``: no alarm stops this deployment.
         ``irreversible``: the revision that serves cannot read what the new one stores.
         ``approve``: where it waits for a person.
+        ``was``: the digest that serves now, if its revision names a tag; a rollback needs it.
 
         Raises ``DeploymentActive`` while another deployment runs, and ``DeploymentRefused``.
         """

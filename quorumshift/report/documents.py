@@ -84,7 +84,7 @@ class Declined(TypedDict):
     """Nothing was started.
 
     ``execution``: there is none.
-    ``ending``: always ``refused``.
+    ``ending``: ``refused``, or ``skipped`` for a dry run that nothing would refuse.
     ``preview``: what would have happened, and what refuses it.
     """
 

@@ -37,6 +37,11 @@ class JobLog:
         self.close()
         self._write(f"::error title={job_data(title, ':,')}::{job_data(text)}")
 
+    def warning(self, title: str, text: str) -> None:
+        """Annotate the run with a warning."""
+        self.close()
+        self._write(f"::warning title={job_data(title, ':,')}::{job_data(text)}")
+
     def notice(self, title: str, text: str) -> None:
         """Annotate the run with a notice."""
         self.close()

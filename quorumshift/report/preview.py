@@ -26,6 +26,8 @@ def as_text(preview: Preview) -> str:
     """What changes, how traffic and votes move, and why it would be refused now."""
     bake = 0 if preview.irreversible else preview.bake_minutes
     rows = [
+        ("account", preview.account and f"{preview.account} in {preview.region}"),
+        ("asked for", preview.asked),
         ("stops", f"{preview.replaces}: {_FIRST}" if preview.replaces else ""),
         ("from", short(preview.before)),
         ("to", short(preview.after) or "a new revision"),
@@ -37,6 +39,7 @@ def as_text(preview: Preview) -> str:
         ("votes", preview.handover),
         ("CAUTION", _NO_WAY_BACK if preview.irreversible else ""),
         ("CAUTION", risk_of_baking(bake) if bake else ""),
+        *(("CAUTION", text) for text in preview.warnings),
         *(("note", text) for text in preview.notes),
         *(("REFUSED", text) for text in preview.refusals),
     ]

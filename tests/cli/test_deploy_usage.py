@@ -8,6 +8,7 @@ import pytest
 
 from quorumshift.cli.main import main
 from quorumshift.cli.verbs.deploy import LONGEST_NAME, default_name
+from quorumshift.domain.request.request import first_line
 
 
 def run(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str]:
@@ -28,7 +29,9 @@ def run(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str]:
         (("rollback", "--to", "app:3"), "no terminal to ask you on; add --yes"),
         (("deploy", "--yes", "--execution-name", "a b"), "--execution-name 'a b'"),
         (("deploy", "--yes", "--execution-name=-a"), "do not begin with '-'"),
-        (("deploy", "--yes", "--image", "x", "--task-definition", "y"), "not allowed with"),
+        (("deploy", "--yes", "--source", "x", "--task-definition", "y"), "not allowed with"),
+        (("rollback", "--now", "--deployment-config", "x"), "not allowed with"),
+        (("deploy", "--timeout", "soon"), "'soon' is no time"),
         (("deploy", "--yes", "--config", "/nowhere/q.toml"), "/nowhere/q.toml"),
         (("history", "--limit", "0"), "not a number from 1 to"),
     ],
@@ -49,7 +52,9 @@ def test_bad_usage_gets_one_line_and_exit_code_2(
         (("--source", "owner/name@main"), "source.commit"),
         (("--task-definition", "newest"), "taskDefinition: 'newest'"),
         (("--deployment-config", "a b"), "deploymentConfig"),
-        (("--description", "x" * 300), "description: 300 characters"),
+        (("--image", ""), "image: is empty; name what to deploy"),
+        (("--image", "x", "--task-definition", "previous"), "only one of them"),
+        (("--task-definition", "none.json"), "none.json: there is no such file"),
     ],
 )
 def test_a_bad_request_gets_one_line_and_exit_code_2(
@@ -58,6 +63,14 @@ def test_a_bad_request_gets_one_line_and_exit_code_2(
     code, said = run(capsys, "deploy", "--yes", *arguments)
     assert code == 2
     assert says in said
+
+
+@pytest.mark.parametrize(
+    ("message", "line"),
+    [("\nFix\tit\r\n\r\nWhy.", "Fix it"), ("x" * 300, "x" * 199 + "…"), ("", "")],
+)
+def test_a_commit_message_becomes_one_line(message, line):
+    assert first_line(message) == line
 
 
 def test_a_name_is_made_from_time_and_initiator() -> None:

@@ -8,8 +8,10 @@ from unittest.mock import Mock
 import pytest
 
 from quorumshift.cli import preview
+from quorumshift.cli.requests import why_not_copied
 from quorumshift.config import Deployment
-from quorumshift.domain.request.request import Request
+from quorumshift.domain.releases import VERSION, StackRelease, unnumbered
+from quorumshift.domain.request.request import KEYS, Request
 from tasks.wiring import wiring
 from tests.tasks.aws import DEFINITION, MemoryAws
 from tests.tasks.conftest import in_memory
@@ -33,3 +35,12 @@ def test_the_image_that_serves_gets_a_new_revision_only_if_its_own_was_deregiste
     shown = preview.gather(service, Request("config", image="v2"))
     assert shown.after == after
     assert bool(shown.changes) is (after is None)
+
+
+@pytest.mark.parametrize(
+    ("answer", "after", "refused"), [({}, None, True), ({}, "app:1", False), (None, None, False)]
+)
+def test_only_stacks_that_copy_revisions_are_asked_for_a_copy(answer, after, refused):
+    stack = StackRelease(VERSION, KEYS) if answer is None else unnumbered(answer)
+    why = why_not_copied(Mock(release=stack), {"taskDefinition": "app:1"}, Mock(after=after))
+    assert ("--task-definition FILE.json" in why) is refused

@@ -248,6 +248,34 @@ def what_is_refused(stage: Stage) -> None:
     assert document["request"]["description"] == "why"
 
 
+def what_a_dry_run_shows(stage: Stage) -> None:
+    """Of a file and of a rollback, also once the old revision's tag has moved."""
+    ecs, ecr = stage.client("ecs"), stage.client("ecr")
+    before = ecs.list_task_definitions()["taskDefinitionArns"], stage.json(0, "history")
+    described = ecs.describe_task_definition(taskDefinition="sample:2", include=["TAGS"])
+    file = stage.folder / "described.json"
+    file.write_text(json.dumps(described, default=str))
+    dry = ("deploy", "--dry-run", "--timeout", "20m", "--task-definition", str(file))
+    assert stage.json(0, *dry)["preview"]["changes"] == []
+    _, said = stage.run(0, *dry, "--image", "v1", "--description", "Fix it\n\nWhy.")
+    assert f"account    123456789012 in {REGION}\nasked for  image v1 in " in said
+    slow = ("--deployment-config", "CodeDeployDefault.ECSLinear10PercentEvery1Minutes")
+    _, said = stage.run(0, "rollback", "--dry-run", *slow)
+    assert "the traffic takes 9 min to go back; --now moves" in said
+    ecr.put_image_tag_mutability(repositoryName="sample", imageTagMutability="MUTABLE")
+    old, new = (
+        ecr.batch_get_image(repositoryName="sample", imageIds=[{"imageTag": tag}])["images"][0]
+        for tag in ("v1", "v2")
+    )
+    ecr.put_image(repositoryName="sample", imageManifest=new["imageManifest"], imageTag="v1")
+    shown = stage.json(0, "rollback", "--dry-run", "--now", "--timeout", "90")["preview"]
+    ecr.put_image(repositoryName="sample", imageManifest=old["imageManifest"], imageTag="v1")
+    ecr.put_image_tag_mutability(repositoryName="sample", imageTagMutability="IMMUTABLE")
+    assert shown["image"].endswith(f"@{old['imageId']['imageDigest']}")
+    assert (len(shown["steps"]), shown["asServed"], bool(shown["handover"])) == (1, True, True)
+    assert (ecs.list_task_definitions()["taskDefinitionArns"], stage.json(0, "history")) == before
+
+
 def the_account_is_asked(stage: Stage) -> None:
     """With a service beside ours, and in its subnets."""
     assert "protected" in stage.run(0, "probe")[0]
@@ -342,6 +370,8 @@ def a_rollback_that_is_stopped(stage: Stage) -> None:
     assert "was started before" in said
     assert "Install: reached. Follow the rest with: quorumshift watch release-42" in said
     assert page.startswith("Under way\n")
+    _, said = stage.run(1, "watch", "--timeout", "1s")
+    assert "--timeout has passed after 1 s; the deployment goes on" in said
     a_person_says(stage, "approve", "approved by ada: as green as it gets")
     page, _ = stage.run(0, "continue")
     assert "was approved by ada: as green as it gets; users get the new version next" in page
@@ -573,6 +603,10 @@ STEPS = (
             "rollback --to --no-approval --approval-at",
         ),
     ),
+    Step(
+        what_a_dry_run_shows,
+        uses=("deploy --dry-run --timeout", "rollback --dry-run --now --timeout"),
+    ),
     Step(the_account_is_asked, uses=(f"probe --yes --cluster --subnets {USUAL}",)),
     Step(a_node_is_replaced, uses=(f"replace --yes --wait --no-wait {USUAL}",)),
     Step(
@@ -583,7 +617,7 @@ STEPS = (
             f"rollback --yes --wait --no-wait --wait-until --web {USUAL}",
             f"approve {ANSWER}",
             f"stop --reason --comment --initiator --wait --no-wait --web {USUAL}",
-            "watch --wait-until",
+            "watch --wait-until --timeout",
             "plan --deployment",
             "deploy --debug",
         ),

@@ -103,6 +103,25 @@ def test_it_ends_as_the_execution_ended(
     assert "To try again, start a new run" in runner.summary
 
 
+def test_without_anything_to_deploy_the_run_gets_a_warning(runner, good):
+    assert runner.run(good, image="") == 0
+    assert "::warning title=Nothing new is deployed::" in runner.told
+
+
+def test_a_file_is_registered_once_and_a_commit_message_is_a_description(runner, world, good):
+    container = {"name": "app", "image": "app:v2", "memory": 64}
+    file = {
+        "taskDefinition": {"family": "filed", "revision": 7, "containerDefinitions": [container]}
+    }
+    (runner.folder / "app.json").write_text(json.dumps(file), encoding="utf-16")
+    inputs = {"task-definition": "app.json", "description": "Fix the menu\n\nIt was empty."}
+    assert runner.run(good, **inputs) == runner.run(good, **inputs) == 0
+    (arn,) = world.client("ecs").list_task_definitions(familyPrefix="filed")["taskDefinitionArns"]
+    asked = json.loads(ended(world, runner.outputs["execution-arn"])["input"])
+    assert (asked["taskDefinition"], asked["description"]) == (arn, "Fix the menu")
+    assert "::warning" not in runner.told
+
+
 def test_a_refusal_has_its_own_code(runner: Runner, machine: Machines) -> None:
     assert runner.run(machine({"Failed": fail("2 of 3 voters are healthy")})) == 4
     assert "(AlarmActive; nothing was touched)::2 of 3 voters" in runner.told
@@ -213,6 +232,7 @@ def test_what_the_execution_says_is_no_command_to_the_runner(
     ("inputs", "says"),
     [
         ({"state-machine": "deploy"}, "'deploy' is not the ARN of a state machine"),
+        ({"task-definition": "none.json"}, "none.json: there is no such file"),
         ({"source": "main"}, "write owner/name@<commit>"),
         ({"irreversible": "yes"}, "write true or false"),
     ],

@@ -275,6 +275,7 @@ class MemoryAws:
             update_task_protection=self._protect,
             tag_resource=self._tag_task,
             untag_resource=self._untag_task,
+            list_task_definitions={"taskDefinitionArns": [f"{DEFINITION}11"]},
             describe_task_definition={
                 "taskDefinition": {
                     "taskDefinitionArn": f"{DEFINITION}11",

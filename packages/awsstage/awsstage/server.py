@@ -39,6 +39,7 @@ from awsstage.core.permissions import DENIED, cluster_of, denial, needed, refusa
 from awsstage.core.quick import import_moto
 from awsstage.core.shortcuts import take_shortcuts
 from awsstage.core.world import AWS_PORT, REGION, World
+from awsstage.ecr.tags import TagsEngine
 from awsstage.eventbridge.events import EventsEngine
 from awsstage.eventbridge.schedules import SchedulesEngine
 from awsstage.lambdas.engine import LambdaEngine
@@ -94,6 +95,7 @@ class EmbeddedAws:
             CloudFormationEngine(world),
             ScalingEngine(world),
             ScalingTagsEngine(),
+            TagsEngine(),
             LoudEngine(),
             *engines,
         ]

@@ -28,6 +28,7 @@ def test_a_tag_moves_and_the_digest_tells_images_apart(world: World) -> None:
     second = images.push(world, repository, "latest", "two")
     assert first != second
     assert images.pull(world, repository).module == "two"
+    assert images.pull(world, first).module == "one"
 
 
 def test_what_cannot_be_pulled_is_said(world: World) -> None:

@@ -62,6 +62,11 @@ class Account:
         """The region."""
         return self._region or ""
 
+    @property
+    def id(self) -> str:
+        """The account's id. Raises ``ObservationFailed``."""
+        return self.arn("", "").split(":")[4]
+
     def arn(self, service: str, what: str) -> str:
         """The ARN of a resource of this account and region. Raises ``ObservationFailed``."""
         with readable_errors(self._names):

@@ -13,6 +13,7 @@ from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import (
     as_pulled,
     complete,
+    is_mutable,
     is_own,
     private_registry,
     refuse_archived,
@@ -73,6 +74,24 @@ class EcrImages:
             return False
         wanted = asked.digest or self._digest(image, asked)
         return digest == wanted or digest in self._platforms(asked, wanted)
+
+    def can_move(self, image: str) -> bool:
+        """Whether a push can move the tag of this image; yes if that cannot be looked up."""
+        try:
+            asked = as_pulled(image)
+            if not is_own(asked, self._own):
+                return True
+            which = self._repository(asked)
+            names = [which.pop("repositoryName")]
+            (found,) = self._ecr.describe_repositories(repositoryNames=names, **which)[
+                "repositories"
+            ]
+        except (InvalidRequest, ClientError):
+            return True
+        exclusions = [
+            one["filter"] for one in found.get("imageTagMutabilityExclusionFilters") or ()
+        ]
+        return is_mutable(asked.tag, str(found.get("imageTagMutability")), exclusions)
 
     def _refuse(self, asked: ImageReference, image: str) -> None:
         refuse_stranger(asked, image, self._own, self._allow)

@@ -1,4 +1,4 @@
-"""Step Functions through the AWS CLI, which a GitHub runner brings along."""
+"""Step Functions and ECS through the AWS CLI, which a GitHub runner brings along."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ import json
 import os
 import re
 import subprocess
+import tempfile
+from pathlib import Path
 from typing import Any
 
 from quorumshift.adapters.aws.stepfunctions.history import read_event
@@ -16,6 +18,7 @@ _ANSWERS = {
     "start-execution": ("executionArn",),
     "describe-execution": ("executionArn", "name", "status", "startDate", "input"),
     "get-execution-history": ("events",),
+    "register-task-definition": ("taskDefinition",),
 }
 """What each answer has that is one."""
 _OURS = re.compile(r"credentials|region|profile|usage:", re.IGNORECASE)
@@ -33,11 +36,11 @@ class CallFailed(Exception):
         self.passing = passing
 
 
-def call(operation: str, **parameters: str) -> dict[str, Any]:
-    """One call of Step Functions; ``parameters`` are the CLI's options. Raises ``CallFailed``, for
+def call(operation: str, service: str = "stepfunctions", /, **parameters: str) -> dict[str, Any]:
+    """One call; ``parameters`` are the CLI's options. Raises ``CallFailed``, for
     an answer without what it must have, too: the AWS CLI ends with 0 and prints nothing where a
     proxy answered with a page of its own."""
-    command = ["aws", "stepfunctions", operation, "--output", "json"]
+    command = ["aws", service, operation, "--output", "json"]
     for name, value in parameters.items():
         option = f"--{name.replace('_', '-')}"
         command += [option, value] if value else [option]
@@ -60,6 +63,22 @@ def call(operation: str, **parameters: str) -> dict[str, Any]:
         name = code[1] if code else ""
         raise CallFailed(name, said, passing=_is_passing(name, said))
     return _read(operation, done.stdout)
+
+
+def register(definition: dict[str, Any]) -> str:
+    """Register a task definition and return its ARN. Raises ``CallFailed``, without the values that
+    the AWS CLI quotes: they might be secrets."""
+    with tempfile.TemporaryDirectory() as folder:
+        file = Path(folder, "task-definition.json")
+        file.write_text(json.dumps(definition), encoding="utf-8")
+        try:
+            answer = call("register-task-definition", "ecs", cli_input_json=f"file://{file}")
+        except CallFailed as error:
+            said = re.sub(r", value: .*?(?=, type: <class)", "", str(error))
+            if error.code.startswith("AccessDenied"):
+                said += "; set github.register = true for the stack's role, and deploy the stack"
+            raise CallFailed(error.code, f"task-definition: not registered: {said}") from None
+    return str(answer["taskDefinition"]["taskDefinitionArn"])
 
 
 def _is_passing(code: str, said: str) -> bool:

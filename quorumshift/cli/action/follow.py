@@ -8,6 +8,7 @@ from ``action.yml``, ``GITHUB_…`` from the runner, ``AWS_…`` from the step t
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import signal
 import sys
@@ -18,7 +19,7 @@ from types import FrameType
 from typing import Any
 
 from quorumshift.adapters.aws.stepfunctions.history import read_execution
-from quorumshift.cli.action.aws_cli import CallFailed, History, call
+from quorumshift.cli.action.aws_cli import CallFailed, History, call, register
 from quorumshift.cli.action.request import Asked, BadInput, asked
 from quorumshift.cli.errors import tracebacks_made_safe
 from quorumshift.cli.exit_codes import ExitCode, code_of
@@ -26,7 +27,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.chronicle import Chronicle, Event
 from quorumshift.domain.messages.ending import Ending
 from quorumshift.domain.messages.execution import Execution
-from quorumshift.domain.messages.findings import Document, table
+from quorumshift.domain.messages.findings import Document, table, texts
 from quorumshift.domain.recovery.rollback import names_of_handovers
 from quorumshift.domain.shown import job_line, markdown, one_line, page
 from quorumshift.report.chronicle import record, titled
@@ -39,6 +40,12 @@ PATIENCE = 12
 """Looks in a row that may fail, beyond what the AWS CLI tries by itself, until one gives up."""
 _AGAIN = (
     "This run had started its execution before. A re-run deploys nothing: it follows that execution"
+)
+_NOTHING_NAMED = (
+    "image, source and task-definition are all empty, so the revision that serves is deployed "
+    "again. If that is meant, write task-definition: current. If an earlier job should have set "
+    "the image: GitHub drops an output that holds a secret, such as a masked account id, so pass "
+    "only the tag or the digest"
 )
 
 
@@ -59,6 +66,10 @@ class Following:
 
         Raises ``CallFailed``, and ``BadInput`` when that one was asked for something else.
         """
+        if self._asked.names_nothing:
+            self._log.warning("Nothing new is deployed", _NOTHING_NAMED)
+        if definition := self._asked.definition:
+            self._asked = self._asked.naming(self._registered_before() or register(definition))
         try:
             self._patiently(
                 "start-execution",  # the same name and input twice is one execution
@@ -80,6 +91,18 @@ class Following:
         self._log.say(f"execution: {self._asked.execution}")
         if self._asked.console:
             self._log.say(f"console: {self._asked.console}")
+
+    def _registered_before(self) -> str:
+        """The revision that an earlier attempt of this run has registered and started, if any."""
+        try:
+            found = self._patiently("describe-execution", execution_arn=self._asked.execution)
+        except CallFailed as error:
+            if error.code != "ExecutionDoesNotExist":
+                raise
+            return ""
+        if self._environment.get("GITHUB_RUN_ATTEMPT") == "1":
+            raise BadInput(f"execution {self._asked.name} of this run exists; deploy once a job")
+        return str(json.loads(found["input"]).get("taskDefinition") or "current")
 
     def _patiently(self, operation: str, **parameters: str) -> dict[str, Any]:
         for _ in range(PATIENCE):
@@ -124,6 +147,8 @@ class Following:
         self._put_out("task-definition", table(found, "revision").get("to") or "")
         self._put_out("deployment-id", found["deployment"] or "")
         self._keep_report(str(found["deployment"] or ""))
+        for text in texts(table(found, "revision"), "warnings"):
+            self._log.warning("quorumshift", text)
         if ending is Ending.DEPLOYED:
             self._log.notice("quorumshift", titled(found))
         else:

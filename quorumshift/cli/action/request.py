@@ -6,8 +6,12 @@ import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from typing import Any
 
+from quorumshift.cli.definition_file import names_a_file, read_definition
 from quorumshift.domain.messages.console import execution_page
+from quorumshift.domain.request.request import first_line
+from quorumshift.files import BadFile
 
 _MACHINE = re.compile(r"arn:aws[a-z-]*:states:[a-z0-9-]+:\d{12}:stateMachine:[\w-]{1,80}", re.ASCII)
 _SOURCE = re.compile(r"(?P<repository>[^@\s]+)@(?P<commit>[0-9a-f]{7,40})")
@@ -21,12 +25,24 @@ class BadInput(Exception):
 @dataclass(frozen=True, slots=True)
 class Asked:
     """``machine``: the state machine's ARN. ``name``: of the execution; ``input``: JSON.
-    ``console``: a link, empty where none is known for the partition."""
+    ``console``: a link, empty where none is known for the partition. ``definition``: a file's
+    task definition, which must be registered first."""
 
     machine: str
     name: str
     input: str
     console: str
+    definition: dict[str, Any] | None = None
+
+    def naming(self, revision: str) -> Asked:
+        """The same, once its file is registered as this revision."""
+        request = json.loads(self.input) | {"taskDefinition": revision}
+        return replace(self, input=json.dumps(request, sort_keys=True), definition=None)
+
+    @property
+    def names_nothing(self) -> bool:
+        """Whether no input says what to deploy."""
+        return json.loads(self.input).keys().isdisjoint(("image", "source", "taskDefinition"))
 
     @property
     def execution(self) -> str:
@@ -53,7 +69,15 @@ def asked(environment: Mapping[str, str]) -> Asked:
             "Deploy of the service's stack"
         )
     name = _name(environment)
-    plain = Asked(machine, name, json.dumps(_request(environment), sort_keys=True), "")
+    request = _request(environment)
+    file = str(request.get("taskDefinition", ""))
+    if names_a_file(file) and "source" in request:
+        raise BadInput("source and task-definition: only one of them may say what to deploy")
+    try:
+        definition = read_definition(file, environment) if names_a_file(file) else None
+    except BadFile as error:
+        raise BadInput(f"task-definition: {error}") from None
+    plain = Asked(machine, name, json.dumps(request, sort_keys=True), "", definition)
     return replace(plain, console=execution_page(plain.execution))
 
 
@@ -68,7 +92,7 @@ def _request(environment: Mapping[str, str]) -> dict[str, object]:
     given = {
         "taskDefinition": environment.get("QUORUMSHIFT_TASK_DEFINITION"),
         "image": environment.get("QUORUMSHIFT_IMAGE"),
-        "description": environment.get("QUORUMSHIFT_DESCRIPTION"),
+        "description": first_line(environment.get("QUORUMSHIFT_DESCRIPTION", "")),
         "deploymentConfig": environment.get("QUORUMSHIFT_DEPLOYMENT_CONFIG"),
         "overrideFreeze": environment.get("QUORUMSHIFT_OVERRIDE_FREEZE"),
         "initiator": _initiator(environment),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 import re
 import sys
 from collections.abc import Callable
@@ -23,14 +24,16 @@ from quorumshift.cli.service import (
     somebody,
     tell,
 )
-from quorumshift.cli.verbs.watch import add_wait_until, conclude, follow
+from quorumshift.cli.verbs.watch import add_timeout, add_wait_until, conclude, follow
+from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.reached import ASKS
-from quorumshift.domain.request.request import REPLACE
+from quorumshift.domain.request.request import REPLACE, first_line
 from quorumshift.domain.rollout.approval import APPROVALS
 from quorumshift.domain.shown import one_line
 
 if TYPE_CHECKING:
+    from quorumshift.cli.preview import DefinitionFile
     from quorumshift.domain.messages.execution import Execution
     from quorumshift.domain.request.preview import Preview
 
@@ -44,8 +47,8 @@ def add_to(verb: Any) -> None:
     """Add what the verb does, and its options."""
     # argparse would write the three targets into one line, too long for 80 columns.
     verb.usage = (
-        "%(prog)s [--image IMAGE | --source REPO@COMMIT |\n"
-        "                           --task-definition REVISION] [options]"
+        "%(prog)s [--image IMAGE | --source REPO@COMMIT]\n"
+        "                          [--task-definition REVISION|FILE] [options]"
     )
     verb.description = (
         "Show what will change and what would refuse it now, ask you, start the deployment, and "
@@ -62,10 +65,11 @@ def add_to(verb: Any) -> None:
     target.add_argument(
         "--source", metavar="REPO@COMMIT", help="build owner/name at this commit, then deploy it"
     )
-    target.add_argument(
+    verb.add_argument(
         "--task-definition",
-        metavar="REVISION",
-        help="an ARN, family:revision, current or previous",
+        metavar="REVISION|FILE",
+        help="current or previous; or an ARN, family:revision or a JSON file to register, each "
+        "with --image if you like",
     )
     verb.add_argument(
         "--irreversible",
@@ -101,12 +105,21 @@ def add_approval(verb: Any, default: str) -> None:
     )
 
 
-def add_start_options(verb: Any) -> None:
+def add_start_options(verb: Any, *, goes_back: bool = False) -> None:
     """Add what holds for everything that starts a deployment."""
     verb.add_argument(
-        "--description", metavar="TEXT", help="why you deploy, at most 200 characters"
+        "--description",
+        metavar="TEXT",
+        help="why you deploy, such as a commit message; up to 200 characters of its first line",
     )
-    verb.add_argument(
+    traffic = verb.add_mutually_exclusive_group()
+    if goes_back:
+        traffic.add_argument(
+            "--now",
+            action="store_true",
+            help="move all traffic at once; every check, lock and step of the handover stays",
+        )
+    traffic.add_argument(
         "--deployment-config",
         metavar="NAME",
         help="how the traffic moves: a configuration of CodeDeploy, or, if ECS deploys the "
@@ -127,18 +140,29 @@ def add_start_options(verb: Any) -> None:
         help="deploy although nothing new should be deployed now (deployment.freeze)",
     )
     verb.add_argument("--yes", action="store_true", help="do not ask")
+    verb.add_argument(
+        "--dry-run",
+        action="store_true",
+        help="show the preview and change nothing; exit with 4 if it would be refused, else 0",
+    )
     wait = verb.add_mutually_exclusive_group()
     add_wait(wait, "follow the deployment to its end")
     add_wait_until(wait)
+    add_timeout(verb)
     add_web(verb)
     add_options(verb)
 
 
 def run(options: argparse.Namespace) -> int:
     """Deploy; return the exit code."""
+    from quorumshift.cli.definition_file import names_a_file
+
+    if options.source is not None and options.task_definition is not None:
+        return say("deploy", "--source is not allowed with --task-definition", ExitCode.USAGE)
+    file = options.task_definition if names_a_file(options.task_definition or "") else None
     request = {
         "image": options.image,
-        "taskDefinition": options.task_definition,
+        "taskDefinition": None if file else options.task_definition,
         "irreversible": options.irreversible,
         "approval": options.approval_at or options.approval,
         "whenBusy": REPLACE if options.replace else None,
@@ -146,18 +170,18 @@ def run(options: argparse.Namespace) -> int:
     if options.source is not None:
         repository, _, commit = options.source.rpartition("@")
         request["source"] = {"repository": repository, "commit": commit}
-    return start("deploy", options, lambda service, known: request)
+    return start("deploy", options, lambda service, known: request, file)
 
 
 Target = Callable[["Service", "Execution | None"], dict[str, Any]]
 """Tells what to deploy, in the request's words; the execution is the one that has the name."""
 
 
-def start(verb: str, options: argparse.Namespace, target: Target) -> int:
-    """Preview, ask, start and follow."""
+def start(verb: str, options: argparse.Namespace, target: Target, file: str | None = None) -> int:
+    """Preview, ask, start and follow. ``file``: the path of a task definition to register."""
     initiator = options.initiator if options.initiator is not None else somebody()
     words = {
-        "description": options.description,
+        "description": options.description and first_line(options.description),
         "deploymentConfig": options.deployment_config,
         "initiator": initiator,
         "overrideFreeze": options.override_freeze,
@@ -169,11 +193,11 @@ def start(verb: str, options: argparse.Namespace, target: Target) -> int:
             "and do not begin with '-'"
         )
         return say(verb, what, ExitCode.USAGE)
-    if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
+    if not (options.yes or options.dry_run) and not (sys.stdin.isatty() and sys.stderr.isatty()):
         what = "there is no terminal to ask you on; add --yes to deploy without a question"
         return say(verb, what, ExitCode.USAGE)
     return explained(
-        verb, options, lambda service: _start(verb, service, options, name, target, words)
+        verb, options, lambda service: _start(verb, service, options, name, target, words, file)
     )
 
 
@@ -184,15 +208,26 @@ def _start(
     name: str,
     target: Target,
     words: dict[str, Any],
+    path: str | None,
 ) -> int:
+    from quorumshift.cli.definition_file import read_definition
+    from quorumshift.cli.preview import DefinitionFile
     from quorumshift.cli.requests import fitted, without_defaults
 
-    known = service.executions.find(name) if options.execution_name else None
-    asked = {**target(service, known), **words}
+    file = DefinitionFile(path, read_definition(path, os.environ)) if path else None
+    looks = options.execution_name and not options.dry_run
+    known = service.executions.find(name) if looks else None
+    asked = {**words, **target(service, known)}
     request = {key: value for key, value in asked.items() if value is not None}
-    refused = None if known else _shown(verb, service, options, request)
-    if refused is not None:
-        return refused
+    if not known:
+        preview = _previewed(verb, service, options, request, file)
+        ended = _ended(verb, preview, options, unwatched="ignoreAlarms" in request)
+        if ended is not None:
+            return ended
+        if preview.as_served:  # only then: older stacks refuse the key
+            request["asServed"] = True
+    if file:
+        request["taskDefinition"] = _registered(service, file, request.pop("image", None), known)
     if known:
         request = without_defaults(request, service.configuration.deployment, known.request)
     else:
@@ -204,30 +239,70 @@ def _start(
     return _followed(verb, service, execution, options)
 
 
-def _shown(
-    verb: str, service: Service, options: argparse.Namespace, request: dict[str, Any]
-) -> int | None:
-    """Show what it would do, and ask; the exit code if it must not be started."""
+def _registered(
+    service: Service, file: DefinitionFile, image: str | None, known: Execution | None
+) -> str:
+    """ARN of the file's revision. ``known``: was started by this name before; then nothing is
+    registered."""
+    from quorumshift.cli.preview import pin_file
+    from quorumshift.domain.request.revision_changes import changes
+
+    definitions = service.definitions
+    if known is None:
+        return definitions.register_file(file.contents)
+    earlier = str(known.request.get("taskDefinition"))
+    _, contents = pin_file(service, file, image)
+    if not earlier.startswith("arn:") or changes(definitions.contents(earlier), contents):
+        raise InvalidRequest(
+            f"the execution {known.name} deploys something else than {file.path}; give another "
+            "--execution-name"
+        )
+    return earlier
+
+
+def _previewed(
+    verb: str,
+    service: Service,
+    options: argparse.Namespace,
+    request: dict[str, Any],
+    file: DefinitionFile | None,
+) -> Preview:
+    """Show what it would do. Raises ``InvalidRequest``."""
     from quorumshift.cli import requests
     from quorumshift.cli.preview import gather
-    from quorumshift.domain.data import to_json
     from quorumshift.report.preview import as_text
 
     checked = requests.checked(request, service.configuration.deployment)
     if (pause := ASKS.get(options.wait_until)) and pause.name not in checked.approval:
-        what = (
+        raise InvalidRequest(
             f"--wait-until {options.wait_until}: nobody is asked before {pause.then}; add "
             f"--approval-at {pause.name}"
         )
-        return say(verb, what, ExitCode.USAGE)
-    preview = gather(service, checked)
-    if not preview.refusals and (too_old := requests.fitted(service, request)[1]):
-        preview = replace(preview, refusals=(too_old,))
+    goes_back = verb == "rollback"
+    preview = gather(service, replace(checked, as_served=goes_back), file)
+    if not preview.refusals:
+        too_old = requests.fitted(service, request)[1]
+        if not file and not (checked.source or (checked.image and not checked.task_definition)):
+            too_old = too_old or requests.why_not_copied(service, request, preview)
+        preview = replace(preview, refusals=(too_old,) if too_old else ())
+    if goes_back and (minutes := preview.steps[-1].minute):
+        offer = f"the traffic takes {minutes} min to go back; --now moves all of it at once"
+        preview = replace(preview, notes=(offer, *preview.notes))
     tell(as_text(preview))
-    refused = _refused(verb, preview, options, unwatched=checked.ignore_alarms)
-    if refused is not None and options.output == "json":
-        put("json", {"execution": None, "ending": "refused", "preview": to_json(preview)}, str)
-    return refused
+    return preview
+
+
+def _ended(
+    verb: str, preview: Preview, options: argparse.Namespace, *, unwatched: bool
+) -> int | None:
+    """The exit code if it is not started."""
+    from quorumshift.domain.data import to_json
+
+    code = _refused(verb, preview, options, unwatched=unwatched)
+    if code is not None and options.output == "json":
+        ending = "refused" if code else "skipped"
+        put("json", {"execution": None, "ending": ending, "preview": to_json(preview)}, str)
+    return code
 
 
 def _refused(
@@ -236,6 +311,8 @@ def _refused(
     """The exit code if it must not be started: something refuses it, or a person does."""
     if preview.refusals:
         return say(verb, f"nothing was started: {preview.refusals[0]}", ExitCode.REFUSED)
+    if options.dry_run:
+        return say(verb, "nothing was started, because this is a dry run", ExitCode.DEPLOYED)
     risk = ", though no alarm will stop it" if unwatched else ""
     risk = ", though it cannot be undone" if preview.irreversible else risk
     stops = " and stop the one under way" if preview.replaces else ""

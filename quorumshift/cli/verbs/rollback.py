@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.service import CODES, Service
 from quorumshift.cli.verbs.deploy import add_approval, add_start_options, start
+from quorumshift.domain.description.choices import ECS
 from quorumshift.domain.request.request import PREVIOUS
 
 if TYPE_CHECKING:
@@ -16,10 +17,11 @@ if TYPE_CHECKING:
 def add_to(verb: Any) -> None:
     """Add what the verb does, and its options."""
     verb.description = (
-        "Deploy an earlier revision of the task definition, with all the checks of a deployment. "
+        "Deploy an earlier revision of the task definition, with all the checks of a deployment, "
+        "and with the image that it served, even if its tag has moved. "
         "If an alarm of the deployment group rings now, it would stop the rollback too, so this "
-        "one deployment runs without the group's alarms. Nothing is deregistered. To undo a "
-        "deployment that is still under way, use `quorumshift stop`."
+        "one deployment runs without the group's alarms. A deregistered revision is copied. "
+        "To undo a deployment that is still under way, use `quorumshift stop`."
     )
     verb.epilog = CODES
     verb.add_argument(
@@ -39,14 +41,14 @@ def add_to(verb: Any) -> None:
         help="go back without saving the cluster's data before",
     )
     add_approval(verb, "--no-approval")
-    add_start_options(verb)
+    add_start_options(verb, goes_back=True)
     verb.set_defaults(run=run)
 
 
 def run(options: argparse.Namespace) -> int:
     """Roll back; return the exit code."""
     if options.description is None:
-        options.description = f"rollback to {options.to or 'what served before'}"[:200]
+        options.description = f"rollback to {options.to or 'what served before'}"
     if options.override_freeze is None:
         options.override_freeze = "a rollback"
     return start("rollback", options, lambda service, known: _request(options, service, known))
@@ -64,8 +66,11 @@ def _request(
         "approval": options.approval_at or bool(options.approval),
         "skipSnapshot": options.no_snapshot or None,
     }
+    if options.now:
+        by_ecs = service.configuration.deployment.engine == ECS
+        target["deploymentConfig"] = "blue-green" if by_ecs else "CodeDeployDefault.ECSAllAtOnce"
     if known is not None:
-        return {**target, "ignoreAlarms": known.request.get("ignoreAlarms")}
+        return target | {key: known.request.get(key) for key in ("ignoreAlarms", "asServed")}
     return {**target, "ignoreAlarms": True if options.ignore_alarms or ringing(service) else None}
 
 

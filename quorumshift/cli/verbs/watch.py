@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import re
 import sys
 import time
 from collections.abc import Iterator, Sequence
@@ -45,6 +46,7 @@ def add_to(verb: Any) -> None:
     verb.epilog = CODES
     add_execution(verb)
     add_wait_until(verb)
+    add_timeout(verb)
     add_web(verb)
     add_options(verb)
     verb.set_defaults(run=run)
@@ -59,6 +61,25 @@ def add_wait_until(verb: Any) -> None:
         help="follow it only until this stage has begun, or until a person can approve it: "
         f"{', '.join(POINTS)}",
     )
+
+
+def add_timeout(verb: Any) -> None:
+    """Add how long the command follows."""
+    verb.add_argument(
+        "--timeout",
+        type=_seconds,
+        metavar="TIME",
+        help="follow it at most so long, such as 90s, 20m or 1h30m, then exit with 1; the "
+        "deployment goes on",
+    )
+
+
+def _seconds(text: str) -> int:
+    found = re.fullmatch(r"(?:(\d{1,6})h)?(?:(\d{1,6})m)?(?:(\d{1,9})s?)?", text.strip())
+    hours, minutes, seconds = map(int, found.groups("0")) if found else (0, 0, 0)
+    if not (total := hours * 3600 + minutes * 60 + seconds):
+        raise argparse.ArgumentTypeError(f"{text!r} is no time; write 90s, 20m or 1h30m")
+    return total
 
 
 def run(options: argparse.Namespace) -> int:
@@ -83,17 +104,20 @@ def follow(
     """Tell the news of ``execution`` until it has ended, then how; ``from_now``: not what was
     before; ``until``: or until it has reached this point. Interrupted, it says how to stop the
     deployment, which goes on."""
-    chronicle = Chronicle()
+    chronicle, name = Chronicle(), execution.name
+    goes_on = (
+        f"the deployment goes on; to watch it again: quorumshift watch {name}; "
+        f"to stop it: quorumshift stop {name}"
+    )
+    timeout = getattr(options, "timeout", None)
     try:
         with _view(service, execution, options, from_now) as (chronicle, view):
-            execution = _to_the_end(service, execution, chronicle, view, until)
+            execution = _to_the_end(service, execution, chronicle, view, until, timeout)
     except KeyboardInterrupt:
-        name = execution.name
-        text = (
-            f"the deployment goes on; to watch it again: quorumshift watch {name}; "
-            f"to stop it: quorumshift stop {name}"
-        )
-        return say(verb, text, ExitCode.INTERRUPTED)
+        return say(verb, goes_on, ExitCode.INTERRUPTED)
+    if execution.running and not (until and has_reached(chronicle.document, until)):
+        conclude(service, execution, options.output, chronicle.news)
+        return say(verb, f"--timeout has passed after {timeout} s; {goes_on}", ExitCode.BROKEN)
     if execution.running:
         tell(f"{until}: reached. Follow the rest with: quorumshift watch {execution.name}")
     return conclude(service, execution, options.output, chronicle.news)
@@ -195,10 +219,12 @@ def _to_the_end(
     chronicle: Chronicle,
     view: _View,
     until: str | None = None,
+    timeout: float | None = None,
 ) -> Execution:
-    """Follow it until it has ended, or has reached the point ``until``. Raises ``Transient`` when
-    AWS does not answer for long."""
+    """Follow it until it has ended, has reached the point ``until``, or ``timeout`` seconds have
+    passed. Raises ``Transient`` when AWS does not answer for long."""
     seen, answered = 0, time.monotonic()
+    deadline = answered + (timeout or float("inf"))
     while True:
         try:
             # Before its history, so that of what has ended no event is missed.
@@ -214,4 +240,6 @@ def _to_the_end(
             answered = time.monotonic()
             if not now.running or (until and has_reached(chronicle.document, until)):
                 return now
+        if time.monotonic() >= deadline:
+            return execution
         time.sleep(PAUSE_SECONDS)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from quorumshift.domain.description.keys import key
+from quorumshift.domain.description.keys import key, keyword
 
 _HOST = r"(?=[^/]*[.:]|localhost/)[A-Za-z0-9.-]+(?::[0-9]+)?"
 _REPOSITORY = rf"{_HOST}(?:/[a-z0-9._-]+)*/(?:\*|[a-z0-9._-]+)"
@@ -61,6 +61,9 @@ class GitHub:
         says="an environment's name: up to 255 Latin letters, digits and signs, but *, ? and $",
     )
     """The environment that the job must name."""
+    register: bool = keyword(False)
+    """The role may also register task definitions with the tasks' roles, as the action does for a
+    file. A job can then run any command with the service's secrets."""
 
     @property
     def subject(self) -> str:

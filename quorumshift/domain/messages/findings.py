@@ -202,6 +202,8 @@ def _prepared(document: Document) -> Iterator[Finding]:
         how = "" if known is None else " (registered)" if known else " (existed already)"
         text = f"{short(revision.get('from'))} → {short(revision['to'])}{how}"
         yield Finding("revision", "revision", f"{text}, {revision.get('image')}", dict(revision))
+    for text in texts(revision, "warnings"):
+        yield Finding("revision", f"warning {text}", f"CAUTION: {text}")
     verification = table(document, "verification")
     data = {"decision": verification.get("decision")}
     yield Finding("raft", "verification", _sentence(verification), data)

@@ -7,6 +7,7 @@ allow``.
 
 from __future__ import annotations
 
+import fnmatch
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
@@ -112,6 +113,23 @@ def refuse_unpinned(reference: ImageReference, image: str, own: str) -> None:
         f"image: the digest of {image!r} cannot be looked up, because it is not from {own}; name "
         f"it with its digest, {reference.registry}/{reference.name}@sha256:…"
     )
+
+
+def digest_of(image: str) -> str:
+    """Return the digest that a reference names; empty: it names a tag."""
+    return image.partition("@")[2]
+
+
+def with_digest(image: str, digest: str) -> str:
+    """Return the reference with this digest in place of its tag."""
+    return f"{re.sub(r':[^:/]*$', '', image.partition('@')[0])}@{digest}"
+
+
+def is_mutable(tag: str, mutability: str, exclusions: Sequence[str]) -> bool:
+    """Whether a push can move this tag. ``mutability``: the repository's, which the tags that match
+    one of ``exclusions`` have reversed (ECR API Reference, PutImageTagMutability)."""
+    excluded = any(fnmatch.fnmatchcase(tag, one) for one in exclusions)
+    return mutability.startswith("IMMUTABLE") == (excluded and mutability.endswith("EXCLUSION"))
 
 
 def is_archived(status: str) -> bool:

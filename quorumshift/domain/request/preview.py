@@ -26,6 +26,11 @@ class Preview:
     ``replaces``: the deployment under way that is stopped first; empty: none.
     ``refusals``: why the deployment would be refused now.
     ``notes``: what else to know.
+    ``warnings``: where it may differ from what was meant.
+    ``account``: the id of the AWS account.
+    ``region``: the AWS region.
+    ``asked``: what to deploy, as it was typed.
+    ``as_served``: the image is the digest that the revision served, wherever its tag points now.
     """
 
     before: str
@@ -42,3 +47,8 @@ class Preview:
     replaces: str = ""
     refusals: tuple[str, ...] = ()
     notes: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    account: str = ""
+    region: str = ""
+    asked: str = ""
+    as_served: bool = False

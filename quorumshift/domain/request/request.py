@@ -23,6 +23,7 @@ _LONGEST_TEXT = 256
 KEYS = (
     *("source", "image", "taskDefinition", "description", "deploymentConfig", "initiator"),
     *("whenBusy", "ignoreAlarms", "irreversible", "approval", "overrideFreeze", "skipSnapshot"),
+    "asServed",
 )
 _WEAKENING = ("ignoreAlarms", "overrideFreeze", "skipSnapshot")
 """Keys that switch a safeguard off. They are never suggested."""
@@ -60,8 +61,8 @@ class Source:
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A valid request. It has at most one of ``source``, ``image`` and ``task_definition``; without
-    any of them the current revision is deployed again.
+    """A valid request. It has at most one of ``source``, ``image`` and ``task_definition``, or an
+    image for a numbered revision; without any of them the current revision is deployed again.
 
     ``deployment_config``: how the traffic moves.
     ``source``: a commit to build and deploy.
@@ -75,6 +76,7 @@ class Request:
     ``approval``: where it waits for a person.
     ``override_freeze``: why it is deployed although nothing new should be now.
     ``skip_snapshot``: the cluster's data are not saved before it.
+    ``as_served``: the revision gets the digest that it served, even if its tag has moved.
     """
 
     deployment_config: str
@@ -89,6 +91,7 @@ class Request:
     approval: tuple[str, ...] = ()
     override_freeze: str = ""
     skip_snapshot: bool = False
+    as_served: bool = False
 
     @property
     def goes_back(self) -> bool:
@@ -100,7 +103,9 @@ class Request:
         if self.source:
             return f"commit {self.source.commit} of {self.source.repository}"
         if self.image:
-            return f"image {self.image}"
+            return f"image {self.image}" + (
+                f" in {self.task_definition}" if self.task_definition else ""
+            )
         return f"task definition {self.task_definition or CURRENT}"
 
 
@@ -143,6 +148,7 @@ def parse_request(
     _refuse_several(value)
     _refuse_unwatched(value)
     _only_to_go_back(value, "skipSnapshot", "decide to go without a snapshot")
+    _only_to_go_back(value, "asServed", "decide to go back")
     return Request(
         deployment_config=_config(value, engine, minutes) or default_config,
         source=_source(value),
@@ -156,6 +162,7 @@ def parse_request(
         approval=_approval(value.get("approval", bool(approval)), approval),
         override_freeze=_text(value, "overrideFreeze", LONGEST_DESCRIPTION) or "",
         skip_snapshot=_flag(value, "skipSnapshot"),
+        as_served=_flag(value, "asServed"),
     )
 
 
@@ -282,6 +289,11 @@ def _text(value: Mapping[str, Any], key: str, longest: int, where: str = "") -> 
         raise InvalidRequest(
             f"{where}{key}: {len(text)} characters are too many; shorten it to {longest}"
         )
+    if not text.strip() and key in ("image", "taskDefinition"):
+        raise InvalidRequest(
+            f"{key}: is empty; name what to deploy, or leave the key out to deploy the current "
+            "revision again"
+        )
     if not text and key not in ("description", "initiator"):
         raise InvalidRequest(f"{where}{key}: is empty; leave the key out instead")
     if any(ord(character) < 32 for character in text):
@@ -301,7 +313,8 @@ def _refuse_unknown(value: Mapping[str, Any], allowed: tuple[str, ...], where: s
 
 def _refuse_several(value: Mapping[str, Any]) -> None:
     given = [key for key in ("source", "image", "taskDefinition") if key in value]
-    if len(given) > 1:
+    numbered = ":" in str(value.get("taskDefinition"))
+    if len(given) > 1 and not (given == ["image", "taskDefinition"] and numbered):
         raise InvalidRequest(
             f"{' and '.join(given)}: only one of them may say what to deploy; "
             f"keep {given[0]}, or leave out all of them to deploy the current revision again"
@@ -326,6 +339,10 @@ def _only_to_go_back(value: Mapping[str, Any], key: str, duty: str) -> None:
         raise InvalidRequest(
             f"{key}: is for going back to a revision that served before; name it in "
             f"taskDefinition, for example previous, or leave out {key}"
+        )
+    if "image" in value:
+        raise InvalidRequest(
+            f"{key} and image: a revision with another image has not served; keep one of them"
         )
     if value.get("whenBusy") == SKIP:
         raise InvalidRequest(

@@ -11,6 +11,7 @@ _HIDDEN = ("environment",)
 """Values below these keys are not shown, because people put secrets there, although they should
 not."""
 _MISSING = object()
+_DEFAULTS: dict[str, Any] = {"cpu": 0, "essential": True, "protocol": "tcp"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +31,21 @@ class Change:
 def changes(before: Mapping[str, Any], after: Mapping[str, Any]) -> tuple[Change, ...]:
     """All differences, sorted by place. Both revisions are in the form that RegisterTaskDefinition
     takes."""
-    return tuple(_differences("", before, after))
+    return tuple(_differences("", _without_defaults(before), _without_defaults(after)))
+
+
+def _without_defaults(value: Any) -> Any:
+    """Drop what ECS fills in when it registers a revision, so that a file compares with one."""
+    if isinstance(value, list):
+        return [_without_defaults(one) for one in value]
+    if not isinstance(value, Mapping):
+        return value
+    usual = _DEFAULTS | {"hostPort": value.get("containerPort")}
+    return {
+        key: _without_defaults(one)
+        for key, one in value.items()
+        if one not in ([], {}) and one != usual.get(key, _MISSING)
+    }
 
 
 def _differences(where: str, before: Any, after: Any) -> Iterator[Change]:
@@ -63,7 +78,7 @@ def _named(value: Any) -> dict[str, Any] | None:
 
 def _member(one: Mapping[str, Any]) -> Any:
     rest = {key: item for key, item in one.items() if key != "name"}
-    return next(iter(rest.values())) if len(rest) == 1 else rest
+    return next(iter(rest.values())) if [*rest] in (["value"], ["valueFrom"]) else rest
 
 
 def _text(value: Any, hidden: bool) -> str | None:

@@ -19,6 +19,7 @@ LONGEST_DESCRIPTION = 256
 
 _MARK = re.compile(r"\[quorumshift ([0-9a-f]{12}) ([^\[\]]*)\]$")
 _WORD = re.compile(r"over r[0-9]+\b|\S+")
+_SERVED = re.compile(r"was:(sha256:[0-9a-f]{64})")
 _ONE_WAY = "one-way"
 _WAITS = {BEFORE_TRAFFIC: "approval", BEFORE_HANDOVER: "handover-approval"}
 
@@ -33,6 +34,7 @@ class Mark:
     ``irreversible``: the old revision cannot read what the new one stores.
     ``approve``: where it waits for a person.
     ``unread``: the words that this version does not know.
+    ``was``: the digest that served before, if that revision names its image by a tag.
     """
 
     execution: str
@@ -41,6 +43,7 @@ class Mark:
     irreversible: bool = False
     approve: tuple[str, ...] = ()
     unread: tuple[str, ...] = ()
+    was: str = ""
 
 
 def mark_for(
@@ -50,6 +53,7 @@ def mark_for(
     *,
     irreversible: bool = False,
     approve: tuple[str, ...] = (),
+    was: str = "",
 ) -> Mark:
     """The mark of an execution that deploys ``task_definition`` where ``replaces`` serves. All
     three are ARNs."""
@@ -57,7 +61,7 @@ def mark_for(
     family, _, revision = task_definition.rpartition(":")
     before, _, over = replaces.rpartition(":")
     served = int(over) if before == family else None
-    return Mark(digest, int(revision), served, irreversible, approve)
+    return Mark(digest, int(revision), served, irreversible, approve, was=was)
 
 
 def build_mark(execution_id: str) -> str:
@@ -70,7 +74,8 @@ def describe(description: str, mark: Mark) -> str:
     over = f" over r{mark.over}" if mark.over is not None else ""
     final = f" {_ONE_WAY}" if mark.irreversible else ""
     asks = "".join(f" {word}" for pause, word in _WAITS.items() if pause in mark.approve)
-    tail = f"[quorumshift {mark.execution} r{mark.revision}{over}{final}{asks}]"
+    was = f" was:{mark.was}" if mark.was else ""
+    tail = f"[quorumshift {mark.execution} r{mark.revision}{over}{final}{asks}{was}]"
     head = description[: LONGEST_DESCRIPTION - len(tail) - 1].rstrip()
     return f"{head} {tail}".lstrip()
 
@@ -84,10 +89,11 @@ def read_mark(description: str | None) -> Mark | None:
     revision, over = _number("r", words), _number("over r", words)
     if revision is None:
         return None
-    known = (f"r{revision}", f"over r{over}", _ONE_WAY, *_WAITS.values())
+    was = next((one[1] for one in map(_SERVED.fullmatch, words) if one), "")
+    known = (f"r{revision}", f"over r{over}", f"was:{was}", _ONE_WAY, *_WAITS.values())
     approve = tuple(pause for pause, word in _WAITS.items() if word in words)
     unread = tuple(word for word in words if word not in known)
-    return Mark(found[1], revision, over, _ONE_WAY in words, approve, unread)
+    return Mark(found[1], revision, over, _ONE_WAY in words, approve, unread, was)
 
 
 def unread_text(words: Sequence[str]) -> str:

@@ -16,10 +16,10 @@ from quorumshift.domain.rollout.rollout import Progress, Rollout, StageStatus
 
 def is_irreversible(state: Mapping[str, Any]) -> bool:
     """Whether the execution with this data deploys what cannot be undone. If it deploys the live
-    revision again, nothing changes for the stored data."""
+    revision again with the same image, nothing changes for the stored data."""
     revision = state.get("revision") or {}
     declared = (state.get("request") or {}).get("irreversible") is True
-    return declared and revision.get("from") != revision.get("to")
+    return declared and (revision.get("from") != revision.get("to") or "moved" in revision)
 
 
 def may_be_final(rollout: Rollout) -> bool:

@@ -9,7 +9,7 @@ import pytest
 from quorumshift.config import load
 from quorumshift.domain.errors import InvalidConfiguration
 from tests.infra.template import Template, merged
-from tests.synthesized import ETCD, OPEN_TO_GITHUB, synthesized
+from tests.synthesized import ETCD, GITHUB_REGISTERS, OPEN_TO_GITHUB, synthesized
 
 
 @pytest.fixture(scope="session")
@@ -62,6 +62,13 @@ def test_it_may_only_start_and_read_executions_of_deploy(opened: Template) -> No
             f"{states}:execution:sample-handover:*",
         ],
     }
+
+
+def test_only_on_request_it_may_register_and_pass_the_tasks_roles(opened: Template) -> None:
+    registers = Template(merged(synthesized(ETCD, GITHUB_REGISTERS)))
+    usual, wider = (one.granted(role(one)[0]) for one in (opened, registers))
+    assert {*wider} - {*usual} == {"ecs:RegisterTaskDefinition", "ecs:TagResource", "iam:PassRole"}
+    assert "*" not in str(wider["iam:PassRole"])
 
 
 def test_a_deployment_can_be_followed_as_long_as_a_job_may_run(opened: Template) -> None:

@@ -114,7 +114,9 @@ class CodeDeployDeployments:
             key=lambda one: one[0]["createTime"],  # CodeDeploy documents no order
             reverse=True,
         )
-        return tuple(Deployed(mark.revision, mark.over, mark.irreversible) for _, mark in found)
+        return tuple(
+            Deployed(mark.revision, mark.over, mark.irreversible, mark.was) for _, mark in found
+        )
 
     def newest_of_ours(self, since: str) -> OwnDeployment | None:
         """The last deployment that one of our executions started."""

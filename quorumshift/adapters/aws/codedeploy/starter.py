@@ -64,6 +64,7 @@ class CodeDeployStarter:
         ignore_alarms: bool = False,
         irreversible: bool = False,
         approve: tuple[str, ...] = (),
+        was: str = "",
     ) -> StartedDeployment:
         """Create the deployment, or adopt the one that an earlier try of this execution created.
         See ``ports.DeploymentStarter``.
@@ -73,7 +74,12 @@ class CodeDeployStarter:
         """
         unwatched = ignore_alarms or irreversible
         mark = mark_for(
-            execution, task_definition, replaces, irreversible=irreversible, approve=approve
+            execution,
+            task_definition,
+            replaces,
+            irreversible=irreversible,
+            approve=approve,
+            was=was,
         )
         mine = self._marked.find(mark.execution, since) or self._refuse_other(mark.execution)
         if mine:

@@ -147,6 +147,18 @@ class EcsService:
         )
         return {address: revision for address, revision in found if address}
 
+    def digest(self, revision: str) -> str:
+        """The digest that the oldest running task of this revision (ARN) has pulled; empty: none
+        has. A younger task may have pulled another one, after the tag had moved."""
+        pulled = [
+            (str(task.get("createdAt")), str(container["imageDigest"]))
+            for task in self._tasks("RUNNING")
+            if task["taskDefinitionArn"] == revision
+            for container in task.get("containers") or []
+            if container["name"] == self._container and container.get("imageDigest")
+        ]
+        return min(pulled, default=("", ""))[1]
+
     def live(self) -> str:
         """ARN of the task definition that serves now. It is the primary task set's: the service's
         own one is what the template said."""

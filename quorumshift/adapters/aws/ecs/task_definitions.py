@@ -1,18 +1,28 @@
-"""Task definition revisions. A new one is a copy of the live one with another image."""
+"""Task definition revisions. A new one is a copy with another image, or comes from a file."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, cast
 
 from botocore.exceptions import ClientError
+from botocore.validate import ParamValidator
 
-from quorumshift.adapters.aws.client import every, message
+from quorumshift.adapters.aws.client import code, every, message
 from quorumshift.adapters.aws.newer_fields import RAW, known, newer
 from quorumshift.domain.errors import InvalidRequest, MissingResource
+from quorumshift.domain.request.images import digest_of
 from quorumshift.domain.request.request import CURRENT, PREVIOUS
+from quorumshift.domain.request.revision_changes import changes
 from quorumshift.domain.request.self_promotion import why_self_promoting
-from quorumshift.domain.rollout.previous import Deployed, overstepped, previous
+from quorumshift.domain.rollout.previous import (
+    Deployed,
+    before_tag_moved,
+    overstepped,
+    previous,
+    served,
+)
 
 
 class EcsTaskDefinitions:
@@ -21,6 +31,7 @@ class EcsTaskDefinitions:
     ``live``: returns the ARN of the revision that serves now.
     ``deployed``: returns the successful deployments, newest first; only called for a way back.
     ``needed``: the variables without which new nodes vote by themselves.
+    ``digest``: returns the digest that the tasks of a revision (ARN) run.
 
     Environment variables and secrets are copied inside AWS's own answer and never leave this
     object.
@@ -34,6 +45,7 @@ class EcsTaskDefinitions:
         live: Callable[[], str],
         deployed: Callable[[], Iterable[Deployed]] = tuple,
         needed: Mapping[str, str] | None = None,
+        digest: Callable[[str], str] = lambda _: "",
     ) -> None:
         self._ecs = ecs
         self._family = family
@@ -41,15 +53,16 @@ class EcsTaskDefinitions:
         self._live = live
         self._deployed = deployed
         self._needed = needed
+        self._digest = digest
 
     def live(self) -> str:
         """ARN of the revision that serves now."""
         return self._live()
 
     def resolve(self, name: str) -> str:
-        """ARN of an active revision of the family. Raises ``InvalidRequest``."""
+        """ARN of a revision of the family, which may be deregistered. Raises ``InvalidRequest``."""
         if name == CURRENT:
-            return self._current()
+            return self.live()
         if name == PREVIOUS:
             return self._previous()
         family = name.rpartition("/")[2].rpartition(":")[0]
@@ -61,14 +74,12 @@ class EcsTaskDefinitions:
         try:
             found = self._ecs.describe_task_definition(taskDefinition=name)["taskDefinition"]
         except ClientError as error:
+            if code(error).startswith("AccessDenied"):
+                raise
             raise InvalidRequest(
                 f"taskDefinition: there is no revision {name!r}; name one of "
                 f"{', '.join(self._newest(5)) or 'none'}"
             ) from error
-        if found.get("status") != "ACTIVE":
-            raise InvalidRequest(
-                f"taskDefinition: {name!r} is {found.get('status')}; name an active revision"
-            )
         return str(found["taskDefinitionArn"])
 
     def is_active(self, task_definition: str) -> bool:
@@ -77,12 +88,33 @@ class EcsTaskDefinitions:
         found = self._ecs.describe_task_definition(taskDefinition=task_definition)
         return bool(found["taskDefinition"].get("status", "ACTIVE") == "ACTIVE")
 
-    def why_not_back(self, task_definition: str) -> str:
-        """Why this revision (ARN) must not serve again, as a sentence; empty: it may."""
-        if task_definition == self.live():
-            return ""
-        number = int(task_definition.rpartition(":")[2])
-        since = overstepped(number, self._deployed())
+    def newer_than(self, task_definition: str) -> list[str]:
+        """ARNs of the active revisions that were registered later, newest first."""
+        return [arn for arn in self._arns() if _number(arn) > _number(task_definition)]
+
+    def serving_digest(self, live: str) -> str:
+        """The digest that the tasks of the live revision (ARN) run, if it names a tag."""
+        return "" if digest_of(self.image(live)) else self._digest(live)
+
+    def served_digest(self, task_definition: str) -> str:
+        """The digest to go back to with this revision (ARN); empty: it is not known. For the live
+        one it is the digest from before its tag moved, or else the one that serves."""
+        number = _number(task_definition)
+        if task_definition != self.live():
+            return served(number, self._deployed())
+        now = self.serving_digest(task_definition)
+        moved = before_tag_moved(number, self._deployed(), now)
+        return moved.was if moved else now
+
+    def why_not_back(self, task_definition: str, digest: str = "") -> str:
+        """Why this revision (ARN), with a ``digest`` that it served, must not serve again, as a
+        sentence; empty: it may."""
+        number, since = _number(task_definition), None
+        if task_definition != self.live():
+            since = overstepped(number, self._deployed())
+        elif digest:
+            moved = before_tag_moved(number, self._deployed(), self.serving_digest(task_definition))
+            since = number if moved and moved.irreversible else None
         if since is None:
             return ""
         return (
@@ -96,33 +128,86 @@ class EcsTaskDefinitions:
         """Why the nodes of this revision (ARN) would vote by themselves; empty: no sign of that."""
         if not self._needed:
             return ""
-        container = self._find_container(self.contents(task_definition))
-        variables = {one["name"]: one.get("value") for one in container.get("environment") or ()}
-        return why_self_promoting(task_definition.rpartition("/")[2], self._needed, variables)
+        return self.why_file_self_promoting(
+            self.contents(task_definition), task_definition.rpartition("/")[2]
+        )
+
+    def why_file_self_promoting(self, contents: dict[str, Any], name: str) -> str:
+        """The same for a task definition that need not be registered."""
+        container = self._find_container(contents)
+        variables = {
+            one.get("name"): one.get("value") for one in container.get("environment") or ()
+        }
+        return why_self_promoting(name, self._needed, variables) if self._needed else ""
 
     def image(self, task_definition: str) -> str:
         """The image of the service's container in this revision."""
         return str(self._find_container(self._describe(task_definition)[0])["image"])
 
-    def contents(self, task_definition: str) -> dict[str, Any]:
-        """The parts of a revision (ARN) that RegisterTaskDefinition takes."""
-        return self._describe(task_definition)[0]
+    def contents(self, task_definition: str, image: str = "") -> dict[str, Any]:
+        """The parts of a revision (ARN) that RegisterTaskDefinition takes; with ``image`` in place
+        of the service's one. A revision without the service's container stays as it is."""
+        found = self._describe(task_definition)[0]
+        ours = {"image": image} if image else {}
+        containers = [
+            one | ours if one["name"] == self._container else one
+            for one in found["containerDefinitions"]
+        ]
+        return found | {"containerDefinitions": containers}
 
-    def with_image(self, image: str) -> tuple[str, bool]:
-        """ARN of a revision with this image, and whether it is new.
+    def with_image(self, image: str, base: str = "") -> tuple[str, bool]:
+        """ARN of a revision like ``base`` (ARN; by default the live one) but with this image, and
+        whether it is new.
 
-        It is the live revision if that is active and has the image already. It is the newest
-        revision if that is a copy of the live one with this image, which an earlier try registered.
+        It is ``base`` if that is active and has the image already. It is the newest revision if
+        that is such a copy, which an earlier try registered.
         """
-        live = self.live()
-        wanted, tags = self._describe(live)
-        if self._find_container(wanted)["image"] == image and self.is_active(live):
-            return live, False
+        base = base or self.live()
+        wanted, tags = self._describe(base)
+        if self._find_container(wanted)["image"] == image and self.is_active(base):
+            return base, False
         self._find_container(wanted)["image"] = image
-        newest = next(iter(self._arns()), live)
-        if newest != live and self._describe(newest)[0] == wanted:
+        newest = next(iter(self._arns()), base)
+        if newest != base and self._describe(newest)[0] == wanted:
             return newest, False
         return self._register(wanted, tags), True
+
+    def container_of_file(self, wanted: dict[str, Any], file: str) -> dict[str, Any]:
+        """Check the task definition of a file, and return the service's container in it. A missing
+        family is added. Raises ``InvalidRequest`` without a value, which might be a secret."""
+        shape = self._operation("RegisterTaskDefinition").input_shape
+        if wanted.setdefault("family", self._family) != self._family:
+            raise InvalidRequest(
+                f"{file}: its family is {wanted['family']!r}, but this service runs {self._family}"
+            )
+        report = ParamValidator().validate(wanted, shape).generate_report()
+        if wrong := re.search(r"(?m)^(Invalid|Missing)(.*?)(, value: .*?)?(, valid .*)?$", report):
+            raise InvalidRequest(f"{file}: {wrong[1]}{wrong[2]}{wrong[4] or ''}; correct it")
+        usual = {_unnumbered(path) for path in newer(self.contents(self.live()), shape)}
+        if unknown := sorted({_unnumbered(path) for path in newer(wanted, shape)} - usual):
+            raise InvalidRequest(
+                f"{file}: ECS has no field {', '.join(unknown)}; correct it, or update botocore if "
+                "the field is new"
+            )
+        containers = wanted["containerDefinitions"]
+        if self._container not in (one.get("name") for one in containers):
+            raise InvalidRequest(
+                f"{file}: it has no container {self._container}, which service.container names"
+            )
+        if not all(one.get("name") for one in containers):
+            raise InvalidRequest(f"{file}: a container has no name; give it one")
+        return self._find_container(wanted)
+
+    def register_file(self, wanted: dict[str, Any]) -> str:
+        """Return the ARN of an active revision with these contents: the live one, the newest one,
+        or else a new one."""
+        contents = {key: value for key, value in wanted.items() if key != "tags"}
+        live, active, tags = self.live(), self._arns(), wanted.get("tags", [])
+        for arn in dict.fromkeys([*([live] if live in active else []), *active[:1]]):
+            has, its = self._describe(arn)
+            if not changes(has, contents) and all(tag in its for tag in tags):
+                return arn
+        return self._register(contents, tags)
 
     def _register(self, wanted: dict[str, Any], tags: list[dict[str, str]]) -> str:
         """Register a revision and return its ARN. Fields that the SDK does not know are sent as AWS
@@ -171,22 +256,12 @@ class EcsTaskDefinitions:
             "correct the configured container"
         )
 
-    def _current(self) -> str:
-        live = self.live()
-        if not self.is_active(live):
-            raise InvalidRequest(
-                f"taskDefinition: {live.rpartition('/')[2]} serves, but it was deregistered, so "
-                "ECS cannot deploy it again; deploy a copy of it: "
-                f"`quorumshift deploy --image {self.image(live)}`"
-            )
-        return live
-
     def _previous(self) -> str:
-        live = int(self.live().rpartition(":")[2])
-        found = previous(live, self._deployed())
+        live = _number(arn := self.live())
+        found = previous(live, self._deployed(), self.serving_digest(arn))
         if found is None:
             # A newer one than what serves was never deployed, or was rolled back.
-            older = [name for name in self._newest(live) if int(name.rpartition(":")[2]) < live]
+            older = [name for name in self._newest(live) if _number(name) < live]
             raise InvalidRequest(
                 f"taskDefinition: {self._family}:{live} serves, and no other revision was deployed "
                 "successfully through quorumshift, as far as the engine remembers. "
@@ -205,7 +280,15 @@ class EcsTaskDefinitions:
             familyPrefix=self._family,
             status="ACTIVE",
         )
-        return sorted(arns, key=lambda arn: int(arn.rpartition(":")[2]), reverse=True)
+        return sorted(arns, key=_number, reverse=True)
+
+
+def _number(revision: str) -> int:
+    return int(revision.rpartition(":")[2])
+
+
+def _unnumbered(path: str) -> str:
+    return re.sub(r"\[\d+\]", "", path)
 
 
 def _not_carried(fields: Iterable[str], seen: str) -> InvalidRequest:

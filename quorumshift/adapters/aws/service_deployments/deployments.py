@@ -107,7 +107,7 @@ class ServiceDeployments:
     def ended_well(self) -> Iterator[Deployed]:
         """The deployments of our executions that succeeded, newest first."""
         for _, mark in self._listed.ours(status=["SUCCESSFUL"]):
-            yield Deployed(mark.revision, mark.over, mark.irreversible)
+            yield Deployed(mark.revision, mark.over, mark.irreversible, mark.was)
 
     def newest_of_ours(self, since: str) -> OwnDeployment | None:
         """The last deployment that one of our executions started."""

@@ -73,6 +73,7 @@ class ServiceStarter:
         ignore_alarms: bool = False,
         irreversible: bool = False,
         approve: tuple[str, ...] = (),
+        was: str = "",
     ) -> StartedDeployment:
         """Update the service, or adopt the deployment that an earlier try of this execution began.
         See ``ports.DeploymentStarter``.
@@ -81,7 +82,12 @@ class ServiceStarter:
         also guard deployments that somebody else starts.
         """
         mark = mark_for(
-            execution, task_definition, replaces, irreversible=irreversible, approve=approve
+            execution,
+            task_definition,
+            replaces,
+            irreversible=irreversible,
+            approve=approve,
+            was=was,
         )
         if mine := self._find(mark.execution, since):
             return StartedDeployment(mine, adopted=True)

@@ -145,8 +145,7 @@ def test_what_is_not_there_is_an_invalid_request(client: Any) -> None:
         ours.resolve("previous")
     gone = register(ecs)
     ecs.deregister_task_definition(taskDefinition=gone)
-    with pytest.raises(InvalidRequest, match="is INACTIVE"):
-        ours.resolve(gone)
+    assert not ours.is_active(ours.resolve(gone))
 
 
 def test_a_container_that_is_not_there_is_named(client: Any) -> None:
@@ -176,5 +175,3 @@ def test_a_live_revision_that_was_deregistered_is_copied_and_never_deployed(clie
     assert registered
     assert ours.contents(ours.resolve(copy)) == ours.contents(live)
     assert ours.with_image(IMAGE) == (copy, False)
-    with pytest.raises(InvalidRequest, match=f"sample:1 serves, but .* deploy --image {IMAGE}`"):
-        ours.resolve("current")

@@ -1,0 +1,111 @@
+"""Reads a task definition from a file, for ``deploy`` and for the GitHub action.
+
+Accepted are the input of ``aws ecs register-task-definition``, the output of
+``describe-task-definition`` with or without its wrapper, the console's JSON, and ecspresso's file.
+Whoever deploys it registers it with their own credentials, and the request only names the revision:
+a request must not be able to change a task's command or secrets. No message quotes a value.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from quorumshift.files import BadFile, parse_json, read_text
+
+_READ_ONLY = (
+    *("compatibilities", "deleteRequestedAt", "deregisteredAt", "registeredAt", "registeredBy"),
+    *("requiresAttributes", "revision", "status", "taskDefinitionArn"),
+)
+"""What DescribeTaskDefinition returns and RegisterTaskDefinition refuses."""
+_FREE_KEYS = ("dockerLabels", "driverOpts", "labels", "options")
+"""Objects whose keys and values are the user's own."""
+_TEXT = r"""(?:`[^`\n]*`|"[^"\n]*")"""
+_VARIABLE = re.compile(
+    rf"\{{\{{\s*(env|must_env)((?:\s+{_TEXT}){{1,4}})\s*(\|\s*json_escape\s*)?\}}\}}"
+)
+_PLUGIN = re.compile(r"\{\{-?\s*(\w*tfstatef?|ssm|cfn_output|cfn_export|secretsmanager_arn)\b")
+_CONVERT = {
+    "jsonnet": "convert it: `ecspresso render taskdef > task-definition.json`",
+    "yaml": "convert it: `yq -o json . FILE > task-definition.json`",
+}
+
+
+def names_a_file(text: str) -> bool:
+    """Whether this value of ``--task-definition`` is a path. A family has no dot and no slash."""
+    return not text.startswith("arn:") and bool(re.search(r"[./\\]", text))
+
+
+def read_definition(path: str, variables: Mapping[str, str]) -> dict[str, Any]:
+    """Return the file's task definition as RegisterTaskDefinition takes it. ``variables``: for
+    ecspresso's ``env`` and ``must_env``. Raises ``BadFile``."""
+    path = path.removeprefix("file://")
+    kind = path.rpartition(".")[2].lower().replace("yml", "yaml")
+    if kind in _CONVERT:
+        raise BadFile(path, f"a task definition is only read as JSON; {_CONVERT[kind]}")
+    found = _tidied(parse_json(_rendered(read_text(path), path, variables), path))
+    if isinstance(found, dict) and isinstance(found.get("taskDefinition"), dict):
+        found = {"tags": found.get("tags"), **found["taskDefinition"]}
+    containers = found.get("containerDefinitions") if isinstance(found, dict) else None
+    if not _are_objects(containers) or not containers:
+        raise BadFile(
+            path,
+            "is no task definition: it needs an object with a list containerDefinitions, as "
+            "`aws ecs describe-task-definition` prints it",
+        )
+    wanted = {key: value for key, value in found.items() if key not in _READ_ONLY and value}
+    for key in wanted.keys() & {"cpu", "memory"}:
+        wanted[key] = _as_text(wanted[key])
+    for container in containers:
+        for one in container["environment"] if _are_objects(container.get("environment")) else ():
+            one["value"] = _as_text(one.get("value", ""))
+    if _are_objects(tags := wanted.pop("tags", [])):
+        tags = [tag for tag in tags if not str(tag.get("key")).startswith("aws:")]
+    return {**wanted, **({"tags": tags} if tags else {})}
+
+
+def _rendered(text: str, path: str, variables: Mapping[str, str]) -> str:
+    """Fill in ecspresso's variables. Other braces stay: log drivers have templates too."""
+
+    def refused(found: re.Match[str], problem: str) -> BadFile:
+        return BadFile(path, problem, text.count("\n", 0, found.start()) + 1)
+
+    def value(found: re.Match[str]) -> str:
+        names = [one[1:-1] for one in re.findall(_TEXT, found[2])]
+        if found[1] == "must_env" and names[0] not in variables:
+            raise refused(found, f"must_env: the variable {names[0]} is not set; export it")
+        default = names.pop() if len(names) > 1 else ""
+        filled = next(filter(None, map(variables.get, names)), default)
+        return json.dumps(filled)[1:-1] if found[3] else filled
+
+    if '"taskDefinitionArn"' in text:  # AWS wrote it
+        return text
+    if plugin := _PLUGIN.search(text):
+        raise refused(plugin, f"{plugin[1]} needs a plugin of ecspresso; {_CONVERT['jsonnet']}")
+    return _VARIABLE.sub(value, text)
+
+
+def _tidied(value: Any) -> Any:
+    """Drop nulls and empty texts, which the console and skeletons have, and begin each key with a
+    small letter: ecspresso ignores their case."""
+    if isinstance(value, list):
+        return [_tidied(one) for one in value if one is not None]
+    if not isinstance(value, dict):
+        return value
+    keyed = ((key[:1].lower() + key[1:], one) for key, one in value.items())
+    return {
+        key: one if key in _FREE_KEYS else _tidied(one)
+        for key, one in keyed
+        if one is not None and (one != "" or key == "value")
+    }
+
+
+def _are_objects(value: Any) -> bool:
+    return isinstance(value, list) and all(isinstance(one, dict) for one in value)
+
+
+def _as_text(value: Any) -> Any:
+    """ECS takes these numbers and flags only as text."""
+    return json.dumps(value) if isinstance(value, int | float) else value

@@ -1,0 +1,67 @@
+"""The forms in which people keep a task definition."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from quorumshift.cli.definition_file import names_a_file, read_definition
+from quorumshift.files import BadFile
+
+APP = {"name": "app", "image": "app:v2", "environment": [{"name": "N", "value": "3"}]}
+APP["logConfiguration"] = {"logDriver": "splunk", "options": {"Tag": "{{.Name}}"}}
+TAGS = [{"key": "team", "value": ""}]
+CLEAN = {"family": "app", "cpu": "256", "containerDefinitions": [APP], "tags": TAGS}
+TEXT = json.dumps(CLEAN)
+DESCRIBED = {**CLEAN, "taskDefinitionArn": "arn", "revision": 3, "registeredAt": 1.5, "tags": None}
+OF_AWS = {"key": "aws:cloudformation:stack-name", "value": "s"}
+
+
+def read(folder, text, name="app.json", encoding="utf-8"):
+    (folder / name).write_text(text, encoding)
+    return read_definition(f"file://{folder / name}", {"TAG": "v2"})
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        TEXT,
+        json.dumps(
+            {"taskDefinition": {k: v for k, v in DESCRIBED.items() if v}, "tags": [*TAGS, OF_AWS]}
+        ),
+        json.dumps({**DESCRIBED, "tags": TAGS, "ipcMode": None, "pidMode": "", "volumes": []}),
+        TEXT.replace('"256"', "256").replace('"3"', "3"),
+        TEXT.replace("family", "Family").replace("containerD", "ContainerD"),
+        TEXT.replace("v2", "{{ must_env `TAG` }}"),
+        TEXT.replace("v2", '{{env "TAG" "v1" | json_escape}}').replace(
+            "256", "{{ env `CPU` `256` }}"
+        ),
+    ],
+)
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+def test_every_form_reads_as_the_clean_one(tmp_path, text, encoding):
+    assert read(tmp_path, text, encoding=encoding) == CLEAN
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "says"),
+    [
+        ("a.json", "\n{{ must_env `NONE` }}", "a.json:2: must_env: the variable NONE is not set"),
+        ("a.json", '"{{ tfstate `x` }}"', "ecspresso render taskdef"),
+        ("a.jsonnet", "{}", "ecspresso render taskdef"),
+        ("a.yml", "family: app", "only read as JSON"),
+        ("a.json", json.dumps([APP]), "is no task definition"),
+        ("a.json", '{"containerDefinitions": [1]}', "is no task definition"),
+        ("a.json", TEXT[:-1], "cut off"),
+    ],
+)
+def test_what_cannot_be_read_names_its_cause(tmp_path, name, text, says):
+    with pytest.raises(BadFile, match=says):
+        read(tmp_path, text, name)
+
+
+def test_a_revision_is_not_taken_for_a_file():
+    revisions = ("current", "app:3", "arn:aws:ecs:r:1:task-definition/app:3")
+    assert not any(map(names_a_file, revisions))
+    assert all(map(names_a_file, ("app.json", "/tmp/rendered", "C:\\app")))

@@ -1,0 +1,217 @@
+"""Which revision and which image a request means, with the real adapters on moto."""
+
+from __future__ import annotations
+
+import json
+from types import SimpleNamespace
+
+import pytest
+from moto import mock_aws
+
+from quorumshift.adapters.aws.client import Client
+from quorumshift.adapters.aws.ecr import EcrImages
+from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
+from quorumshift.domain.data import to_json
+from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.request.images import is_mutable
+from quorumshift.domain.request.request import parse_request
+from quorumshift.domain.rollout.marks import describe, mark_for, read_mark
+from quorumshift.domain.rollout.previous import Deployed
+from quorumshift.domain.rollout.way_back import is_irreversible
+from tasks import register_task_definition
+from tests.adapters.aws.loopback import session
+
+OWN = "123456789012.dkr.ecr.us-east-1.amazonaws.com/app"
+MANIFEST = "application/vnd.oci.image.manifest.v1+json"
+
+
+class Account:
+    """``app:1`` names the tag ``latest``, and serves the image ``old``."""
+
+    def __init__(self):
+        self.ecs, self.ecr = (
+            Client(lambda name=name: session().create_client(name, region_name="us-east-1"))
+            for name in ("ecs", "ecr")
+        )
+        self.ecr.create_repository(repositoryName="app")
+        self.old = self.runs = self.push("old")
+        self.live, self.deployed = self.register(f"{OWN}:latest"), []
+        self.images = EcrImages(self.ecr, OWN)
+        self.definitions = EcsTaskDefinitions(
+            self.ecs,
+            "app",
+            "app",
+            lambda: self.live,
+            lambda: self.deployed,
+            None,
+            lambda _: self.runs,
+        )
+
+    def push(self, name):
+        manifest = {"schemaVersion": 2, "mediaType": MANIFEST, "layers": [], "is": name}
+        digest = "sha256:" + name.encode().hex().ljust(64, "0")
+        image = {"repositoryName": "app", "imageManifest": json.dumps(manifest)}
+        for tag in (name, "latest"):  # moto deletes an image that has lost its last tag
+            self.ecr.put_image(**image, imageTag=tag, imageDigest=digest)
+        return digest
+
+    def register(self, image, **more):
+        container = {"name": "app", "image": image, "memory": 64, **more}
+        found = self.ecs.register_task_definition(family="app", containerDefinitions=[container])
+        return found["taskDefinition"]["taskDefinitionArn"]
+
+    def deploy(self, **request):
+        """The state's result. The deployment succeeds, and leaves its mark."""
+        state = {"request": to_json(parse_request(request, "config"))}
+        found = state["revision"] = register_task_definition.handler(state, None)
+        mark = mark_for(
+            "e",
+            found["to"],
+            found["from"],
+            irreversible=is_irreversible(state),
+            was=found.get("serves", ""),
+        )
+        mark = read_mark(describe("x" * 200, mark))
+        assert mark.unread == ()
+        self.deployed.insert(0, Deployed(mark.revision, mark.over, mark.irreversible, mark.was))
+        self.live = found["to"]
+        self.runs = self.images.resolve(self.definitions.image(self.live)).partition("@")[2]
+        return SimpleNamespace(
+            to=self.live.rpartition("/")[2], warns=" ".join(found.get("warnings", ()))
+        )
+
+
+@pytest.fixture
+def account(monkeypatch):
+    with mock_aws():
+        found = Account()
+        monkeypatch.setattr(register_task_definition, "wiring", lambda: found)
+        yield found
+
+
+@pytest.mark.parametrize("forward", [{"image": "latest"}, {}])
+@pytest.mark.parametrize(
+    "back", [{"taskDefinition": "previous"}, {"taskDefinition": "app:1", "asServed": True}]
+)
+def test_a_rollback_gets_the_digest_that_served(account, forward, back):
+    new = account.push("new")
+    account.deploy(**forward)
+    account.deploy()  # as the canary does
+    assert account.runs == new
+    assert "no longer names the image that app:1 served" in account.deploy(**back).warns
+    assert account.runs == account.old
+
+
+def test_a_tag_that_has_not_moved_needs_no_copy(account):
+    account.deploy(taskDefinition=account.register(f"{OWN}@{account.old}", cpu=1))
+    back = account.deploy(taskDefinition="previous")
+    assert back.to == "app:1"
+    assert f"a tag can move: {OWN}:latest" in back.warns
+
+
+def test_an_immutable_tag_gets_no_warning(account):
+    account.ecr.put_image_tag_mutability(repositoryName="app", imageTagMutability="IMMUTABLE")
+    assert account.deploy().warns == ""
+
+
+def test_deploying_a_moved_tag_says_so_and_can_be_irreversible(account):
+    new = account.push("new")
+    assert (
+        f"served {account.old}, but this deploys {new}" in account.deploy(irreversible=True).warns
+    )
+    with pytest.raises(InvalidRequest, match="was irreversible"):
+        account.deploy(taskDefinition="previous")
+
+
+def test_a_rollback_is_refused_if_the_image_that_served_has_expired(account):
+    account.push("new")
+    account.deploy(image="latest")
+    account.ecr.batch_delete_image(repositoryName="app", imageIds=[{"imageDigest": account.old}])
+    with pytest.raises(InvalidRequest, match="that one cannot be deployed"):
+        account.deploy(taskDefinition="previous")
+
+
+def test_without_a_record_a_rollback_that_changes_nothing_is_refused(account):
+    account.push("new")
+    account.deploy(image="latest")
+    account.deployed[:] = [Deployed(2, 1)]
+    with pytest.raises(InvalidRequest, match="nothing would change for users"):
+        account.deploy(taskDefinition="previous")
+
+
+@pytest.mark.parametrize("name", ["previous", "app:1"])
+def test_a_deregistered_revision_is_copied(account, name):
+    first = account.live
+    account.deploy(taskDefinition=account.register(f"{OWN}@{account.old}", cpu=1))
+    account.ecs.deregister_task_definition(taskDefinition=first)
+    back = account.deploy(taskDefinition=name)
+    assert (back.to, "app:1 was deregistered" in back.warns) == ("app:3", True)
+    assert account.definitions.contents(account.live) == account.definitions.contents(first)
+
+
+def test_no_copy_gets_past_an_irreversible_deployment(account):
+    first = account.live
+    account.push("new")
+    account.deploy(image="latest", irreversible=True)
+    account.ecs.deregister_task_definition(taskDefinition=first)
+    for request in ({}, {"image": account.old}, {"asServed": True}):
+        with pytest.raises(InvalidRequest, match="was irreversible"):
+            account.deploy(taskDefinition="app:1", **request)
+
+
+def test_a_newer_revision_is_named_unless_only_its_image_differs(account):
+    account.register(f"{OWN}:latest", environment=[{"name": "NEW", "value": "secret"}])
+    account.register(f"{OWN}:rolled-back")
+    warns = account.deploy(image="latest").warns
+    assert "app:2 is passed over; it changes app.environment.NEW." in warns
+    assert account.deploy(taskDefinition="app:2", image="latest").warns == ""
+    assert account.definitions.contents(account.live)["containerDefinitions"][0]["environment"]
+
+
+@pytest.mark.parametrize("key", ["ignoreAlarms", "skipSnapshot", "asServed"])
+def test_a_revision_with_another_image_is_no_rollback(key):
+    with pytest.raises(InvalidRequest, match=f"{key} and image"):
+        parse_request({"taskDefinition": "app:1", "image": "v2", key: True}, "config")
+
+
+@pytest.mark.parametrize(
+    ("mutability", "moves"),
+    [
+        ("MUTABLE", "latest v1"),
+        ("IMMUTABLE", ""),
+        ("IMMUTABLE_WITH_EXCLUSION", "latest"),
+        ("MUTABLE_WITH_EXCLUSION", "v1"),
+    ],
+)
+def test_which_tags_can_move(mutability, moves):
+    assert [
+        tag for tag in ("latest", "v1") if is_mutable(tag, mutability, ["lat*"])
+    ] == moves.split()
+
+
+@pytest.mark.parametrize(
+    ("file", "says"),
+    [
+        ({"family": "other"}, "its family is 'other', but this service runs app"),
+        ({"containerDefinitions": [{"name": "web"}]}, "it has no container app"),
+        (
+            {"containerDefinitions": [{"name": "app", "secret": []}]},
+            "no field containerDefinitions.secret;",
+        ),
+        (
+            {"containerDefinitions": [{"name": "app", "environment": {"A": "hidden"}}]},
+            r"\[0\].environment, valid",
+        ),
+    ],
+)
+def test_a_file_that_ecs_would_not_take_is_refused(account, file, says):
+    with pytest.raises(InvalidRequest, match=says) as refused:
+        account.definitions.container_of_file(file, "app.json")
+    assert "hidden" not in str(refused.value)
+
+
+def test_a_file_is_registered_once(account):
+    file = {"family": "app", "containerDefinitions": [{"name": "app", "image": "x", "memory": 64}]}
+    file["networkMode"] = "awsvpc"
+    assert account.definitions.register_file(file).endswith("/app:2")
+    assert account.definitions.register_file(file).endswith("/app:2")
