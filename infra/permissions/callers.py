@@ -77,7 +77,8 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
     ("init",): Needs(
         "ecs:DescribeServices DescribeTaskDefinition "
         "elasticloadbalancing:DescribeTargetGroups DescribeLoadBalancers DescribeListeners "
-        "codedeploy:ListApplications ListDeploymentGroups GetDeploymentGroup",
+        "DescribeRules codedeploy:ListApplications ListDeploymentGroups GetDeploymentGroup "
+        "GetDeploymentConfig GetApplicationRevision cloudformation:DescribeStacks",
         note="Only with `--from-service`.",
     ),
     ("doctor",): Needs(
@@ -85,9 +86,10 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "DescribeVpcs DescribeVpcEndpoints elasticloadbalancing:DescribeLoadBalancers "
         "DescribeTargetGroups DescribeTargetGroupAttributes cloudwatch:DescribeAlarms "
         "ecs:DescribeClusters application-autoscaling:DescribeScalableTargets "
-        "iam:ListOpenIDConnectProviders GetRole SimulatePrincipalPolicy "
+        "DescribeScheduledActions iam:ListOpenIDConnectProviders GetRole SimulatePrincipalPolicy "
         "lambda:GetAccountSettings GetFunction servicequotas:GetServiceQuota "
-        "codedeploy:GetApplication states:DescribeStateMachine "
+        "codedeploy:GetApplication ListApplications ListDeploymentGroups "
+        "states:DescribeStateMachine "
         "ecr:DescribeRepositories DescribeImages s3:GetBucketPublicAccessBlock "
         "codebuild:BatchGetProjects secretsmanager:DescribeSecret "
         "sns:GetTopicAttributes ListSubscriptionsByTopic scheduler:GetSchedule ssm:GetParameter",

@@ -30,14 +30,18 @@ def as_json(groups: Sequence[Group]) -> dict[str, Any]:
     }
 
 
-def as_text(groups: Sequence[Group], colour: bool = False) -> str:
+def as_text(groups: Sequence[Group], colour: bool = False, *, brief: bool = False) -> str:
     """A line for each group and each check. A check that is NG has its fix below. Neighbours with
-    the same checks share their lines."""
+    the same checks share their lines. ``brief``: only groups that are NG list their checks."""
     lines = []
     for same, alike in itertools.groupby(groups, lambda group: (group.state, group.checks)):
         state, checks = same
+        names = ", ".join(group.name for group in alike)
+        if brief and state is not CheckState.NG:
+            lines.append(f"{_word(state, colour)} {names}: {_summary(checks)}")
+            continue
         head = f"{_word(state, colour=False)} "
-        first, *rest = folded(head, ", ".join(group.name for group in alike))
+        first, *rest = folded(head, names)
         lines += [f"{_word(state, colour)}{first[len(head) - 1 :]}", *rest]
         for check in _gathered(checks):
             lines += _check(check, colour)
@@ -51,6 +55,16 @@ def coloured() -> bool:
     (https://no-color.org)."""
     plain = os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb"
     return sys.stdout.isatty() and not plain
+
+
+def _summary(checks: Sequence[Check]) -> str:
+    """How many passed, and why the others were skipped: a missing permission before all else."""
+    reasons = [check.seen for check in checks if check.state is CheckState.SKIP]
+    passed = f"{len(checks) - len(reasons)} OK"
+    if not reasons:
+        return passed
+    why = min(reasons, key=lambda reason: not reason.startswith("not allowed"))
+    return why if len(reasons) == len(checks) else f"{passed}, {len(reasons)} SKIP ({why})"
 
 
 def _gathered(checks: Sequence[Check]) -> list[Check]:

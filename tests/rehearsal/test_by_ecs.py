@@ -30,7 +30,7 @@ NAMES = Names("sample")
 def ecs_has_deployed(stage: Stage) -> None:
     ended_as_documented(None, stage.result)
     assert [check["name"] for check in stage.result["hooks"]][-1] == "AfterAllowTraffic"
-    assert "controller: ECS" in stage.run(0, "doctor")[0]
+    assert "controller: ECS" in stage.run(0, "doctor", "--all")[0]
 
 
 def on_the_page(stage: Stage) -> None:

@@ -81,7 +81,8 @@ def a_description_of_what_runs(stage: Stage) -> None:
     which = ("--from-service", "sample-cluster/sample")
     said, todo = stage.run(0, "init", *which, *profile, "--config", target)
     assert said.strip().endswith(f"`quorumshift doctor --config {target}`")
-    assert todo == ""
+    assert todo.startswith("to do: adopt.service: quorumshift seems to deploy this service")
+    assert todo.count("to do:") == 1
     page, _ = stage.run(0, "doctor", "--config", target)
     assert "NG " not in page
     _, why = stage.run(2, "init", "--name", "sample", "--server", "etcd", "--config", target)
@@ -93,7 +94,7 @@ def a_description_of_what_runs(stage: Stage) -> None:
 
 def while_nothing_runs(stage: Stage) -> None:
     profile = ("--profile", "stage", "--region", REGION, "--debug")
-    page, _ = stage.run(0, "doctor", *profile)
+    page, _ = stage.run(0, "doctor", "--all", *profile)
     assert "NG " not in page
     checks = {group["name"]: group for group in stage.json(0, "doctor")["groups"]}
     assert {check["state"] for check in checks["Raft"]["checks"]} == {"ok"}
@@ -413,7 +414,7 @@ def while_traffic_shifts(stage: Stage, deployment: str, found: dict[str, Any]) -
     assert "assumes" not in page, "green has tasks of its own"
     assert stage.json(0, "plan", f"--deployment={deployment}")["deployment"] == deployment
     assert stage.json(0, "verify")["busy"] == deployment
-    page, _ = stage.run(0, "doctor", "--output", "text")
+    page, _ = stage.run(0, "doctor", "--all", "--output", "text")
     assert f"{deployment} is running" in page
     _, said = stage.run(4, "replace", found["nodes"][0]["address"], "--yes")
     assert f"deployment {deployment} is under way and replaces every node" in said

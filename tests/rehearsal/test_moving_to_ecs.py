@@ -20,7 +20,7 @@ def test_codedeploy_deploys_and_then_ecs_does_under_the_same_load(
 ) -> None:
     with kept(tmp_path, monkeypatch, capsys, "--engine", "codedeploy-to-ecs") as stage:
         ended_as_documented(None, stage.result)
-        assert "controller: ECS" in stage.run(0, "doctor")[0]
+        assert "controller: ECS" in stage.run(0, "doctor", "--all")[0]
         while_nothing_runs(stage)
         without_our_hooks_it_is_adopted(stage, tmp_path / "drafted.toml")
 
@@ -38,6 +38,7 @@ def without_our_hooks_it_is_adopted(stage: Stage, file: Path) -> None:
         cluster="sample-cluster", service="sample", deploymentConfiguration=plain
     )
     stage = replace(stage, described=file)
-    assert stage.run(0, "init", "--from-service", "sample-cluster/sample")[1] == ""
+    todo = stage.run(0, "init", "--from-service", "sample-cluster/sample")[1]
+    assert (todo.count("to do:"), "sample-deployment" in todo) == (1, True)  # its stacks are there
     assert load(file).adopted_from_ecs
     assert found_by_doctor(stage) == {"lifecycle hooks"}

@@ -27,6 +27,9 @@ def add_to(verb: Any) -> None:
         "4 something is NG; 130 interrupted."
     )
     add_options(verb)
+    verb.add_argument(
+        "--all", action="store_true", help="also list the checks of groups in which nothing is NG"
+    )
     verb.set_defaults(run=run)
 
 
@@ -46,7 +49,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     can = dialect(name, service.configuration.raft.without)
     expected = Expected(service.configuration, file, can, needed)
     groups = diagnose(expected, _facts(service, expected))
-    put(options.output, as_json(groups), lambda: as_text(groups, coloured()))
+    put(options.output, as_json(groups), lambda: as_text(groups, coloured(), brief=not options.all))
     bad = any(group.state is CheckState.NG for group in groups)
     return ExitCode.REFUSED if bad else FIT
 

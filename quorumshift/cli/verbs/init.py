@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import re
 from pathlib import Path
 from typing import Any
 
@@ -11,10 +12,15 @@ from quorumshift.cli.errors import add_debug, ended
 from quorumshift.cli.exit_codes import ExitCode
 from quorumshift.cli.output import put_out
 from quorumshift.cli.service import default_configuration, tell
-from quorumshift.domain.description.drafting import draft, draft_of, short_name, to_do
-from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.description.adoption import refuse_unsupported, to_do
+from quorumshift.domain.description.drafting import draft, draft_of
+from quorumshift.domain.description.running_service import short_name
+from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
 from quorumshift.domain.shown import page
 from quorumshift.domain.wording import and_list
+
+_SERVICE = re.compile(r"(?:arn:[\w-]+:ecs:([\w-]+):\d{12}:(?:service|cluster)/)?([\w-]+)/([\w-]+)")
+"""Region, cluster and service."""
 
 
 def add_to(verb: Any) -> None:
@@ -24,8 +30,8 @@ def add_to(verb: Any) -> None:
         "and nothing changes in AWS."
     )
     verb.epilog = (
-        "exit codes: 0 written; 1 the service could not be read; 2 bad usage, or the file exists; "
-        "130 interrupted."
+        "exit codes: 0 written; 1 the service could not be read; 2 bad usage, the file exists, or "
+        "no file can describe the service; 130 interrupted."
     )
     verb.add_argument(
         "--config",
@@ -39,7 +45,7 @@ def add_to(verb: Any) -> None:
     what.add_argument(
         "--from-service",
         metavar="CLUSTER/SERVICE",
-        help="read this service in ECS, and fill in what it has",
+        help="read this service in ECS, also by its ARN, and fill in what it has",
     )
     verb.add_argument(
         "--server",
@@ -75,10 +81,23 @@ def _run(options: argparse.Namespace) -> int:
         files = {target: page(text).encode()}
         then = f"describe your service there, then run `quorumshift doctor{which}`"
     starter.create(files)
-    for sentence in left:
+    for sentence in (*left, *(_unreadable(target, left) if options.from_service else ())):
         tell(f"to do: {sentence}")
     put_out(f"written to {and_list([str(file) for file in files])}; next: {then}")
     return ExitCode.DEPLOYED
+
+
+def _unreadable(file: Path, left: tuple[str, ...]) -> tuple[str, ...]:
+    """Why the draft is refused as it stands, unless ``left`` names that key."""
+    from quorumshift.config import load
+
+    try:
+        load(file)
+    except InvalidConfiguration as error:
+        keys = re.findall(r"\b[a-z_]+\.[a-z_]+\b", str(error).removeprefix(str(file)))
+        if not any(key in sentence for key in keys for sentence in left):
+            return (str(error),)
+    return ()
 
 
 def _from_service(options: argparse.Namespace) -> tuple[str, tuple[str, ...]]:
@@ -86,13 +105,15 @@ def _from_service(options: argparse.Namespace) -> tuple[str, tuple[str, ...]]:
     from quorumshift.adapters.aws.running_service import read_running_service
     from quorumshift.names import Names
 
-    cluster, slash, service = options.from_service.partition("/")
-    if not (cluster and slash and service):
+    found = _SERVICE.fullmatch(options.from_service.strip())
+    if not found:
         raise InvalidRequest(
             f"{options.from_service!r} is not CLUSTER/SERVICE, as in my-cluster/my-service"
         )
+    region, cluster, service = found.groups()
     names = Names(short_name(service))
-    account = Account(names, options.region, options.profile)
+    account = Account(names, options.region or region, options.profile)
     with readable_errors(names):
         seen = read_running_service(account.client, cluster, service)
+    refuse_unsupported(seen)
     return draft_of(seen), to_do(seen)

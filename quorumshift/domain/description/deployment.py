@@ -12,6 +12,8 @@ from quorumshift.domain.description.keys import OPTIONAL_SECRET, TIME_ZONE, key,
 from quorumshift.domain.rollout.approval import APPROVALS
 from quorumshift.domain.rollout.service_stages import DAY_MINUTES
 
+LONGEST_DEADLINE = 7200
+"""In minutes."""
 OWN_ALARMS = 4
 """CodeDeploy watches ten, and each target group has three of ours."""
 
@@ -40,7 +42,7 @@ class Deployment:
     covers ``termination_wait_minutes``, an approval and an hour for the votes."""
     poll_seconds: int = key(30, least=5, most=300)
     """The time between two polls; longer if a long deadline would fill the execution's history."""
-    deadline_minutes: int = key(180, least=10, most=7200)
+    deadline_minutes: int = key(180, least=10, most=LONGEST_DEADLINE)
     """After this time the deployment is rolled back, which may take as long again. It must exceed
     the traffic steps, ``termination_wait_minutes`` and ``bake_minutes`` together."""
     irreversible: bool = key(False)

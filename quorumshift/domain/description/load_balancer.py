@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 
 from quorumshift.domain.description.keys import PORT, key, keyword
@@ -13,6 +14,17 @@ GRPC_HEALTH_METHOD = "/AWS.ALB/healthcheck"
 that runs answers it at once, also without a quorum."""
 GRPC_TRIAL_METHOD = "/grpc.health.v1.Health/Check"
 """What the hooks call through gRPC target groups, unless ``service.trial_path`` names a method."""
+
+
+def passes_success(codes: str) -> bool:
+    """Whether a target group's matcher, such as ``200,302`` or ``200-399``, takes a status of 200
+    to 299. It takes none below 200."""
+    return any(int(code) < 300 for code in re.findall(r"\d+", codes))
+
+
+def passes_success_only(codes: str) -> bool:
+    """Whether it takes no other status."""
+    return all(int(code) < 300 for code in re.findall(r"\d+", codes))
 
 
 @dataclass(frozen=True, slots=True)

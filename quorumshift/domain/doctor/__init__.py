@@ -34,7 +34,7 @@ def diagnose(expected: Expected, facts: Facts) -> tuple[Group, ...]:
     stage = stage_of(
         facts,
         adopted_balancer=bool(expected.adopt.load_balancer),
-        adopted_group=expected.configuration.brings_hooks,
+        adopted_group=expected.configuration.brings_hooks or expected.adopt.service,
     )
     return (
         *first,

@@ -10,9 +10,11 @@ from quorumshift.domain.doctor.expected import Expected
 from quorumshift.domain.doctor.facts import DeploymentGroup, Facts, Function
 from quorumshift.domain.doctor.stage import AGAIN, Stage
 from quorumshift.domain.doctor.traffic import listener_on
+from quorumshift.domain.rollout.appspec import MOST_ALARMS, ROLLBACK_EVENTS, TOO_MANY_ALARMS
 from quorumshift.domain.rollout.existing_service import ROLLS
+from quorumshift.domain.rollout.strategy import minutes_in_all
 
-EVENTS = frozenset({"DEPLOYMENT_FAILURE", "DEPLOYMENT_STOP_ON_ALARM", "DEPLOYMENT_STOP_ON_REQUEST"})
+_IN_THE_GROUP = "have its owner change the group (`aws deploy update-deployment-group`)"
 _SERVICE, _LISTENERS, _TARGETS = (
     "service of the group",
     "listeners of the group",
@@ -59,8 +61,12 @@ def _ecs(checks: Checklist, expected: Expected, facts: Facts, stage: Stage) -> N
     if before_first and not found.test:  # the first deployment names the rule
         found = replace(found, test=frozenset({expected.adopt.test_listener}))
     _listeners(checks, "rules", expected, facts, found)
-    _targets(checks, "target groups of the service", facts, found)
-    if before_first:
+    _targets(checks, "target groups of the service", expected, facts, found)
+    lost = {*found.alarms} - {*expected.configuration.alarms.own, *expected.names.alarms}
+    if before_first and lost and not found.alarms_off:
+        seen = f"{listed(lost)} would no longer watch the service"
+        checks.ng("alarms", seen, "add that to alarms.own: the first deployment would be refused")
+    elif before_first:
         checks.skip(because("the first deployment brings them along"), "alarms")
     else:
         _alarms(checks, facts, found)
@@ -118,10 +124,26 @@ def _hooks(
 
 
 def _codedeploy(checks: Checklist, expected: Expected, facts: Facts, stage: Stage) -> None:
-    name = expected.names.application
+    name, wanted = expected.names.application, expected.names.deployment_group
+    adopted = expected.adopt.deployment_group
+    rival = facts.rival.value
+    if rival and (stage.deployment or rival != (name, wanted)):
+        checks.ng(
+            "deployment group",
+            f"{rival[1]} of the application {rival[0]} deploys the service, and CodeDeploy refuses "
+            "a second group",
+            f'set adopt.deployment_group = true, names.application = "{rival[0]}" and '
+            f'names.deployment_group = "{rival[1]}"',
+        )
+        checks.skip(because("it is not adopted"), _SERVICE, _LISTENERS, _TARGETS, *_REST)
+        return
+    fix, not_yet = ("correct [names]", "") if adopted else (AGAIN, stage.deployment)
     missing = f"there is no application {name}"
-    application = checks.value(facts.application, "application", missing, AGAIN, stage.deployment)
-    if application is not None:
+    application = checks.value(facts.application, "application", missing, fix, not_yet)
+    if application is not None and not_yet:
+        seen = f"{name} exists, and the stack would create it"
+        checks.ng("application", seen, "give another name in names.application")
+    elif application is not None:
         checks.require(
             application == "ECS",
             "application",
@@ -129,17 +151,20 @@ def _codedeploy(checks: Checklist, expected: Expected, facts: Facts, stage: Stag
             "an application's platform cannot be changed: delete the application, or give another "
             f"name in names.application, and {AGAIN}",
         )
-    wanted = expected.names.deployment_group
     missing = f"there is no {wanted} in {name}"
-    group = checks.value(facts.group, "deployment group", missing, AGAIN, stage.deployment)
+    group = checks.value(facts.group, "deployment group", missing, fix, not_yet)
     if group is None:
         why = because("the deployment group is not known")
         checks.skip(why, _SERVICE, _LISTENERS, _TARGETS, *_REST)
+        return
+    checks.ok("deployment group", wanted)
+    _group(checks, expected, facts, group)
+    if adopted:
+        _adopted_group(checks, expected, facts, group, stage)
     else:
-        checks.ok("deployment group", wanted)
-        _group(checks, expected, facts, group)
+        _rollback(checks, group)
         _alarms(checks, facts, group)
-        _running(checks, facts)
+    _running(checks, facts)
 
 
 def _group(checks: Checklist, expected: Expected, facts: Facts, group: DeploymentGroup) -> None:
@@ -148,11 +173,21 @@ def _group(checks: Checklist, expected: Expected, facts: Facts, group: Deploymen
         group.services == (wanted,),
         _SERVICE,
         listed(group.services) or "none",
-        f"it must be {wanted}: correct [names], or {AGAIN}",
+        f"it must be {wanted}: correct [names], or {_mend(expected)}",
     )
     _listeners(checks, _LISTENERS, expected, facts, group)
-    _targets(checks, _TARGETS, facts, group)
-    lacking = EVENTS - group.rollback
+    _targets(checks, _TARGETS, expected, facts, group)
+
+
+def _mend(expected: Expected) -> str:
+    """How to change what deploys the service."""
+    if expected.configuration.adopted_from_ecs:
+        return "check [names]"
+    return _IN_THE_GROUP if expected.adopt.deployment_group and not expected.by_ecs else AGAIN
+
+
+def _rollback(checks: Checklist, group: DeploymentGroup) -> None:
+    lacking = {*ROLLBACK_EVENTS} - group.rollback
     checks.require(
         not lacking,
         "auto rollback",
@@ -161,7 +196,37 @@ def _group(checks: Checklist, expected: Expected, facts: Facts, group: Deploymen
     )
 
 
-def _targets(checks: Checklist, label: str, facts: Facts, group: DeploymentGroup) -> None:
+def _adopted_group(
+    checks: Checklist, expected: Expected, facts: Facts, group: DeploymentGroup, stage: Stage
+) -> None:
+    """Each deployment brings rollback and alarms along. The waits are the group's."""
+    checks.ok("auto rollback", "each deployment of quorumshift switches it on")
+    deployment = expected.configuration.deployment
+    needed = group.waits + minutes_in_all(deployment.config)
+    if group.keeps_blue:
+        seen = "the group keeps the old tasks (KEEP_ALIVE)"
+        checks.ng("waits", seen, f"{_IN_THE_GROUP}, so that it terminates them")
+    else:
+        checks.require(
+            needed < deployment.deadline_minutes,
+            "waits",
+            f"{needed} min with the traffic's steps; the deadline is {deployment.deadline_minutes}",
+            f"raise deployment.deadline_minutes above {needed}: every deployment would roll back",
+        )
+    unborn = expected.names.alarms if stage.deployment else ()
+    existing = tuple(name for name in group.alarms if name not in unborn)
+    if len(group.alarms) > MOST_ALARMS:
+        seen = f"{len(group.alarms)} with ours, and CodeDeploy takes {MOST_ALARMS}"
+        checks.ng("alarms", seen, f"in the group and in alarms.own, {TOO_MANY_ALARMS}")
+    elif existing:
+        _alarms(checks, facts, replace(group, alarms=existing))
+    else:
+        checks.skip(stage.deployment, "alarms")
+
+
+def _targets(
+    checks: Checklist, label: str, expected: Expected, facts: Facts, group: DeploymentGroup
+) -> None:
     if facts.targets.value is None:
         checks.skip(because("the target groups are not known"), label)
         return
@@ -170,7 +235,7 @@ def _targets(checks: Checklist, label: str, facts: Facts, group: DeploymentGroup
         group.targets == names,
         label,
         listed(group.targets) or "none",
-        f"they must be {listed(names)}: correct [adopt], or {AGAIN}",
+        f"they must be {listed(names)}: correct [adopt], or {_mend(expected)}",
     )
 
 
@@ -192,12 +257,12 @@ def _listeners(
             wrong.append(f"no {word} listener")
         elif wanted is None or has != {wanted.arn}:
             wrong.append(f"the {word} listener is not the one on port {port}")
+    fix = "correct [adopt]" if expected.configuration.adopted_from_ecs else _mend(expected)
     checks.require(
         not wrong,
         label,
         "; ".join(wrong) or f"production {ports[0]}, test {ports[1]}",
-        f"{'correct [adopt]' if expected.configuration.adopted_from_ecs else AGAIN}; the hook "
-        "AfterAllowTestTraffic needs a test listener of its own",
+        f"{fix}; the hook AfterAllowTestTraffic needs a test listener of its own",
     )
 
 

@@ -70,6 +70,16 @@ class Expected:
         return self.configuration.created_for_ecs
 
     @property
+    def which(self) -> str:
+        """The options with which `aws ecs` names the service."""
+        return f"--cluster {self.names.cluster} --service {self.names.service}"
+
+    @property
+    def raft_ports(self) -> tuple[int, int]:
+        """The peers' port first: a proxy may stand before the other one."""
+        return self.raft.peer_port, self.raft.port
+
+    @property
     def by_rule(self) -> bool:
         """Whether a rule may move the traffic, and not only a listener's default action."""
         return self.created_for_ecs or self.configuration.adopted_from_ecs

@@ -6,7 +6,7 @@ task definitions; its values are kept out of every text all the same.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
 from quorumshift.domain.cluster.look import Look
@@ -42,6 +42,7 @@ class TaskSet:
     ``providers``: capacity provider → weight.
     ``placement``: where its tasks are.
     ``on_demand_base``: how many tasks run on demand before the weights count.
+    ``target_ports``: for each target group that its tasks are in, the port.
     """
 
     id: str
@@ -54,6 +55,7 @@ class TaskSet:
     providers: Mapping[str, int]
     placement: Placement
     on_demand_base: int = 0
+    target_ports: tuple[int, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,6 +108,8 @@ class Container:
     ``stop_timeout``: seconds; ``None``: Fargate's 30.
     ``environment``: its plain variables.
     ``secrets``: variable → where ECS takes the value from.
+    ``essential``: the task stops when it exits or is unhealthy.
+    ``health_command``: its health check, as one text.
     """
 
     name: str
@@ -114,6 +118,8 @@ class Container:
     stop_timeout: int | None
     environment: Mapping[str, str] = field(repr=False)
     secrets: Mapping[str, str]
+    essential: bool = True
+    health_command: str = field(default="", repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,6 +143,12 @@ class Definition:
     def short(self) -> str:
         """``family:revision``."""
         return self.arn.rpartition("/")[2]
+
+    def running_raft(self, ports: Iterable[int], otherwise: str) -> Container | None:
+        """The container that maps the first of these ports that one maps, or else the one with this
+        name."""
+        mapping = (one for port in ports for one in self.containers if port in one.ports)
+        return next(mapping, next((one for one in self.containers if one.name == otherwise), None))
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,6 +204,8 @@ class TargetGroup:
     ``delay``: the deregistration delay in seconds.
     ``targets``: address → state of its health, with the reason if it is not healthy.
     ``protocol``: what it speaks to its targets: ``HTTP1``, ``HTTP2`` or ``GRPC``.
+    ``health_codes``: the statuses that pass the health check.
+    ``health_secured``: the health check speaks HTTPS.
     """
 
     arn: str
@@ -203,6 +217,8 @@ class TargetGroup:
     delay: int
     targets: Mapping[str, str]
     protocol: str = "HTTP1"
+    health_codes: str = "200"
+    health_secured: bool = False
 
     @property
     def healthy(self) -> int:
@@ -227,6 +243,8 @@ class DeploymentGroup:
     ``hooks``: stage of ECS and name of the function that it asks there.
     ``hook_roles``: name of such a function and ARN of the role that calls it.
     ``target_arns``: of the target groups in which ECS registers tasks.
+    ``waits``: minutes that CodeDeploy waits at most, before and after it moves the traffic.
+    ``keeps_blue``: CodeDeploy never stops the old tasks.
     """
 
     platform: str
@@ -242,6 +260,8 @@ class DeploymentGroup:
     hooks: frozenset[tuple[str, str]] = frozenset()
     hook_roles: frozenset[tuple[str, str]] = frozenset()
     target_arns: frozenset[str] = frozenset()
+    waits: int = 0
+    keeps_blue: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -315,12 +335,14 @@ class Facts:
     ``cluster``: the ECS cluster.
     ``service``: the ECS service.
     ``scaling``: the fewest tasks that automatic scaling leaves; absent: it does not scale.
+    ``scheduled``: name of a scheduled action of scaling → the fewest tasks that it leaves.
     ``definition``: the task definition that serves.
     ``balancer``: the load balancer.
     ``listeners``: its listeners.
     ``targets``: the two target groups.
     ``application``: the platform of CodeDeploy's application.
     ``group``: the deployment group.
+    ``rival``: application and name of an adopted service's group, if the stack is to create one.
     ``alarms``: name → state.
     ``active``: id of the deployment that runs; empty: none.
     ``functions``: name → function.
@@ -349,12 +371,14 @@ class Facts:
     cluster: Fact[ClusterFacts] = field(default_factory=Fact)
     service: Fact[ServiceFacts] = field(default_factory=Fact)
     scaling: Fact[int] = field(default_factory=Fact)
+    scheduled: Fact[Mapping[str, int]] = field(default_factory=Fact)
     definition: Fact[Definition] = field(default_factory=Fact)
     balancer: Fact[Balancer] = field(default_factory=Fact)
     listeners: Fact[tuple[Listener, ...]] = field(default_factory=Fact)
     targets: Fact[tuple[TargetGroup, ...]] = field(default_factory=Fact)
     application: Fact[str] = field(default_factory=Fact)
     group: Fact[DeploymentGroup] = field(default_factory=Fact)
+    rival: Fact[tuple[str, str]] = field(default_factory=Fact)
     alarms: Fact[Mapping[str, str]] = field(default_factory=Fact)
     active: Fact[str] = field(default_factory=Fact)
     functions: Mapping[str, Fact[Function]] = field(default_factory=dict)

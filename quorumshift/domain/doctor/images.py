@@ -7,7 +7,13 @@ from quorumshift.domain.doctor.expected import Expected
 from quorumshift.domain.doctor.facts import Definition, Facts
 from quorumshift.domain.doctor.stage import AGAIN, Stage
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.request.images import as_pulled, is_allowed, is_own, repository
+from quorumshift.domain.request.images import (
+    as_pulled,
+    is_allowed,
+    is_own,
+    repository,
+    repository_of,
+)
 
 _LIVE, _ALLOWED = "image that serves", "image is allowed"
 
@@ -17,6 +23,12 @@ def images(expected: Expected, facts: Facts) -> Group:
     checks = Checklist("images")
     name, tag = expected.names.repository, expected.service.image_tag
     fix = f"aws ecr create-repository --repository-name {name} --image-tag-mutability IMMUTABLE"
+    if facts.repository.absent and _needs_none(expected, facts):
+        checks.skip(because("the images come from [images] allow"), "repository", "tags")
+        _live(checks, expected, facts, "")
+        return checks.group()
+    if facts.repository.absent and (where := _source(expected, facts)):
+        fix = f'the image that serves is from {where}: set [images] allow = ["{where}"], or {fix}'
     found = checks.value(facts.repository, "repository", f"there is no {name}", fix)
     if found is None:
         why = because("the repository is not known")
@@ -38,6 +50,26 @@ def images(expected: Expected, facts: Facts) -> Group:
         digest = checks.value(facts.first_image, "first image", f"there is no tag {tag}", fix)
         if digest is not None:
             checks.ok("first image", f"{tag} is {digest}")
+    _live(checks, expected, facts, found.uri)
+    return checks.group()
+
+
+def _source(expected: Expected, facts: Facts) -> str:
+    """The repository of the image that serves an adopted service; empty: not known."""
+    containers = facts.definition.value.containers if facts.definition.value else ()
+    images = (one.image for one in containers if one.name == expected.service.container)
+    return repository_of(next(images, "")) if expected.adopt.service else ""
+
+
+def _needs_none(expected: Expected, facts: Facts) -> bool:
+    """Whether the service does without a repository of its own."""
+    described, where = expected.configuration, _source(expected, facts)
+    if not where or described.build.repository:
+        return False
+    return is_allowed(as_pulled(f"{where}:any"), "", described.images.allow)
+
+
+def _live(checks: Checklist, expected: Expected, facts: Facts, own: str) -> None:
     if facts.definition.value is None:
         why = because("no task definition serves, or it could not be read")
         checks.skip(why, _LIVE, _ALLOWED)
@@ -47,8 +79,7 @@ def images(expected: Expected, facts: Facts) -> Group:
         digest = checks.value(facts.live_image, _LIVE, missing, fix)
         if digest is not None:
             checks.ok(_LIVE, digest)
-        _allowed(checks, expected, facts.definition.value, found.uri)
-    return checks.group()
+        _allowed(checks, expected, facts.definition.value, own)
 
 
 def _allowed(checks: Checklist, expected: Expected, definition: Definition, own: str) -> None:

@@ -16,6 +16,7 @@ from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, find_gaps
 
 _ANSWERS, _LIST, _HEALTH, _HANDOVER = "every node answers", "member list", "health", "handover"
+_PAGES = {"etcd": "etcd", "snaketron": "snaketron"}
 
 
 def raft(expected: Expected, facts: Facts, stage: Stage) -> Group:
@@ -46,7 +47,7 @@ def raft(expected: Expected, facts: Facts, stage: Stage) -> Group:
         return checks.group()
     running = facts.active.value or seen.busy
     moving = because(f"deployment {running} is running: see `quorumshift plan`") if running else ""
-    check_nodes(checks, seen.cluster, moving)
+    check_nodes(checks, seen.cluster, moving, expected.raft.dialect)
     if moving:
         checks.skip(moving, _HEALTH, _HANDOVER)
     else:
@@ -70,9 +71,11 @@ def _snapshots(checks: Checklist, facts: Facts, stage: Stage) -> None:
         checks.require(closed, name, seen, "block all public access to it in the S3 console")
 
 
-def check_nodes(checks: Checklist, cluster: ClusterObservation, moving: str = "") -> None:
+def check_nodes(
+    checks: Checklist, cluster: ClusterObservation, moving: str = "", kind: str = ""
+) -> None:
     """Whether every node answers, and the member list is confirmed. ``moving``: why a node may be
-    silent for a moment; empty: it may not."""
+    silent for a moment; empty: it may not. ``kind``: ``raft.dialect``."""
     members = [node for node in cluster.nodes if node.raft_id is not None]
     silent = [node.address for node in members if node.report is None]
     outside = len(cluster.nodes) - len(members)
@@ -88,8 +91,8 @@ def check_nodes(checks: Checklist, cluster: ClusterObservation, moving: str = ""
         cluster.membership is Membership.CONFIRMED,
         _LIST,
         " ".join((f"{told}.", *cluster.unknown)) if cluster.unknown else told,
-        "start nodes again until a quorum answers; if nodes do not tell the list, read "
-        "docs/snaketron.md",
+        "if no quorum answers, read docs/recovery.md; if nodes do not tell the list, read "
+        f"docs/{_PAGES.get(kind, 'your-own-raft')}.md",
     )
 
 

@@ -27,6 +27,8 @@ _LONG_ARN = (
     'give it a long ARN, which ends no task (Amazon ECS Developer Guide, "Migrate an Amazon ECS '
     'short service ARN to a long ARN"): our roles name that one, and ECS tags no other'
 )
+_MOST_PORTS = 10
+"""That a check lists: a container may map a whole range."""
 _IN_SERVICE = ("controller", "desired count", "steady", "capacity providers", "platform version")
 _IN_DEFINITION = ("container", "ports", "stop timeout", "secrets", "variables")
 
@@ -76,9 +78,9 @@ def _service(
         "desired count",
         f"{found.desired} tasks ({expected.service.desired_count} in the configuration)"
         + ("" if later is None else f"; {later} again when a node has been replaced"),
-        "set it to 3, 5, 7 or 9, with `aws ecs update-service --desired-count` or the limits of "
-        "the scaling: fewer than 3 survive no failure, and an even number survives no more "
-        "failures than one task less",
+        f"set it to 3, 5, 7 or 9, with `aws ecs update-service {expected.which} --desired-count` "
+        "or the limits of the scaling: fewer than 3 survive no failure, and an even number "
+        "survives no more failures than one task less",
     )
     if not moves and found.controller != controller:
         checks.skip(because(f"its controller is not {controller}"), *_IN_SERVICE[2:])
@@ -203,46 +205,74 @@ def _definition(checks: Checklist, expected: Expected, facts: Facts) -> None:
     if container is None:
         checks.skip(because(f"there is no container {wanted}"), *_IN_DEFINITION[1:])
     else:
-        _container(checks, expected, found, container)
+        _container(checks, expected, facts, found, container)
 
 
 def _container(
-    checks: Checklist, expected: Expected, found: Definition, container: Container
+    checks: Checklist, expected: Expected, facts: Facts, found: Definition, container: Container
 ) -> None:
-    service, raft = expected.service, expected.raft
-    needed = {service.port, service.health[0], raft.port, raft.peer_port}
-    lacking = needed - container.ports
-    checks.require(
-        not lacking,
-        "ports",
-        f"maps {_ports(container.ports)}" + (f", not {_ports(lacking)}" if lacking else ""),
-        "correct the ports in [service] and [raft], or register a revision that maps them",
-    )
-    _stop_timeout(checks, expected, container)
-    _secrets(checks, found, container)
+    _mapped(checks, expected, facts, found)
+    node = found.running_raft(expected.raft_ports, container.name) or container
+    of_node = "" if node is container else f" of {node.name}"
+    _stop_timeout(checks, expected, node, of_node)
+    if not node.essential:
+        checks.ng(
+            "essential",
+            f"the task goes on without {node.name}, so ECS does not replace a voter that has died",
+            f"register and deploy a revision in which {node.name} is essential",
+        )
+    _secrets(checks, expected, found, container)
     _variables(checks, expected, container)
 
 
-def _stop_timeout(checks: Checklist, expected: Expected, container: Container) -> None:
+def _mapped(checks: Checklist, expected: Expected, facts: Facts, found: Definition) -> None:
+    """All containers of a task share its address. With awsvpc only the load balancer's port needs a
+    mapping, so another owner's service may lack the others."""
+    service, primary = expected.service, facts.service.there.primary
+    mapped = {port for one in found.containers for port in one.ports}
+    needed = {service.port, service.health[0], *expected.raft_ports}
+    lacking, shown = needed - mapped, mapped if len(mapped) <= _MOST_PORTS else mapped & needed
+    seen = f"maps {_ports(shown)}" + (f", not {_ports(lacking)}" if lacking else "")
+    targets = primary.target_ports if primary else ()
+    if len(targets) > 1:
+        checks.ng(
+            "ports",
+            f"the tasks are in {len(targets)} target groups, and a deployment moves one",
+            "create a second service beside this one and move to it (docs/adopting.md)",
+        )
+    elif targets and service.port not in targets:
+        seen = f"the load balancer talks to {targets[0]}, not to {service.port}"
+        checks.ng("ports", seen, f"set service.port = {targets[0]}")
+    elif lacking and expected.adopt.service and service.port in mapped:
+        checks.skip(f"{seen}; the group Raft shows whether the nodes answer there", "ports")
+    else:
+        fix = "correct the ports in [service] and [raft], or register a revision that maps them"
+        checks.require(not lacking, "ports", seen, fix)
+
+
+def _stop_timeout(checks: Checklist, expected: Expected, node: Container, whose: str) -> None:
     """A task that AWS ends gets SIGTERM, and SIGKILL after this time."""
-    timeout = FARGATE_SECONDS if container.stop_timeout is None else container.stop_timeout
+    timeout = FARGATE_SECONDS if node.stop_timeout is None else node.stop_timeout
     wanted = DEPARTURE_SECONDS if expected.adopt.service else expected.service.stop_timeout_seconds
     checks.require(
         timeout >= wanted,
         "stop timeout",
-        f"{timeout} s; a leader needs {DEPARTURE_SECONDS} s to hand over and be removed",
+        f"{timeout} s{whose}; a leader needs {DEPARTURE_SECONDS} s to hand over and be removed",
         f"register and deploy a revision with stopTimeout {wanted}: otherwise AWS kills a node "
         "that still votes",
     )
 
 
-def _secrets(checks: Checklist, found: Definition, container: Container) -> None:
+def _secrets(
+    checks: Checklist, expected: Expected, found: Definition, container: Container
+) -> None:
     plain = [
         name
         for one in found.containers
         for name, value in one.environment.items()
-        if looks_secret(name, value)
+        if looks_secret(name, value) and name not in expected.service.not_secret
     ]
+    where = "the container's `secrets`" if expected.adopt.service else "[service.secrets]"
     checks.require(
         not plain,
         "secrets",
@@ -250,7 +280,8 @@ def _secrets(checks: Checklist, found: Definition, container: Container) -> None
         if plain
         else f"none in plain text, {len(container.secrets)} by reference",
         "change the value, because everybody who may describe task definitions can read it; put "
-        "the new one into Secrets Manager, name it in [service.secrets], and register a revision",
+        f"the new one into Secrets Manager, name it in {where}, and register a revision. If it is "
+        "no secret, name it in service.not_secret",
     )
 
 

@@ -28,10 +28,10 @@ class Stage:
 
 def stage_of(facts: Facts, *, adopted_balancer: bool = False, adopted_group: bool = False) -> Stage:
     """A stack does not exist yet if we looked for its resources and found none. An adopted load
-    balancer is not one of them, nor is how an adopted service says that ECS deploys it."""
+    balancer is not one of them, nor is what deploys an adopted service."""
     functions, machines = facts.functions.values(), facts.machines.values()
-    group = () if adopted_group else (facts.group,)
-    deployment = _none((facts.application, *group, *functions, *machines))
+    group = () if adopted_group else (facts.application, facts.group)
+    deployment = _none((*group, *functions, *machines))
     own = (facts.service,) if adopted_balancer else (facts.service, facts.balancer)
     service = deployment and _none(own)
     return Stage(NOT_YET if service else "", NOT_YET if deployment else "")

@@ -4,11 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from quorumshift.domain.description.load_balancer import GRPC_HEALTH_METHOD
+from quorumshift.domain.description.load_balancer import (
+    GRPC_HEALTH_METHOD,
+    passes_success,
+    passes_success_only,
+)
 from quorumshift.domain.doctor.checks import Checklist, Group, because, listed
 from quorumshift.domain.doctor.expected import Expected
 from quorumshift.domain.doctor.facts import Facts, Listener, ServiceFacts, TargetGroup
 from quorumshift.domain.doctor.stage import AGAIN, Stage
+from quorumshift.domain.rollout.existing_service import LEFT_BEHIND, SHARED_LISTENER
 
 _NOT_ILL = ("healthy", "initial", "draining", "unused")
 """States of a target that is well, new, about to leave, or without requests."""
@@ -91,6 +96,25 @@ def _listeners(
             idle = () if name == _TEST else _idle(found, groups, facts.service.value)
             shifting = bool(facts.active.value)
             _listener(checks, name, found, known, shifting, idle, by_rule=expected.by_rule)
+    _left_behind(checks, expected, facts.listeners.value, known)
+
+
+def _left_behind(
+    checks: Checklist, expected: Expected, listeners: Sequence[Listener], known: Mapping[str, str]
+) -> None:
+    """Add an NG for each further listener that sends requests to one of the two groups."""
+    ports, adopt = expected.load_balancer, expected.adopt
+    moved = (
+        listener_on(listeners, ports.listener_port, adopt.production_listener),
+        listener_on(listeners, ports.test_listener_port, adopt.test_listener),
+    )
+    if None in moved:  # then a port may be wrong, which has its own NG
+        return
+    for one in listeners:
+        used = {*one.ruled, *(arn for arn, weight in one.weights.items() if weight)}
+        if one not in moved and (ours := listed(known[arn] for arn in used & known.keys())):
+            seen = f"{one.arn.partition(':listener/')[2] or one.arn} forwards to {ours}"
+            checks.ng(f"listener on port {one.port}", seen, LEFT_BEHIND)
 
 
 def _wrong_protocol(expected: Expected, is_test: bool, found: Listener) -> str:
@@ -153,15 +177,20 @@ def _listener(
     seen = f"port {found.port} → {shown or 'nothing'}"
     action = "its rule" if by_rule else "its default action"
     forward = f"let {action} forward to the target group that serves, with weight 100"
+    other, remove = "one of its rules", "delete the rule (`aws elbv2 delete-rule`)"
+    if by_rule:
+        other, remove = "another rule or the default action", "let only one forward there"
     ruled = listed(known[arn] for arn in found.ruled & known.keys())
-    if foreign:
+    if ruled and not by_rule and not used.keys() & known.keys():
+        checks.ng(name, f"{seen}; only its rules forward to {ruled}", SHARED_LISTENER)
+    elif foreign:
         fix = f"{forward}: a deployment fails if a listener uses a group that is not one of the two"
         checks.ng(name, seen, fix)
     elif ruled:
         checks.ng(
             name,
-            f"{seen}; one of its rules forwards to {ruled}",
-            f"delete the rule (`aws elbv2 delete-rule`): a deployment only changes {action}, so "
+            f"{seen}; {other} forwards to {ruled}",
+            f"{remove}: a deployment only changes {action}, so "
             "users whom the rule sends would reach an empty group",
         )
     elif not used or (len(used) > 1 and not shifting):
@@ -214,7 +243,8 @@ def _protocol(checks: Checklist, expected: Expected, groups: Sequence[TargetGrou
 
 def _health_check(checks: Checklist, expected: Expected, group: TargetGroup) -> None:
     name = f"health check of {group.name}"
-    has = str(group.port) if group.health_port == "traffic-port" else group.health_port
+    # ECS registers each task with its container's port, whatever the group's own port is.
+    has = str(expected.service.port) if group.health_port == "traffic-port" else group.health_port
     seen = f"{group.health_path} on {has}"
     port, path = expected.service.health
     otherwise = ", or correct service.health_path and service.health_port"
@@ -223,12 +253,37 @@ def _health_check(checks: Checklist, expected: Expected, group: TargetGroup) -> 
             checks.ok(name, seen)
             return
         port, path, otherwise = expected.service.port, GRPC_HEALTH_METHOD, ""
+    elif expected.adopt.blue_target_group and (
+        group.health_secured or not passes_success_only(group.health_codes)
+    ):
+        _foreign_health_check(checks, expected, group, int(has))
+        return
     checks.require(
         (group.health_path, has) == (path, str(port)),
         name,
         seen,
         f"set it to {path} on {port} (`aws elbv2 modify-target-group --health-check-path … "
         f"--health-check-port …`){otherwise}",
+    )
+
+
+def _foreign_health_check(
+    checks: Checklist, expected: Expected, group: TargetGroup, port: int
+) -> None:
+    """The hooks request ``service.health_path`` by HTTP, and want 200 to 299. If the owner's check
+    is of another kind, the two may differ."""
+    ours = expected.service.health
+    if group.health_secured:
+        how, fits = "by HTTPS", ours[0] != port
+    else:
+        how = f"for {group.health_codes}"
+        fits = passes_success(group.health_codes) or ours != (port, group.health_path)
+    checks.require(
+        fits,
+        f"health check of {group.name}",
+        f"{group.health_path} on {port}, {how}",
+        "set service.health_path and service.health_port to where a task answers plain HTTP with "
+        "200 to 299: the hooks request that",
     )
 
 

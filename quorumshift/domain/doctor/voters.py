@@ -3,6 +3,7 @@ health check that needs a quorum itself."""
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 
 from quorumshift.domain.cluster.observation import quorum
@@ -30,7 +31,9 @@ def voters(expected: Expected, facts: Facts, stage: Stage) -> Group:
         _spot(checks, expected, found)
         _rebalancing(checks, expected, found)
     _fewest_tasks(checks, expected, facts)
+    _scheduled(checks, expected, facts)
     _health_check(checks, expected)
+    _container_health(checks, expected, facts)
     return checks.group()
 
 
@@ -39,15 +42,33 @@ def _health_check(checks: Checklist, expected: Expected) -> None:
     ECS would then end every task, and with them all that could be recovered (etcd,
     ``server/etcdserver/api/etcdhttp/health.go``)."""
     port, path = expected.service.health
+    also = ", and the path of both target groups," if expected.adopt.blue_target_group else ""
     if (expected.raft.dialect, expected.raft.port) == ("etcd", port):
         checks.require(
             any(each in path for each in _OF_ONE_ETCD),
             "health check",
             path,
-            "set service.health_path to /health?serializable=true (etcd 3.5.3 or newer): this one "
-            "fails on every node when the quorum is lost, and ECS then ends all tasks, with the "
-            "data",
+            f"set service.health_path{also} to /health?serializable=true (etcd 3.5.3 or newer): "
+            "this one fails on every node when the quorum is lost, and ECS then ends all tasks, "
+            "with the data",
         )
+
+
+def _container_health(checks: Checklist, expected: Expected, facts: Facts) -> None:
+    """The same for the health checks in an adopted revision. ``etcdctl endpoint health`` reads a
+    key, which needs a quorum."""
+    if not (expected.adopt.service and expected.raft.dialect == "etcd" and facts.definition.value):
+        return
+    asks = re.compile(rf"endpoint\W+health|:{expected.raft.port}/(health|readyz)\b")
+    for one in facts.definition.value.containers:
+        command = one.health_command
+        if one.essential and asks.search(command) and not any(x in command for x in _OF_ONE_ETCD):
+            checks.ng(
+                f"health check of {one.name}",
+                "it fails on every node when the quorum is lost, and ECS then ends all tasks",
+                "register and deploy a revision that runs `etcdctl endpoint status`, or requests "
+                "/health?serializable=true",
+            )
 
 
 def _zones(checks: Checklist, facts: Facts, stage: Stage) -> None:
@@ -84,12 +105,17 @@ def _spot(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
     base = found.primary.on_demand_base if found.primary else 0
     wanted = expected.raft.policy.wanted_voters(found.desired)
     seats = found.desired if wanted is None else wanted
+    fix = (
+        f"have its owner give FARGATE a base of {seats} in its capacity provider strategy"
+        if expected.adopt.service
+        else f"set service.on_demand_base to {seats}, and create the service again"
+    )
     checks.require(
         base >= quorum(seats),
         _SPOT,
         f"{base} tasks always run on demand, and {quorum(seats)} of {seats} voters are the quorum",
-        f"AWS can take back all Spot capacity at once: set service.on_demand_base to {seats}, and "
-        "create the service again, because a deployment keeps the providers that the service has",
+        f"AWS can take back all Spot capacity at once: {fix}, because a deployment keeps the "
+        "providers that the service has",
     )
 
 
@@ -109,7 +135,8 @@ def _rebalancing(checks: Checklist, expected: Expected, found: ServiceFacts) -> 
         found.rebalancing == wanted,
         _REBALANCING,
         found.rebalancing,
-        f"`aws ecs update-service --availability-zone-rebalancing {wanted}`: {reason}",
+        f"`aws ecs update-service {expected.which} --availability-zone-rebalancing {wanted}`: "
+        f"{reason}",
     )
 
 
@@ -133,3 +160,19 @@ def _fewest_tasks(checks: Checklist, expected: Expected, facts: Facts) -> None:
         f"votes never go below the minimum, so ECS could not scale in: set at least {least} with "
         f"{fix}",
     )
+
+
+def _scheduled(checks: Checklist, expected: Expected, facts: Facts) -> None:
+    """A scheduled action sets new limits, which the present ones do not show."""
+    name, least = "scheduled scaling", expected.raft.minimum_voters
+    if facts.scheduled.unknown:
+        checks.skip(facts.scheduled.unknown, name)
+    elif actions := facts.scheduled.value:
+        low = [f"{action} leaves {tasks}" for action, tasks in actions.items() if tasks < least]
+        checks.require(
+            not low,
+            name,
+            f"{listed(low) or f'at least {min(actions.values())}'}; raft.minimum_voters is {least}",
+            f"give it at least {least} (`aws application-autoscaling put-scheduled-action`), or "
+            "delete it: the Raft cluster's data is on its tasks",
+        )

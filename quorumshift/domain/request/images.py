@@ -81,6 +81,15 @@ def repository(reference: ImageReference) -> str:
     return f"{private.host if private else reference.registry.lower()}/{reference.name}"
 
 
+def repository_of(image: str) -> str:
+    """The same of a task definition's image, which may lack a tag; empty: it is no image."""
+    name = re.sub(r":[^:/]*$", "", image.partition("@")[0])
+    try:
+        return repository(as_pulled(f"{name}:any"))
+    except InvalidRequest:
+        return ""
+
+
 def is_own(reference: ImageReference, own: str) -> bool:
     """Whether it comes from the service's own repository (URI), by any of the registry's hosts."""
     return repository(reference) == _plain(own)

@@ -21,6 +21,15 @@ ROLLS = (
     "voters: create a second service beside it (docs/adopting.md)"
 )
 """What to do about a service of ECS that names no second target group."""
+LEFT_BEHIND = (
+    "a deployment does not move it, so its users would get 503; let it redirect to the production "
+    "listener, or delete it"
+)
+"""What to do about a further listener or rule that forwards to the two target groups."""
+SHARED_LISTENER = (
+    "with CodeDeploy, quorumshift follows only a listener's default action; give the service a "
+    "listener of its own, and name it in the deployment group and in [adopt]"
+)
 _CONTROLLER = {"type": "ECS"}
 _SERVES, _OTHER = "targetGroupArn", "alternateTargetGroupArn"
 

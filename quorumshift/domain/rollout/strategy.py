@@ -9,6 +9,7 @@ configurations mean the same, so that a service can change its engine and keep i
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -79,6 +80,20 @@ def minutes_in_all(config: str) -> int:
         return parse_strategy(config).minutes_in_all
     except ValueError:
         return 0
+
+
+def strategy_of(has: Mapping[str, Any]) -> tuple[str, float]:
+    """The name of the strategy in a service's ``deploymentConfiguration``, or empty if it is
+    rolling; and its percentage if that had to be rounded, or else 0. The defaults are those of
+    the Amazon ECS API Reference, LinearConfiguration and CanaryConfiguration."""
+    kind = str(has.get("strategy"))
+    if kind not in _LEAST_PERCENT:
+        return "blue-green" if kind == BLUE_GREEN else "", 0
+    given = has.get(f"{kind.lower()}Configuration") or {}
+    word, percent, minutes = ("step", 10, 6) if kind == LINEAR else ("canary", 5, 10)
+    percent = given.get(f"{word}Percent", percent)
+    name = _nearest(kind, int(percent), given.get(f"{word}BakeTimeInMinutes", minutes))
+    return name, percent if percent % 1 else 0
 
 
 def risk_of_baking(minutes: int) -> str:

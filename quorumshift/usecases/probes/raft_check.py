@@ -97,7 +97,7 @@ class RaftCheck:
             view=view,
             learners_in_all=self._raft.dialect.learners_in_all,
         )
-        check_nodes(checks, found)
+        check_nodes(checks, found, kind=self._raft.dialect.name)
         check_health(checks, found, self._raft.dialect, self._policy, path=True)
         return checks.group()
 

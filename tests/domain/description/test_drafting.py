@@ -10,14 +10,14 @@ from typing import Any
 import pytest
 
 from quorumshift.config import Configuration, load
-from quorumshift.domain.description.drafting import (
+from quorumshift.domain.description.adoption import to_do
+from quorumshift.domain.description.drafting import draft, draft_of
+from quorumshift.domain.description.running_service import (
     RunningContainer,
     RunningListener,
     RunningService,
-    draft,
-    draft_of,
+    Safeguards,
     short_name,
-    to_do,
 )
 from quorumshift.names import HOOKS, Names
 
@@ -89,10 +89,7 @@ def test_a_service_under_codedeploy_is_adopted_as_it_is(tmp_path: Path) -> None:
     assert (found.raft.dialect, found.raft.port) == ("etcd", 2379)
     assert found.load_balancer.plain_http
     assert not service.environment  # its live revision has them
-    assert to_do(RUNS) == tuple(
-        f"{name}: looks like a secret in a plain variable, so it was not copied"
-        for name in ("DB_PASSWORD", "DB")
-    )
+    assert [each.split(": looks like a secret")[0] for each in to_do(RUNS)] == ["DB_PASSWORD", "DB"]
 
 
 def test_beside_a_service_of_another_controller_one_is_made(tmp_path: Path) -> None:
@@ -118,10 +115,12 @@ OF_ECS = replace(RUNS, controller="ECS", application="", deployment_group="")
 def test_a_service_whose_traffic_ecs_moves_is_adopted_with_hooks_and_alarms(tmp_path: Path) -> None:
     role = "arn:aws:iam::123456789012:role/hooks"
     hooks = frozenset({("smoke", role), ("our-before-install", role)})
-    seen = replace(OF_ECS, hook_roles=hooks, alarms=("errors",))
+    seen = replace(OF_ECS, safeguards=Safeguards(hook_roles=hooks, alarms=("errors",)))
     found = read(draft_of(seen), tmp_path)
     assert found.adopted_from_ecs
-    assert found.adopt == replace(read(draft_of(RUNS), tmp_path).adopt, hook_roles=(role,))
+    assert found.adopt == replace(
+        read(draft_of(RUNS), tmp_path).adopt, hook_roles=(role,), deployment_group=False
+    )
     assert found.alarms.own == ("errors",)
     assert to_do(seen) == to_do(RUNS)
 
@@ -129,7 +128,8 @@ def test_a_service_whose_traffic_ecs_moves_is_adopted_with_hooks_and_alarms(tmp_
 def test_what_stands_in_the_way_of_an_adoption_is_said(tmp_path: Path) -> None:
     assert to_do(replace(OF_ECS, test=None))[0].startswith("adopt.test_listener: create")
     ours = frozenset((Names("any").function(hook), "arn:role") for hook in HOOKS)
-    assert "deploy no stack from this one" in to_do(replace(OF_ECS, hook_roles=ours))[0]
+    guarded = replace(OF_ECS, safeguards=Safeguards(hook_roles=ours))
+    assert "deploy no stack from this one" in to_do(guarded)[0]
     shared = replace(OF_ECS, test=RUNS.production)
     assert "beside it" in to_do(shared)[0]
     assert not read(draft_of(shared), tmp_path).adopt.blue_target_group
@@ -139,7 +139,9 @@ def test_a_draft_takes_as_much_as_was_seen(tmp_path: Path) -> None:
     assert replace(OF_ECS, test=None, production=None).shifts_by_ecs
     assert "\nblue_target_group" not in draft_of(replace(RUNS, groups=RUNS.groups[:1]))
     roles = tuple(f"arn:aws:iam::123456789012:role/{name}" for name in "abcdefgh")
-    seen = replace(OF_ECS, hook_roles=frozenset(("smoke", role) for role in roles))
+    seen = replace(
+        OF_ECS, safeguards=Safeguards(hook_roles=frozenset(("smoke", role) for role in roles))
+    )
     found = read(draft_of(seen), tmp_path)
     assert (found.adopt.hook_roles, found.raft.admin_api) == (roles, None)
 
@@ -162,7 +164,7 @@ def test_what_was_not_seen_is_said_and_not_guessed() -> None:
         f"{LISTENER}/f2f7dc8efc522ab2", 443, True, "arn:aws:acm:eu-west-1:1:x"
     )
     unseen = ("its roles could not be seen",)
-    seen = replace(RUNS, container=None, production=secured, unseen=unseen, desired=4)
+    seen = replace(RUNS, container=None, production=secured, test=None, unseen=unseen, desired=4)
     said = " ".join(to_do(seen))
     assert "its roles could not be seen" in said
     assert "it is 4 now, but must be 3, 5, 7 or 9" in said
@@ -203,13 +205,14 @@ def test_a_secret_that_cannot_be_copied_is_left_to_do() -> None:
 
 def test_what_was_not_read_is_empty_and_claims_nothing() -> None:
     assert not RunningService("", "", "").is_ours_to_deploy
-    for seen in (RunningService("", "", ""), RunningContainer("", 0), RunningListener("", 0)):
-        assert [one.name for one in fields(seen) if getattr(seen, one.name)] == []
+    nothing = RunningService("", "", ""), RunningContainer("", 0), RunningListener("", 0)
+    for seen in (*nothing, Safeguards()):
+        assert {one.name for one in fields(seen) if getattr(seen, one.name)} <= {"safeguards"}
 
 
 @pytest.mark.parametrize(
     ("container", "known"),
-    [(None, {}), (RunningContainer("app", 80, "nginx", (80,)), {"container": "app", "port": 80})],
+    [(None, {}), (RunningContainer("app", 80, "", (80,)), {"container": "app", "port": 80})],
 )
 def test_a_draft_has_no_key_for_what_was_not_read(
     container: RunningContainer | None, known: dict[str, Any]
@@ -245,9 +248,10 @@ WITH_SECRETS = RunningContainer("app", 8000, secrets={"A": SECRET, "B": f"{SECRE
             {"A": SECRET, "B": f"{SECRET}#b"},
         ),
         ({"production": SECURED}, "load_balancer.certificate", None),
-        ({"production": SECURED, "test": None}, "load_balancer.certificate", "ours"),
+        ({"production": SECURED, "test": None}, "load_balancer.certificate", None),
+        ({"production": SECURED, "controller": "EXTERNAL"}, "load_balancer.certificate", "ours"),
         (
-            {"production": replace(SECURED, certificate=""), "test": None},
+            {"production": replace(SECURED, certificate=""), "controller": "EXTERNAL"},
             "load_balancer.certificate",
             None,
         ),
@@ -276,12 +280,13 @@ def test_a_stock_etcd_behind_grpc_target_groups_is_adopted(tmp_path):
     seen = replace(
         RUNS,
         container=RunningContainer("etcd", 2379, ports=(2379, 2380)),
-        grpc=True,
+        protocol="GRPC",
         health_path="/AWS.ALB/healthcheck",
         health_port=2379,
         production=replace(RUNS.production, port=443, secured=True),
+        test=replace(RUNS.test, secured=True),
     )
     found = read(draft_of(seen).replace("# host =", "host ="), tmp_path)
     assert (found.service.port, found.raft.port, found.load_balancer.grpc) == (2379, 2379, True)
     assert found.service.health == (2379, "/health")
-    assert to_do(seen)[0].startswith("service.health_path and service.health_port: say where")
+    assert to_do(seen)[1].startswith("service.health_path and service.health_port: say where")

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from quorumshift.adapters.aws.codedeploy.alarms import alarm_configuration, described
+from quorumshift.adapters.aws.codedeploy.groups import blue_green, group_of, services_of
 from quorumshift.adapters.aws.doctor.lookup import Clients, look_up
 from quorumshift.domain.doctor.checks import Fact
 from quorumshift.domain.doctor.expected import Expected
@@ -32,9 +33,23 @@ def group(clients: Clients, expected: Expected) -> Fact[DeploymentGroup]:
             applicationName=expected.names.application,
             deploymentGroupName=expected.names.deployment_group,
         )
-        return _group(found["deploymentGroupInfo"])
+        return _group(found["deploymentGroupInfo"], expected.configuration.brought_alarms)
 
     return look_up(ask, *MISSING)
+
+
+def rival(clients: Clients, expected: Expected) -> Fact[tuple[str, str]]:
+    """Application and name of the group that deploys an adopted service, if the stack is to create
+    one."""
+    names = expected.names
+    if expected.by_ecs or expected.adopt.deployment_group or not expected.adopt.service:
+        return Fact()
+
+    def ask() -> tuple[str, str] | None:
+        found = group_of(clients("codedeploy"), names.cluster, names.service)
+        return (found["applicationName"], found["deploymentGroupName"]) if found else None
+
+    return look_up(ask)
 
 
 def alarms(clients: Clients, found: Fact[DeploymentGroup]) -> Fact[Mapping[str, str]]:
@@ -50,22 +65,24 @@ def alarms(clients: Clients, found: Fact[DeploymentGroup]) -> Fact[Mapping[str, 
     return look_up(ask)
 
 
-def _group(found: Mapping[str, Any]) -> DeploymentGroup:
+def _group(found: Mapping[str, Any], brought: list[str] | None) -> DeploymentGroup:
     pairs = (found.get("loadBalancerInfo") or {}).get("targetGroupPairInfoList") or []
     rollback = found.get("autoRollbackConfiguration") or {}
-    alarms = alarm_configuration(found)
+    alarms, (ready, ends) = alarm_configuration(found, brought), blue_green(found)
+    manual = ready.get("actionOnTimeout") == "STOP_DEPLOYMENT"
     return DeploymentGroup(
         platform=str(found.get("computePlatform") or ""),
         role=str(found.get("serviceRoleArn") or ""),
-        services=tuple(
-            f"{one['clusterName']}/{one['serviceName']}" for one in found.get("ecsServices") or ()
-        ),
+        services=services_of(found),
         targets=frozenset(one["name"] for pair in pairs for one in pair.get("targetGroups") or ()),
         production=_listeners(pairs, "prodTrafficRoute"),
         test=_listeners(pairs, "testTrafficRoute"),
         rollback=frozenset(rollback.get("events") or () if rollback.get("enabled") else ()),
         alarms=alarms.names,
         alarms_off=alarms.off,
+        waits=(ready.get("waitTimeInMinutes", 0) if manual else 0)
+        + ends.get("terminationWaitTimeInMinutes", 0),
+        keeps_blue=ends.get("action") == "KEEP_ALIVE",
     )
 
 

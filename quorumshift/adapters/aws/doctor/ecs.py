@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from quorumshift.adapters.aws.client import every
 from quorumshift.adapters.aws.doctor.lookup import Clients, look_up
 from quorumshift.adapters.aws.ecs import active_service
 from quorumshift.adapters.aws.ecs.capacity import capacity_of, on_demand_base
@@ -64,6 +66,35 @@ def fewest_tasks(clients: Clients, expected: Expected) -> Fact[int]:
     return look_up(ask)
 
 
+def scheduled(clients: Clients, expected: Expected) -> Fact[Mapping[str, int]]:
+    """Name of each scheduled action that may still run → the lowest limit that it sets."""
+    names = expected.names
+
+    def ask() -> Mapping[str, int]:
+        actions = every(
+            clients("application-autoscaling").describe_scheduled_actions,
+            "ScheduledActions",
+            "NextToken",
+            ServiceNamespace="ecs",
+            ResourceId=f"service/{names.cluster}/{names.service}",
+        )
+        return {
+            str(one["ScheduledActionName"]): min(one["ScalableTargetAction"].values())
+            for one in actions
+            if one.get("ScalableTargetAction") and not _is_over(one)
+        }
+
+    return look_up(ask)
+
+
+def _is_over(action: Mapping[str, Any]) -> bool:
+    """``at(…)`` is in the action's time zone, so it counts until a day after."""
+    now, schedule = datetime.now(UTC), str(action["Schedule"])
+    if schedule.startswith("at("):
+        return schedule < f"at({now - timedelta(days=1):%Y-%m-%dT%H:%M:%S})"
+    return bool(action.get("EndTime", now) < now)
+
+
 def definition(clients: Clients, service: Fact[ServiceFacts]) -> Fact[Definition]:
     """The task definition of the primary task set, if it is active. ECS also describes one that was
     deregistered, and one that was deleted while tasks run it."""
@@ -86,15 +117,19 @@ def _service(found: Mapping[str, Any]) -> ServiceFacts:
         desired=int(found["desiredCount"]),
         running=int(found["runningCount"]),
         providers=_providers(found),
-        sets=tuple(map(_task_set, found.get("taskSets") or found.get("deployments") or ())),
+        sets=tuple(
+            _task_set(one, found.get("loadBalancers") or ())
+            for one in found.get("taskSets") or found.get("deployments") or ()
+        ),
         rebalancing=str(found.get("availabilityZoneRebalancing") or ""),
         short_arn=str(found.get("serviceArn")).count("/") == 1,
         desired_later=replacement.tasks if (replacement := record_of_replacement(found)) else None,
     )
 
 
-def _task_set(found: Mapping[str, Any]) -> TaskSet:
-    """One of CodeDeploy, or what the ECS controller calls a deployment."""
+def _task_set(found: Mapping[str, Any], balancers: Sequence[Mapping[str, Any]]) -> TaskSet:
+    """One of CodeDeploy, or what the ECS controller calls a deployment. ``balancers``: the
+    service's."""
     vpc = (found.get("networkConfiguration") or {}).get("awsvpcConfiguration") or {}
     return TaskSet(
         id=str(found["id"]),
@@ -111,6 +146,9 @@ def _task_set(found: Mapping[str, Any]) -> TaskSet:
             public_ip=vpc.get("assignPublicIp") == "ENABLED",
         ),
         on_demand_base=on_demand_base(capacity_of(found)),
+        target_ports=tuple(
+            int(one.get("containerPort") or 0) for one in found.get("loadBalancers") or balancers
+        ),
     )
 
 
@@ -137,8 +175,20 @@ def _container(found: Mapping[str, Any]) -> Container:
     return Container(
         name=str(found["name"]),
         image=str(found["image"]),
-        ports=frozenset(int(one["containerPort"]) for one in found.get("portMappings") or ()),
+        ports=mapped_ports(found),
         stop_timeout=None if timeout is None else int(timeout),
-        environment={one["name"]: one["value"] for one in found.get("environment") or ()},
+        environment={one["name"]: one.get("value", "") for one in found.get("environment") or ()},
         secrets={one["name"]: one["valueFrom"] for one in found.get("secrets") or ()},
+        essential=found.get("essential") is not False,
+        health_command=" ".join((found.get("healthCheck") or {}).get("command") or ()),
     )
+
+
+def mapped_ports(container: Mapping[str, Any]) -> frozenset[int]:
+    """The ports that a container definition maps, one by one or as ranges."""
+    ports: set[int] = set()
+    for one in container.get("portMappings") or ():
+        given = str(one.get("containerPort") or one.get("containerPortRange") or 0)
+        first, _, last = given.partition("-")
+        ports.update(range(int(first), int(last or first) + 1))
+    return frozenset(ports - {0})

@@ -72,6 +72,8 @@ class _Gathering:
         cluster = ask(ecs.cluster, clients, expected)
         service = ask(ecs.service, clients, expected)
         scaling = ask(ecs.fewest_tasks, clients, expected)
+        scheduled = ask(ecs.scheduled, clients, expected)
+        rival = ask(codedeploy.rival, clients, expected)
         active = ask(functions.under_way, observe)
         balancer = ask(load_balancer.balancer, clients, expected)
         targets = ask(load_balancer.targets, clients, expected)
@@ -112,6 +114,8 @@ class _Gathering:
             cluster=cluster.result(),
             service=service.result(),
             scaling=scaling.result(),
+            scheduled=scheduled.result(),
+            rival=rival.result(),
             balancer=balancer.result(),
             targets=targets.result(),
             application=application.result() if application else Fact(),
@@ -133,8 +137,9 @@ class _Gathering:
     def second(self, facts: Facts, observe: ObserveFunction) -> Facts:
         """Ask for what the first answers name."""
         clients, ask = self._clients, self._ask
+        rules = facts.group.value.rules if facts.group.value else frozenset()
         definition = ask(ecs.definition, clients, facts.service)
-        listeners = ask(load_balancer.listeners, clients, self._expected, facts.balancer)
+        listeners = ask(load_balancer.listeners, clients, self._expected, facts.balancer, rules)
         alarms = ask(codedeploy.alarms, clients, facts.group)
         placed = ask(self._network, facts)
         seen = ask(functions.seen, observe, facts.active.value or "")

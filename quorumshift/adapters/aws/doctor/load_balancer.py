@@ -31,10 +31,10 @@ def balancer(clients: Clients, expected: Expected) -> Fact[Balancer]:
 
 
 def listeners(
-    clients: Clients, expected: Expected, found: Fact[Balancer]
+    clients: Clients, expected: Expected, found: Fact[Balancer], rules: frozenset[str] = frozenset()
 ) -> Fact[tuple[Listener, ...]]:
-    """All listeners of the load balancer. If ECS has rules of its own, the first rule of each that
-    forwards to one of our target groups stands for its default action."""
+    """All listeners of the load balancer. If ECS has rules of its own, the one of ``rules``
+    stands for a listener's default action, or else the first that forwards to our groups."""
     if found.value is None:
         return Fact(unknown=because("the load balancer was not found"))
     arn = found.value.arn
@@ -44,7 +44,7 @@ def listeners(
         describe = elbv2.describe_listeners
         found = every(describe, "Listeners", "NextMarker", "Marker", LoadBalancerArn=arn)
         ours = _our_groups(expected) if expected.by_rule else frozenset()
-        return tuple(_listener(elbv2, one, ours) for one in found)
+        return tuple(_listener(elbv2, one, ours, rules) for one in found)
 
     return look_up(ask, *_NO_BALANCER)
 
@@ -88,18 +88,26 @@ def _our_groups(expected: Expected) -> frozenset[str]:
     return frozenset((names.blue, names.green))
 
 
-def _listener(elbv2: Any, found: Mapping[str, Any], by_rule: frozenset[str]) -> Listener:
-    """``by_rule``: the names of the target groups between which ECS moves a rule's traffic."""
+def _listener(
+    elbv2: Any, found: Mapping[str, Any], by_rule: frozenset[str], named: frozenset[str]
+) -> Listener:
+    """``by_rule``: the names of the target groups between which ECS moves a rule's traffic.
+    ``named``: the rules that the service names."""
     arn, actions = str(found["ListenerArn"]), found.get("DefaultActions") or ()
-    all_rules = every(elbv2.describe_rules, "Rules", "NextMarker", "Marker", ListenerArn=arn)
-    rules = [rule for rule in all_rules if not rule.get("IsDefault")]
-    moved = [
-        rule for rule in rules if by_rule & set(map(group_name, weights(rule.get("Actions") or ())))
+    rules = [*every(elbv2.describe_rules, "Rules", "NextMarker", "Marker", ListenerArn=arn)]
+    others = [rule for rule in rules if not rule.get("IsDefault")]
+    leading = [
+        rule for rule in others if by_rule & {*map(group_name, weights(rule.get("Actions") or ()))}
     ]
-    if moved:
-        first = min(moved, key=lambda rule: int(rule["Priority"]))
-        rules.remove(first)
-        actions = first.get("Actions") or ()
+    moved = next(
+        (rule for rule in rules if rule.get("RuleArn") in named),
+        min(leading, key=lambda rule: int(rule["Priority"]), default=None),
+    )
+    if moved is not None and moved in others:
+        others.remove(moved)
+        if not any(map(catches_all, rules)):
+            others.append({"Actions": actions})
+        actions = moved.get("Actions") or ()
     forwards = (action.get("ForwardConfig") or {} for action in actions)
     return Listener(
         arn=arn,
@@ -107,8 +115,22 @@ def _listener(elbv2: Any, found: Mapping[str, Any], by_rule: frozenset[str]) -> 
         weights=weights(actions),
         sticky=any(map(_keeps_clients, forwards)),
         protocol=str(found.get("Protocol") or ""),
-        ruled=frozenset(group for rule in rules for group in weights(rule.get("Actions") or ())),
+        ruled=frozenset(group for rule in others for group in used_groups(rule)),
     )
+
+
+def used_groups(rule: Mapping[str, Any]) -> set[str]:
+    """ARNs of the target groups to which a rule sends requests."""
+    return {arn for arn, weight in weights(rule.get("Actions") or ()).items() if weight}
+
+
+def catches_all(rule: Mapping[str, Any]) -> bool:
+    """Whether a rule leaves no request to the default action."""
+    conditions = rule.get("Conditions") or ()
+    if len(conditions) != 1 or conditions[0].get("Field") != "path-pattern":
+        return False
+    paths = conditions[0].get("PathPatternConfig", conditions[0]).get("Values") or ()
+    return "/*" in paths or "*" in paths
 
 
 def _keeps_clients(forward: Mapping[str, Any]) -> bool:
@@ -132,6 +154,8 @@ def _group(elbv2: Any, found: Mapping[str, Any]) -> TargetGroup:
         delay=int(known.get("deregistration_delay.timeout_seconds") or 0),
         targets={str(one["Target"]["Id"]): _state(one["TargetHealth"]) for one in health},
         protocol=str(found.get("ProtocolVersion") or "HTTP1").upper(),
+        health_codes=str((found.get("Matcher") or {}).get("HttpCode") or "200"),
+        health_secured=found.get("HealthCheckProtocol") == "HTTPS",
     )
 
 

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from dataclasses import replace
 
 from quorumshift.adapters.aws.doctor.roles import Permission
 from quorumshift.domain.doctor.expected import Expected
 from quorumshift.domain.doctor.facts import Definition, DeploymentGroup, Identity
+from quorumshift.domain.request.images import private_registry, repository_of
 
 _SECRET = re.compile(r"(arn:[^:]+:secretsmanager:[^:]+:\d+:secret:[^:]+)(:.*)?")
 _SUFFIX = re.compile(r"-[A-Za-z0-9]{6}$")
@@ -27,7 +29,12 @@ def of_execution(
     identity: Identity, expected: Expected, definition: Definition
 ) -> tuple[Permission, ...]:
     """For the execution role: to pull the image, and to read the containers' secrets."""
-    repository = (arn(identity, "ecr", f"repository/{expected.names.repository}"),)
+    repositories = {arn(identity, "ecr", f"repository/{expected.names.repository}")}
+    if expected.adopt.service:
+        repositories = {
+            one for each in definition.containers if (one := _ecr(identity, each.image))
+        }
+    pulls = (Permission("ecr:BatchGetImage", tuple(sorted(repositories))),) if repositories else ()
     found = {
         one
         for container in definition.containers
@@ -35,7 +42,18 @@ def of_execution(
         if (one := _secret(source))
     }
     reads = (Permission("secretsmanager:GetSecretValue", tuple(sorted(found))),) if found else ()
-    return (Permission("ecr:BatchGetImage", repository), *reads)
+    return (*pulls, *reads)
+
+
+def _ecr(identity: Identity, image: str) -> str:
+    """The ARN of an image's repository; empty if that is not a private one of ECR."""
+    host, _, name = repository_of(image).partition("/")
+    found = private_registry(host)
+    if found is None:
+        return ""
+    return arn(
+        replace(identity, account=found.account, region=found.region), "ecr", f"repository/{name}"
+    )
 
 
 def of_deployment(

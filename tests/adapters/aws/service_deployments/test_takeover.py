@@ -206,7 +206,7 @@ def test_a_service_of_ecs_on_shared_listeners_keeps_its_hook_and_gets_ours(
         assert seen.production is not None
         assert (seen.production.arn, seen.test) == (stage.production, None)
         assert seen.groups == (stage.blue, stage.green)
-        assert [arn for _, arn in seen.hook_roles] == [its_own["roleArn"]]
+        assert [arn for _, arn in seen.safeguards.hook_roles] == [its_own["roleArn"]]
 
         ours = Moving(made, moves=False)
         live, new = ours.tasks.live(), stage.definition()

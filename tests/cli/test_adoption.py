@@ -1,0 +1,132 @@
+"""For any service, ``init --from-service`` writes a file that loads and that ``doctor`` accepts,
+with all of the team's safeguards, or one of the two says what is in the way."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import json
+import operator
+import tempfile
+from pathlib import Path
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from quorumshift.adapters.aws.client import Client
+from quorumshift.cli.main import main
+from quorumshift.config import load
+from tests.cli.accounts import ACCOUNT, CODEDEPLOY, ECS, REGION, TRAITS, Account, Trait
+
+
+def run(account: Account, file: Path, *words: str) -> tuple[int, str, str]:
+    out, err = io.StringIO(), io.StringIO()
+    with (
+        pytest.MonkeyPatch.context() as patch,
+        contextlib.redirect_stdout(out),
+        contextlib.redirect_stderr(err),
+    ):
+        patch.setattr(
+            "quorumshift.adapters.aws.account.Account.client",
+            lambda _, service, *more, **named: Client(lambda: account.api(service)),
+        )
+        code = main([*words, "--config", str(file), "--region", REGION])
+    return code, out.getvalue(), " ".join(err.getvalue().split())
+
+
+def failed(account: Account, file: Path) -> dict[str, str]:
+    """Name of each check that is NG → its fix."""
+    groups = json.loads(run(account, file, "doctor", "--output", "json")[1])["groups"]
+    checks = (check for group in groups for check in group["checks"])
+    return {check["name"]: check["fix"] for check in checks if check["state"] == "ng"}
+
+
+def adopt(controller: str, traits: list[Trait], folder: Path) -> None:
+    account, file = Account(controller), folder / "quorumshift.toml"
+    for trait in traits:
+        trait.change(account)
+    code, _, said = run(account, file, "init", "--from-service", "main/ledger")
+    assert "hunter2" not in said + (file.read_text() if file.exists() else "")
+    for end, expected in (("refused", (2, False)), ("beside", (0, True))):
+        if fatal := [trait for trait in traits if trait.ends == end]:
+            assert (code, file.exists()) == expected, said
+            first = said.split("to do:")[code == 0]
+            assert "cannot be adopted" in first
+            assert fatal[0].says in first
+            return
+    assert code == 0, said
+    assert [trait.says for trait in traits if trait.says not in said] == [], said
+    assert bool(said) == any(trait.says for trait in traits), said
+    if any(trait.ends for trait in traits):
+        return
+    drafted = load(file)
+    for trait in traits:
+        assert {key: operator.attrgetter(key)(drafted) for key in trait.keeps} == trait.keeps
+    wanted = {name for trait in traits if trait.fails for name in trait.fails.split("|")}
+    assert failed(account, file).keys() == wanted
+
+
+EACH = [
+    pytest.param(controller, trait, id=f"{controller}: {subject}: {name}")
+    for subject, traits in TRAITS.items()
+    for name, trait in traits.items()
+    for controller in (CODEDEPLOY, ECS)
+    if trait.only in ("", controller)
+]
+
+
+@pytest.mark.parametrize(("controller", "trait"), EACH)
+def test_each_trait_is_kept_or_named(controller, trait, tmp_path):
+    adopt(controller, [trait], tmp_path)
+
+
+@st.composite
+def accounts(draw):
+    controller = draw(st.sampled_from((CODEDEPLOY, ECS)))
+    subjects = [one for one in TRAITS if one != "kind" or draw(st.integers(0, 5)) == 5]
+    names = []
+    for subject in subjects:
+        fitting = [name for name, one in TRAITS[subject].items() if one.only in ("", controller)]
+        if name := draw(st.none() | st.sampled_from(fitting)):
+            names.append((subject, name))
+    return controller, names
+
+
+@pytest.mark.slow
+@settings(max_examples=150, deadline=None)
+@given(accounts())
+def test_traits_are_kept_or_named_in_any_combination(account):
+    controller, names = account
+    with tempfile.TemporaryDirectory() as folder:
+        adopt(controller, [TRAITS[subject][name] for subject, name in names], Path(folder))
+
+
+def test_a_service_can_be_named_by_its_arn(tmp_path):
+    arn, file = f"arn:aws:ecs:{REGION}:{ACCOUNT}:service/main/ledger", tmp_path / "q.toml"
+    assert run(Account(ECS), file, "init", "--from-service", arn)[0] == 0
+    assert (load(file).names.cluster, load(file).names.service) == ("main", "ledger")
+
+
+@pytest.mark.parametrize("also", ["", 'application = "shop"'])
+def test_doctor_finds_the_group_that_a_file_would_create_again(also, tmp_path):
+    account, file = Account(CODEDEPLOY), tmp_path / "q.toml"
+    run(account, file, "init", "--from-service", "main/ledger")
+    file.write_text(file.read_text().replace("deployment_group = true", "").replace(also, ""))
+    ((name, fix),) = failed(account, file).items()
+    assert name == "deployment group"
+    assert 'adopt.deployment_group = true, names.application = "shop"' in fix
+
+
+def test_a_healthy_doctor_prints_one_line_for_each_group(tmp_path):
+    account, file = Account(CODEDEPLOY), tmp_path / "q.toml"
+    run(account, file, "init", "--from-service", "main/ledger")
+    groups = json.loads(run(account, file, "doctor", "--output", "json")[1])["groups"]
+    code, page, _ = run(account, file, "doctor")
+    *lines, _ = page.splitlines()
+    assert (code, [line[5:].partition(":")[0] for line in lines]) == (
+        0,
+        [g["name"] for g in groups],
+    )
+    assert "the permission" in lines[1]
+    assert "  OK   controller: CODE_DEPLOY" in run(account, file, "doctor", "--all")[1]
