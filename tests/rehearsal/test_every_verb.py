@@ -570,7 +570,7 @@ STEPS = (
     Step(
         while_nothing_runs,
         uses=(
-            f"doctor {USUAL}",
+            f"doctor --all {USUAL}",
             f"status {USUAL}",
             f"verify {USUAL}",
             f"recover --confirm --no-snapshot {USUAL}",

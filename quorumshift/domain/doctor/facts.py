@@ -108,7 +108,7 @@ class Container:
     ``stop_timeout``: seconds; ``None``: Fargate's 30.
     ``environment``: its plain variables.
     ``secrets``: variable → where ECS takes the value from.
-    ``essential``: the task stops when it exits or is unhealthy.
+    ``optional``: the task goes on when it exits or is unhealthy.
     ``health_command``: its health check, as one text.
     """
 
@@ -118,7 +118,7 @@ class Container:
     stop_timeout: int | None
     environment: Mapping[str, str] = field(repr=False)
     secrets: Mapping[str, str]
-    essential: bool = True
+    optional: bool = False
     health_command: str = field(default="", repr=False)
 
 
@@ -217,7 +217,7 @@ class TargetGroup:
     delay: int
     targets: Mapping[str, str]
     protocol: str = "HTTP1"
-    health_codes: str = "200"
+    health_codes: str = ""
     health_secured: bool = False
 
     @property

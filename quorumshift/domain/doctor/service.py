@@ -215,7 +215,7 @@ def _container(
     node = found.running_raft(expected.raft_ports, container.name) or container
     of_node = "" if node is container else f" of {node.name}"
     _stop_timeout(checks, expected, node, of_node)
-    if not node.essential:
+    if node.optional:
         checks.ng(
             "essential",
             f"the task goes on without {node.name}, so ECS does not replace a voter that has died",

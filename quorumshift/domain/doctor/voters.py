@@ -62,7 +62,8 @@ def _container_health(checks: Checklist, expected: Expected, facts: Facts) -> No
     asks = re.compile(rf"endpoint\W+health|:{expected.raft.port}/(health|readyz)\b")
     for one in facts.definition.value.containers:
         command = one.health_command
-        if one.essential and asks.search(command) and not any(x in command for x in _OF_ONE_ETCD):
+        alone = any(each in command for each in _OF_ONE_ETCD)
+        if asks.search(command) and not (alone or one.optional):
             checks.ng(
                 f"health check of {one.name}",
                 "it fails on every node when the quorum is lost, and ECS then ends all tasks",

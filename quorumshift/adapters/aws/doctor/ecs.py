@@ -179,7 +179,7 @@ def _container(found: Mapping[str, Any]) -> Container:
         stop_timeout=None if timeout is None else int(timeout),
         environment={one["name"]: one.get("value", "") for one in found.get("environment") or ()},
         secrets={one["name"]: one["valueFrom"] for one in found.get("secrets") or ()},
-        essential=found.get("essential") is not False,
+        optional=found.get("essential") is False,
         health_command=" ".join((found.get("healthCheck") or {}).get("command") or ()),
     )
 

@@ -154,7 +154,7 @@ def _group(elbv2: Any, found: Mapping[str, Any]) -> TargetGroup:
         delay=int(known.get("deregistration_delay.timeout_seconds") or 0),
         targets={str(one["Target"]["Id"]): _state(one["TargetHealth"]) for one in health},
         protocol=str(found.get("ProtocolVersion") or "HTTP1").upper(),
-        health_codes=str((found.get("Matcher") or {}).get("HttpCode") or "200"),
+        health_codes=str((found.get("Matcher") or {}).get("HttpCode") or ""),
         health_secured=found.get("HealthCheckProtocol") == "HTTPS",
     )
 
