@@ -17,7 +17,7 @@ from quorumshift.adapters.aws.doctor.ecs import mapped_ports
 from quorumshift.adapters.aws.doctor.load_balancer import catches_all, used_groups
 from quorumshift.adapters.aws.ecs.capacity import capacity_of, on_demand_base
 from quorumshift.adapters.aws.listeners import weights
-from quorumshift.domain.description.running_service import (
+from quorumshift.domain.adoption.running_service import (
     RunningContainer,
     RunningListener,
     RunningService,

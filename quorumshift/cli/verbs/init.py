@@ -12,9 +12,9 @@ from quorumshift.cli.errors import add_debug, ended
 from quorumshift.cli.exit_codes import ExitCode
 from quorumshift.cli.output import put_out
 from quorumshift.cli.service import default_configuration, tell
-from quorumshift.domain.description.adoption import refuse_unsupported, to_do
-from quorumshift.domain.description.drafting import draft, draft_of
-from quorumshift.domain.description.running_service import short_name
+from quorumshift.domain.adoption.drafting import draft, draft_of
+from quorumshift.domain.adoption.obstacles import refuse_unsupported, to_do
+from quorumshift.domain.adoption.running_service import short_name
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
 from quorumshift.domain.shown import page
 from quorumshift.domain.wording import and_list

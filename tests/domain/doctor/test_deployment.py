@@ -74,7 +74,7 @@ def test_rules_move_the_traffic_of_a_service_that_was_always_of_ecs(
 
 
 def test_an_adopted_service_of_ecs_is_no_sign_of_our_stack() -> None:
-    groups = diagnose(*adopted(replace(bare(), group=Fact(replace(GROUP, alarms=())))))
+    groups = diagnose(*adopted(replace(bare(), **group(alarms=()))))
     (checks,) = (one.checks for one in groups if one.name == "deployment")
     assert [one.name for one in checks if one.state == "ng"] == []
     assert (checks[0].name, checks[0].seen) == ("lifecycle hooks", NOT_YET)

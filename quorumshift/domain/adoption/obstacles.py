@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from quorumshift.domain.adoption.running_service import RunningService
 from quorumshift.domain.description.deployment import OWN_ALARMS
 from quorumshift.domain.description.load_balancer import passes_success, passes_success_only
 from quorumshift.domain.description.plain_secrets import looks_secret
-from quorumshift.domain.description.running_service import RunningService
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.rollout.appspec import TOO_MANY_ALARMS
 from quorumshift.domain.rollout.existing_service import LEFT_BEHIND, SHARED_LISTENER

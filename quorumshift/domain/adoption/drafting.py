@@ -9,11 +9,11 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 
-from quorumshift.domain.description.adoption import SECRETS_MANAGER, to_do
+from quorumshift.domain.adoption.obstacles import SECRETS_MANAGER, to_do
+from quorumshift.domain.adoption.running_service import RunningService
 from quorumshift.domain.description.choices import ECS, ETCD_PEER_PORT, ETCD_PORT
 from quorumshift.domain.description.deployment import LONGEST_DEADLINE, OWN_ALARMS, Deployment
 from quorumshift.domain.description.plain_secrets import looks_secret
-from quorumshift.domain.description.running_service import RunningService
 from quorumshift.domain.handover.ending_voters import DEPARTURE_SECONDS
 from quorumshift.domain.releases import FORMAT
 from quorumshift.domain.rollout.appspec import ON_DEMAND, SPOT

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from quorumshift.config import Configuration, load
-from quorumshift.domain.description.adoption import to_do
-from quorumshift.domain.description.drafting import draft, draft_of
-from quorumshift.domain.description.running_service import (
+from quorumshift.domain.adoption.drafting import draft, draft_of
+from quorumshift.domain.adoption.obstacles import to_do
+from quorumshift.domain.adoption.running_service import (
     RunningContainer,
     RunningListener,
     RunningService,
@@ -136,7 +136,7 @@ def test_what_stands_in_the_way_of_an_adoption_is_said(tmp_path: Path) -> None:
 
 
 def test_a_draft_takes_as_much_as_was_seen(tmp_path: Path) -> None:
-    assert replace(OF_ECS, test=None, production=None).shifts_by_ecs
+    assert replace(OF_ECS, test=None, production=None).is_ours_to_deploy
     assert "\nblue_target_group" not in draft_of(replace(RUNS, groups=RUNS.groups[:1]))
     roles = tuple(f"arn:aws:iam::123456789012:role/{name}" for name in "abcdefgh")
     seen = replace(

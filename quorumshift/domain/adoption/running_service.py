@@ -235,11 +235,6 @@ class RunningService:
         return not self.obstacle
 
     @property
-    def shifts_by_ecs(self) -> bool:
-        """Whether it is adopted with ECS's own deployments."""
-        return self.is_ours_to_deploy and self.controller == "ECS"
-
-    @property
     def has_group(self) -> bool:
         """Whether it is adopted with a deployment group. One that could not be read counts."""
         by_codedeploy = self.controller == OF_CODEDEPLOY
@@ -312,8 +307,9 @@ def _is_etcd(container: RunningContainer) -> bool:
 
 
 def short_name(service: str) -> str:
-    """A name for ``service.name``: up to 25 small letters, digits and hyphens."""
+    """A name for ``service.name``: up to 25 small letters, digits and hyphens. AWS reserves
+    ``internal-`` in the name of a load balancer."""
     name = re.sub(r"[^a-z0-9-]+", "-", service.lower()).strip("-") or "service"
-    if not name[0].isalpha() or len(name) == 1:
+    if not name[0].isalpha() or len(name) == 1 or name.startswith("internal-"):
         name = f"s-{name}"
     return name[:_LONGEST_NAME].rstrip("-")
