@@ -213,8 +213,9 @@ def _text(rule: KeyRule, text: str, dotted: str, origin: Origin) -> str:
     """Its clean form. The length comes first, so that no pattern takes long."""
     if len(text) > MOST_CHARACTERS and not is_verbatim(dotted, rule):
         origin.refuse(dotted, f"may have {MOST_CHARACTERS:,} characters, not {len(text):,}")
-    if "\0" in text and not rule.repeats:
-        origin.refuse(dotted, "must not contain the character NUL")
+    controls = "\0" if is_verbatim(dotted, rule) else "[\0-\x08\x0e-\x1f\x7f-\x9f]"
+    if not rule.repeats and (found := re.search(controls, text)):
+        origin.refuse(dotted, f"must not contain the control character U+{ord(found[0]):04X}")
     if "${Token[" in text and origin.text:
         origin.refuse(dotted, "must not contain ${Token[, which the CDK takes for its own")
     return cleaned(text, dotted, rule)

@@ -25,7 +25,7 @@ ODD = (
 
 
 def _texts(pattern: str | None) -> st.SearchStrategy[str]:
-    letters = st.characters(min_codepoint=32, max_codepoint=255)
+    letters = st.characters(max_codepoint=255, exclude_categories=["Cc"])
     # Lookarounds would make Hypothesis discard most of what it draws.
     plain = pattern and "(?=" not in pattern and "(?!" not in pattern
     fitting = (

@@ -98,6 +98,7 @@ def test_variables_and_commands_stay_as_they_are():
         ("service.secrets", {f"A{n}": f"s{n}" for n in range(600)}, "450 entries"),
         ("service.health_path", "/" + "a" * 1024, "1,024 characters"),
         ("service.port", " " * 900_000 + "x", "whole number"),
+        ("alarms.own", ["a\x97b"], "control character U+0097"),
         ("images.allow", ["a.b/c"] * 1001, "1,000 items"),
     ],
     ids=lambda value: str(value)[:20],
