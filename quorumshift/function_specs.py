@@ -235,7 +235,7 @@ _HANDOVER = (
     ),
     FunctionSpec(
         "AnswerSucceeded",
-        (*_OBSERVE, *_LOCK, *_READ_DEPLOYMENT, *_LIST_DEPLOYMENTS, *_ANSWER_HOOK),
+        (*_OBSERVE, *_READ_DEPLOYMENT, *_LIST_DEPLOYMENTS, *_ANSWER_HOOK),
         reaches_nodes=True,
     ),
     FunctionSpec(

@@ -4,12 +4,17 @@ from __future__ import annotations
 
 import contextlib
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from quorumshift.domain.data import to_json
 from quorumshift.domain.messages.outcome import failed, may_still_come
 from quorumshift.usecases.arriving import find_deployment
+from quorumshift.usecases.patience import Patience
 from tasks.wiring import answers_ping, wiring
+
+_RETRY_SECONDS = 45.0
+"""For how long the function tries SNS again. The state is not retried for that."""
 
 
 @answers_ping
@@ -30,8 +35,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     left = w.ending.after_failure(execution["id"], execution["startTime"], known)
     standing = f"{left.standing}. {w.measure.said()}" if left.touched else left.standing
     outcome = failed(w.settings.service, event, standing, left.touched)
+    retries = Patience(w.clock, w.clock.now() + _RETRY_SECONDS)
     try:
-        w.notifier.publish(outcome.subject, outcome.message)
+        retries.keep(partial(w.notifier.publish, outcome.subject, outcome.message))
     except Exception as error:  # noqa: BLE001 # see above
         outcome = replace(outcome, cause=f"{outcome.cause} Nobody was told: {error}")
     return {**to_json(outcome), "touched": left.touched}

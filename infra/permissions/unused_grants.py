@@ -167,7 +167,7 @@ OWN: Mapping[str, Mapping[str, str]] = {
     "Observe": {"codedeploy:BatchGetDeployments": _ANOTHER, "logs:GetLogEvents": _HOOKED},
     "Act": {"codedeploy:BatchGetDeployments": _WHOSE, "codedeploy:GetDeploymentTarget": _WHOSE},
     "Plan": {"sns:Publish": _WAITS},
-    "AnswerSucceeded": {**_HEALTH, **_LISTS, "ecs:UntagResource": _LOCKED},
+    "AnswerSucceeded": {**_HEALTH, **_LISTS},
     "Conclude": {
         **_HEALTH,
         **_LOOKS,

@@ -18,7 +18,7 @@ from quorumshift.domain.recovery.rollback import left_behind, members_to_remove
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
 from quorumshift.domain.rollout.marks import build_mark
 from quorumshift.domain.rollout.rollout import Progress, Rollout, StageStatus
-from quorumshift.domain.rollout.way_back import green_may_vote, may_be_final, must_go_on
+from quorumshift.domain.rollout.way_back import may_be_final, must_go_on
 from quorumshift.ports import AutoScaling, Builds, Deployments
 from quorumshift.usecases.observer import Observer, Seen, require_healthy
 from quorumshift.usecases.overtaking import describe_owner, other_deployment
@@ -200,11 +200,6 @@ class Ending:
         if self._is_final(rollout):
             return goes_on
         if rollout.progress is Progress.RUNNING:
-            # A cluster that cannot be seen does not hold up the stop.
-            if green_may_vote(rollout) and (
-                seen := _try([], lambda: self.observer.look(deployment))
-            ):
-                self.locks.before_rollback(seen)
             self.deployments.stop(deployment)
             rollout = self.deployments.describe(deployment)  # it may have succeeded a moment before
             if rollout.unstoppable:

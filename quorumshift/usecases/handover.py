@@ -173,20 +173,13 @@ class Handover:
         answer = self._raft.observe(others).reports
         return [address for address in others if address not in answer]
 
-    def last_look(self, deployment: str) -> LastLook:
-        """Whether every blue task may end now. If so, every voter is locked: until blue has ended,
-        a stop may still end green tasks that are not locked."""
-        last = self._may_blue_end(deployment)
-        if last.found.passed:
-            self._locks.lock_all(last.cluster)
-        return self.refreshed(last, deployment)
-
     def refreshed(self, last: LastLook, deployment: str) -> LastLook:
         """``last``, or a new look if it is no longer fresh."""
         fresh = self._clock.now() - last.at <= FRESH_SECONDS
-        return last if fresh else self._may_blue_end(deployment)
+        return last if fresh else self.last_look(deployment)
 
-    def _may_blue_end(self, deployment: str) -> LastLook:
+    def last_look(self, deployment: str) -> LastLook:
+        """Whether every blue task may end now."""
         look = self.look(deployment)
         guard = termination_guard(look.cluster, Colour.BLUE, self._policy)
         found = HookResult(

@@ -227,7 +227,6 @@ class Keeping:
         elif deed is KeeperAction.ANSWER:
             reason = "the handover ended without an answer, and nobody else gave one"
             check = HookResult(HANDOVER_STAGE, False, reason)
-            self.locks.before_rollback(facts.cluster)
             once = Patience(self.clock, self.clock.now())
             answer(Question(rollout, facts.question), check, self.answers, self.evidence, once)
             return f"{HANDOVER_STAGE} of deployment {rollout} is answered with Failed: {reason}."

@@ -90,7 +90,6 @@ class MakingRoom:
             return replace(known, reason=reason)
         if not known.stopped:
             self._tell(other, why)
-        self.watch.locks.before_rollback(cluster)
         self.watch.deployments.stop(other)
         return replace(known, stopped=True, reason=f"deployment {other} is being stopped")
 

@@ -7,23 +7,18 @@ execution notices.
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.errors import ClusterUnsafe, QuorumshiftError
-from quorumshift.domain.handover.locks import rollback_steps
-from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.messages.ending import may_have_deployment
 from quorumshift.domain.messages.execution import Execution
 from quorumshift.domain.messages.findings import stopped_before, table
 from quorumshift.domain.rollout.marks import unread_text
 from quorumshift.domain.rollout.rollout import Progress
 from quorumshift.domain.rollout.stop_request import StopRequest
-from quorumshift.domain.rollout.way_back import green_may_vote, is_final, may_be_final
-from quorumshift.domain.wording import comma_list
+from quorumshift.domain.rollout.way_back import is_final, may_be_final
 from quorumshift.ports import Clock, Deployments, Evidence, Executions
 from quorumshift.states import CREATE_DEPLOYMENT
 from quorumshift.usecases.arriving import IN_FLIGHT_SECONDS
@@ -31,10 +26,7 @@ from quorumshift.usecases.arriving import IN_FLIGHT_SECONDS
 CREATION_SECONDS = 180.0
 """How long to wait for the deployment while the state ``CreateDeployment`` runs, with all its
 retries."""
-LOCK_SECONDS = 30.0
-"""How long to wait for the handover to lock a voter in the place of a lost one."""
 PAUSE = 0.5
-_BY_HAND = {StepKind.RELEASE: "end the protection of", StepKind.LOCK: "protect"}
 
 
 class StopEffect(StrEnum):
@@ -84,7 +76,7 @@ class Stopping:
 
     def stop(self, execution: Execution) -> Stopped:
         """Stop the deployment of ``execution``, or the execution itself if there is no deployment
-        yet. Raises ``ClusterUnsafe`` if the rollback would end the quorum."""
+        yet."""
         deployment = self._deployment(execution)
         if deployment is None and execution.running:
             return self._before_a_deployment(execution)
@@ -135,15 +127,6 @@ class Stopping:
         if may_be_final(rollout) and is_final(rollout, self.look(deployment)):
             return _too_late(deployment)
         if rollout.progress is Progress.RUNNING:
-            if green_may_vote(rollout) and (steps := self._exposed(deployment)):
-                todo = " and ".join(
-                    f"{_BY_HAND[step.kind]} {comma_list(step.tasks)}" for step in steps
-                )
-                raise ClusterUnsafe(
-                    f"deployment {deployment} was not stopped: a voter is lost, so the rollback "
-                    f"would end the quorum. First {todo} (aws ecs update-task-protection), then "
-                    "stop it again"
-                )
             self._record(deployment)
             self.deployments.stop(deployment)
             if self.deployments.describe(deployment).unstoppable:
@@ -171,20 +154,6 @@ class Stopping:
             self.evidence.write(deployment, self.request.record)
         except Exception as error:  # noqa: BLE001 # no fault of the log may hold up a stop
             self.tell(f"your name and reason were not recorded ({error}); the stop goes on")
-
-    def _exposed(self, deployment: str) -> tuple[Step, ...]:
-        """What must be locked or released before a rollback, if the handover does not do so soon.
-        A cluster that cannot be seen does not hold up a person's stop."""
-        deadline, told = self.clock.now() + LOCK_SECONDS, False
-        with contextlib.suppress(QuorumshiftError):
-            while steps := rollback_steps(self.look(deployment)):
-                if self.clock.now() >= deadline:
-                    return steps
-                if not told:
-                    self.tell("a voter is lost; the deployment is stopped once another is locked")
-                told = True
-                self.clock.sleep(PAUSE)
-        return ()
 
     def _deployment(self, execution: Execution) -> str | None:
         """By its mark, or else by the execution's own record: the mark may be unreadable."""

@@ -15,12 +15,10 @@ from quorumshift.domain.handover.locks import (
     our_locks,
     protected_by_others,
     quorum_lock_step,
-    rollback_steps,
     unneeded_locks,
     without_locks,
 )
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.shown import one_line
 from quorumshift.ports import TaskProtection
 from quorumshift.usecases.observer import Observer
 
@@ -70,17 +68,6 @@ class VoteLocks:
         self.apply(step)
         if step.kind is StepKind.LOCK:
             self._release_lost_votes(step.tasks)
-
-    def before_rollback(self, seen: ClusterObservation) -> None:
-        """Lock the votes that a rollback would end, and that the quorum needs.
-
-        Raises ``Transient``: then the rollback should wait. If ECS refuses, waiting does not help.
-        """
-        try:
-            for step in rollback_steps(seen):
-                self.apply(step)
-        except ChangeRefused as error:
-            print(one_line(f"not locked before the rollback: {error}"))
 
     def lock_all(self, seen: ClusterObservation) -> None:
         """Lock every voter that ECS lets us lock. A quorum is locked already, so it does no harm if

@@ -129,11 +129,6 @@ class Watch:
             fresh = replace(counted, at=self.clock.now(), unseen=str(error))
         seen = interpret(fresh, previous, self.policy)
         decision = seen.meaning.decision if seen.meaning and not seen.unseen else None
-        if decision is RolloutDecision.DANGER and seen.cluster is not None:
-            try:
-                self.locks.before_rollback(seen.cluster)
-            except Transient as error:  # so the stop waits for the next look
-                return interpret(replace(fresh, unseen=str(error)), previous, self.policy)
         return self._keep_locks(seen) if decision is RolloutDecision.WAIT else seen
 
     def _gather(self, deployment: str, counted: RolloutObservation) -> RolloutObservation:

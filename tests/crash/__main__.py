@@ -15,11 +15,12 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 
-from quorumshift.domain.description.choices import CODEDEPLOY
+from quorumshift.domain.description.choices import CODEDEPLOY, ECS
 from tests.crash.by_ecs import BY_ECS
 from tests.crash.campaign import (
     Tally,
     again,
+    engine_of,
     of_calls,
     of_deeds,
     of_outages,
@@ -60,12 +61,12 @@ def main() -> int:
         help="who deploys; the seeds of ecs try all that AWS does not document",
     )
     given = parser.parse_args()
-    if given.seed is not None or given.faults is not None:
-        engine = given.engine
-        schedule = seeded(given.seed, engine) if given.faults is None else read(given.faults)
-        size = given.size or (size_of(given.seed) if given.faults is None else 3)
-        return _one(schedule, size, engine)
-    engines = (CODEDEPLOY,) if given.engine == CODEDEPLOY else BY_ECS
+    if given.faults is not None:
+        return _one(read(given.faults), given.size or 3, given.engine)
+    engines = BY_ECS if given.engine == ECS else (given.engine,)
+    if given.seed is not None:
+        engine = engine_of(given.seed, engines)
+        return _one(seeded(given.seed, engine), given.size or size_of(given.seed), engine)
     return _all(given.schedules, given.first, given.jobs, engines)
 
 

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from quorumshift.domain.description.choices import CODEDEPLOY
-from tests.crash.faults import APIS, EVENTS, Fault, Schedule, crowded, read, shuffled, tell
+from tests.crash.faults import APIS, EVENTS, USERS, Fault, Schedule, crowded, read, shuffled, tell
 from tests.crash.recording import Call, Recording, reads
 from tests.crash.world import Ran, World
 
@@ -30,7 +30,10 @@ DONE_AT = (
     "reused",
     "nospace",
     "alarm",
+    "freeze",
+    "few",
 )
+DRAINING = Fault(USERS, 0, 240)
 PATHS = (
     "build@0",
     "build@0 stop:deploy@8",
@@ -119,7 +122,7 @@ def known_run(schedule: Schedule, size: int = 3, engine: str = CODEDEPLOY) -> Re
     path = schedule[:-1]
     if engine == CODEDEPLOY and path in map(read, PATHS):
         return _made(path, size)
-    if path and path[0].kind == EVENTS:
+    if path and path[0].kind in (EVENTS, USERS):
         return _made(path[:1], size, engine)
     return plain(size, engine).recording
 
@@ -154,10 +157,13 @@ def _kinds(call: Call) -> tuple[str, ...]:
 
 
 def of_deeds(engine: str = CODEDEPLOY) -> Iterator[Schedule]:
-    """Everything that somebody may do × moments."""
+    """Everything that somebody may do × moments, and once while blue's users drain."""
     for kind in DONE_AT:
-        for at in _moments(EVERY_SECONDS, engine):
-            yield (Fault(kind, at, 30.0 if kind in ("alarm", "nospace") else 0.0),)
+        seconds = {"alarm": 30.0, "nospace": 30.0, "freeze": 30.0, "few": 700.0}.get(kind, 0.0)
+        for number, at in enumerate(_moments(EVERY_SECONDS, engine)):
+            yield (Fault(kind, at, seconds, number % 3 if kind in ("freeze", "few") else 0),)
+        for which in range(6):
+            yield DRAINING, Fault(kind, DRAINING.seconds - 30, seconds, which)
 
 
 def of_outages(engine: str = CODEDEPLOY) -> Iterator[Schedule]:
@@ -177,9 +183,12 @@ def _moments(apart: float, engine: str) -> Iterator[float]:
 
 def seeded(seed: int, engine: str = CODEDEPLOY) -> Schedule:
     """The schedule of a seed. In two of five, events arrive. In three of eleven, the faults
-    strike close together while the votes move: faults at any time hardly ever meet there."""
+    strike close together while the votes move: faults at any time hardly ever meet there. In one of
+    thirteen, they do so while blue's users drain."""
     known = plain(engine=engine)
     events = (Fault(EVENTS, 0),) if seed % 5 < 2 else ()
+    if seed % 13 == 0:
+        return (DRAINING, *events, *crowded(seed, DRAINING.seconds - 60, DRAINING.seconds + 20))
     if seed % 11 < 3:
         first, last = _votes_move(size_of(seed), engine)
         return (*events, *crowded(seed, first - 3, last + 8))
@@ -197,6 +206,11 @@ def _votes_move(size: int, engine: str) -> tuple[float, float]:
 def size_of(seed: int) -> int:
     """How many tasks the service has in the run of a seed."""
     return 5 if seed % 7 == 0 else 4 if seed % 3 == 0 else 3
+
+
+def engine_of(seed: int, engines: Sequence[str]) -> str:
+    """Which of these deploys in the run of a seed."""
+    return engines[seed % len(engines)]
 
 
 def run(
@@ -306,6 +320,6 @@ def tally_of_seeds(seeds: Iterable[int], engines: Sequence[str] = (CODEDEPLOY,))
     """Run the schedules of these seeds, with one engine after the other."""
     found = Tally()
     for seed in seeds:
-        engine = engines[seed % len(engines)]
+        engine = engine_of(seed, engines)
         found.add(seeded(seed, engine), size_of(seed), seed, engine=engine)
     return found

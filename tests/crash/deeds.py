@@ -14,8 +14,7 @@ from quorumshift.usecases.checks.approving import Approving
 from tests.crash.aws import ALARM
 from tests.crash.faults import APPROVE, EVENTS, Fault
 from tests.crash.functions import Clock
-from tests.crash.invariants import REPAIRED_SECONDS
-from tests.crash.service import LOST, Task
+from tests.crash.service import HEALTHY_SECONDS, LOST, STARTS_SECONDS, Task
 from tests.tasks.aws import SETTINGS
 
 if TYPE_CHECKING:
@@ -23,6 +22,7 @@ if TYPE_CHECKING:
 
 APPROVES_SECONDS = 5.0
 """Between two tries of the person who approves."""
+RESTARTS_SECONDS = STARTS_SECONDS + HEALTHY_SECONDS
 
 
 class Deeds:
@@ -39,7 +39,7 @@ class Deeds:
         self._service, self._cluster = world.service, world.cluster
 
     def is_misled(self, at: float) -> bool:
-        """Whether a person leads users to nobody at this time."""
+        """Whether a person leads users to nobody at this time, or wants no task."""
         return any(begin <= at <= end for begin, end in self._misled)
 
     def do(self, fault: Fault) -> None:
@@ -57,6 +57,8 @@ class Deeds:
                 self._service.scale(self._service.desired + 1)
             case "task" | "reused":
                 self._lose(fault)
+            case "few":
+                self._want_too_few(fault)
             case "nospace":
                 self._fill(fault)
             case "protect":
@@ -89,7 +91,7 @@ class Deeds:
     def _stop(self, what: str) -> None:
         if what == "deployment":
             one = self._world.engine.running()
-            if one is not None and not self._watcher.lacks_a_lock():
+            if one is not None:
                 self._world.engine.stop(one)
             return
         for execution in list(self._world.machines.all.values()):
@@ -115,12 +117,24 @@ class Deeds:
         self._hub.after(APPROVES_SECONDS, self._approve)
 
     def _lose(self, fault: Fault) -> None:
-        """One task, if the cluster stands without it."""
+        """One task, unless that is one failure more than the cluster tolerates."""
         tasks = self._service.tasks
-        if tasks and self._watcher.bears_a_loss() and not self._watcher.is_ending_a_voter():
-            task = tasks[fault.which % len(tasks)]
+        if tasks and self._watcher.tolerates({(task := tasks[fault.which % len(tasks)]).address}):
             self._service.end(task, LOST, again=fault.kind == "reused")
-            self._hub.after(REPAIRED_SECONDS, self._service.touch)  # to be looked at again
+
+    def _want_too_few(self, fault: Fault) -> None:
+        """ECS then ends what is not locked. That is a failure of the unlocked voters, so it is left
+        out if another failure has spent the tolerance, and before the first lock."""
+        service, now = self._service, self._hub.now
+        loose = {task.address for task in service.tasks if not task.locked(now)}
+        excused = self._watcher.has_failures() or not service.guarded
+        if excused and not self._watcher.tolerates(loose):
+            return
+        before, few = max(service.desired, self._world.size), fault.which % 3
+        if not few:
+            self._misled.append((now, now + fault.seconds + RESTARTS_SECONDS))
+        service.scale(few)
+        self._hub.after(fault.seconds, lambda: service.scale(max(before, service.desired)))
 
     def _mislead(self, fault: Fault) -> None:
         """Unless somebody has led them elsewhere since, they are led back."""
@@ -138,9 +152,9 @@ class Deeds:
     def _freeze(self, fault: Fault) -> None:
         """One voter, if the cluster stands without it; it comes back."""
         voters = [one for one in self._cluster.voters() if one.up]
-        if not voters or not self._watcher.bears_a_loss():
+        one = voters[fault.which % len(voters)] if voters else None
+        if one is None or not self._watcher.tolerates({one.address}):
             return
-        one = voters[fault.which % len(voters)]
         (task,) = (task for task in self._service.tasks if task.address == one.address)
         one.up = False
         self.frozen[one.raft_id] = task

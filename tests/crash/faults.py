@@ -58,6 +58,7 @@ DEEDS = (
     "misled",
     "reused",
     "nospace",
+    "few",
 )
 """What is done at a time. ``stop:``: an execution is stopped, or the deployment by a person, with
 its rollback. ``second``, ``skip``, ``replace``: another execution is started, one that asks not to
@@ -66,14 +67,17 @@ does if nobody suspended it. ``task``: a task ends (Spot); ``reused``: and its r
 address. ``freeze``: a voter answers nobody any more. ``alarm``: rings. ``silenced``: rings, and was
 switched off in the deployment group. ``protect``: a person protects a task, for so long.
 ``misled``: a person leads the production listener to nobody, for so long. ``nospace``: a voter
-answers and takes no writes, and says so in its status, for so long."""
+answers and takes no writes, and says so in its status, for so long. ``few``: a person sets the
+desired count to 0, 1 or 2, for so long."""
 BUILD = "build"
 """No fault: the first request names a commit, which is built first."""
 APPROVE = "approve"
 """No fault: a person must approve the first deployment twice, and does so from then on."""
 EVENTS = "events"
 """No fault: from then on events wake the execution. Without it all of them are lost."""
-_LAST = ("freeze", "alarm", "silenced", "protect", "misled", "nospace")
+USERS = "users"
+"""No fault: users stay connected to blue for so long, and the policy waits up to five minutes."""
+_LAST = ("freeze", "alarm", "silenced", "protect", "misled", "nospace", "few")
 _CROWD = (
     *DEEDS,
     *("stop:deploy", "stop:deployment", "alarm", "task", "freeze", "protect"),
@@ -122,7 +126,8 @@ def read(text: str, more: tuple[str, ...] = ()) -> Schedule:
 
 def _read(text: str, more: tuple[str, ...]) -> Fault:
     found = _TEXT.fullmatch(text)
-    known = (*CALLS, *DEEDS, BUILD, APPROVE, EVENTS, *more, *(f"outage:{api}" for api in APIS))
+    outages = (f"outage:{api}" for api in APIS)
+    known = (*CALLS, *DEEDS, BUILD, APPROVE, EVENTS, USERS, *more, *outages)
     if found is None or found["kind"] not in known:
         raise ValueError(f"{text} is no fault: KIND@AT[+SECONDS][#WHICH], KIND one of {known}")
     at, seconds = float(found["at"]), float(found["seconds"] or 0)

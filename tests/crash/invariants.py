@@ -15,9 +15,6 @@ if TYPE_CHECKING:
 
 REMEMBERED_SECONDS = 3600.0
 """For how long ECS tells of an ended task."""
-REPAIRED_SECONDS = 60.0
-"""After a task was lost (Spot), until the locks hold against an end as well. Before, both at once
-are two things: locks hold against ends, and the tolerance against one crash."""
 
 
 class Watcher:
@@ -40,18 +37,11 @@ class Watcher:
         if seen == self._seen:
             return
         self._seen = seen
-        if not world.cluster.has_quorum() and not self._two_at_once():
+        if not world.cluster.has_quorum():
             self.say("quorum", "the cluster has lost its quorum")
         if not world.service.serving() and not world.deeds.is_misled(world.hub.now):
             self.say("traffic", "the production listener leads to nobody")
         self._exposed()
-
-    def _two_at_once(self) -> bool:
-        """Whether the quorum would stand if nobody were frozen: locks hold against ends, and the
-        tolerance against one crash; neither holds against both at once. A step of ours that does
-        this is found by :meth:`stepped`."""
-        voters = self.world.cluster.voters()
-        return sum(one.up or self._is_frozen(one) for one in voters) >= quorum(len(voters))
 
     def _is_frozen(self, one: MemoryNode) -> bool:
         """Whether its task runs, and it will come back."""
@@ -74,31 +64,24 @@ class Watcher:
             self.say("minimum", f"{step} left {after} of {before} healthy voters")
 
     def _exposed(self) -> None:
-        """Whether the engine, which may end one colour now, would end a quorum with it. What was
-        lost just now counts as there: nobody can have locked another in its place yet."""
+        """Whether the engine may end a voter: a green one by a rollback, or a blue one once it was
+        told that it may."""
         world = self.world
         running = world.engine.running()
-        if running is None or running.undoes or running.green is None:
+        one = world.engine.all[running.undoes or running.id] if running else None
+        if one is None or one.green is None:
             return
-        green, now = running.green, world.hub.now
-        said_yes = running.answers.get(f"{running.id}/AfterAllowTraffic") == "Succeeded"
-        doomed = {
-            task.address
-            for task in world.service.tasks
-            if (task.set is not green if said_yes else task.set is green) and not task.locked(now)
-        }
-        voters = world.cluster.voters()
+        said_yes = one is running and one.answers.get(f"{one.id}/AfterAllowTraffic") == "Succeeded"
         if said_yes and not self._said_yes:
-            self._released({task.address for task in green.tasks})
+            self._released({task.address for task in one.green.tasks})
         self._said_yes = said_yes
-        if any(map(self._is_frozen, voters)):
-            return  # see _two_at_once
-        lost = self._just_lost(REPAIRED_SECONDS, "ecs", "lambda", "codedeploy")
-        left = sum((one.up and one.address not in doomed) or one.address in lost for one in voters)
-        up = sum(one.up for one in voters)
-        if left < quorum(len(voters)) <= up:
-            colour = "blue" if said_yes else "green"
-            self.say("exposed", f"the end of what is unlocked of {colour} ends the quorum")
+        alive = {
+            node.address for node in world.cluster.voters() if node.up or self._is_frozen(node)
+        }
+        for task in world.service.tasks:
+            doomed = not one.final if task.set is one.green else said_yes
+            if doomed and task.address in alive and not task.locked(world.hub.now):
+                self.say("exposed", f"{task.address} votes, and the engine may end it")
 
     def _released(self, green: set[str]) -> None:
         """CodeDeploy was just told that blue may end, which green outlives, and takes writes."""
@@ -121,33 +104,15 @@ class Watcher:
         since = min(map(self.world.calls.worked, needed)) - seconds
         return {at for when, at, why in self.world.service.ended if why == LOST and when > since}
 
-    def bears_a_loss(self) -> bool:
-        """Whether the cluster stands if one voter more is lost, whichever, and elects a leader."""
+    def has_failures(self) -> bool:
+        """Whether a voter is down."""
+        return not all(one.up for one in self.world.cluster.voters())
+
+    def tolerates(self, addresses: set[str]) -> bool:
+        """Whether a quorum is left if the nodes at these addresses fail too. The world strikes only
+        then, so no lost quorum is ever excused."""
         voters = self.world.cluster.voters()
-        up = sum(one.up for one in voters)
-        return up - 1 >= quorum(len(voters)) and up == len(voters) and len(voters) >= 3
-
-    def is_ending_a_voter(self) -> bool:
-        """Whether a rollback has begun, and is about to end a voter that has no lock. That spends
-        the tolerance: locks hold against ends, and not against a loss in the same seconds."""
-        running, loose = self.world.engine.running(), self._loose()
-        begun = running is not None and bool(running.stopped or running.undoes)
-        return begun and any(one.address in loose for one in self.world.cluster.voters())
-
-    def lacks_a_lock(self) -> bool:
-        """Whether a rollback would end the quorum because a task was lost, and nobody could lock
-        another one yet. Our own stops wait then. One in AWS's console does not."""
-        voters, loose = self.world.cluster.voters(), self._loose()
-        lost = self._just_lost(MEASURED_SECONDS, "ecs", "lambda", "codedeploy")
-        left = sum(one.up and one.address not in loose for one in voters)
-        return left < quorum(len(voters)) <= left + sum(one.address in lost for one in voters)
-
-    def _loose(self) -> set[str]:
-        """Addresses of the tasks that a rollback ends at once."""
-        engine, now = self.world.engine, self.world.hub.now
-        running = engine.running()
-        green = engine.all[running.undoes or running.id].green if running else None
-        return {task.address for task in green.tasks if not task.locked(now)} if green else set()
+        return sum(one.up and one.address not in addresses for one in voters) >= quorum(len(voters))
 
     def at_rest(self) -> bool:
         """Whether nobody has anything to do any more: looked at again after a while, because what

@@ -77,6 +77,8 @@ class Service:
         self.changed: Callable[[Task, str], None] = lambda task, status: None
         self.ended: list[tuple[float, str, str]] = []
         self.stopped: list[tuple[float, Task, str]] = []
+        self.guarded = False
+        """Whether a task was ever protected. The world begins without locks."""
         self.version = 0
         self.moved = Signal(hub)
         self._made = 0
@@ -152,6 +154,7 @@ class Service:
         """Protect it, or no more."""
         task.locked_until = until
         if until is not None:
+            self.guarded = True
             self.hub.after(until - self.hub.now + 0.01, self.sweep)
         self.sweep()
 

@@ -13,7 +13,9 @@ from quorumshift.domain.description.choices import CODEDEPLOY, ECS
 from quorumshift.function_specs import FUNCTIONS
 from tests.crash import campaign
 from tests.crash.__main__ import main
+from tests.crash.by_ecs import BY_ECS
 from tests.crash.campaign import (
+    DRAINING,
     Tally,
     known_run,
     of_calls,
@@ -164,10 +166,39 @@ def test_a_lost_lock_is_replaced_though_no_node_answers(operation: str) -> None:
     assert tally(iter(schedules)).wrong == []
 
 
-def test_a_lost_lock_that_nobody_replaces_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    schedule = lost_while_out("raft", last_call("remove", 3))
-    monkeypatch.setattr("quorumshift.domain.handover.turns.blind_lock_step", lambda *_: None)
-    assert {"exposed", "quorum"} <= set(run(schedule).kinds)
+@pytest.mark.parametrize("stop", ["alarm@{}+60", "stop:deployment@{}", "outage:lambda@{}+4000"])
+@pytest.mark.parametrize("lost", [-0.5, 3])
+def test_a_rollback_and_a_lost_task_cost_no_quorum_while_users_drain(
+    stop: str, lost: float
+) -> None:
+    """A green voter stayed unlocked for the whole drain."""
+    for victim in (3, 4, 5):
+        ran = run(read(f"{DRAINING} {stop.format(195)} task@{195 + lost}#{victim}"))
+        assert (ran.ends["deploy/one"] != "Deployed", ran.wrong) == (True, ())
+
+
+@pytest.mark.parametrize(
+    ("schedule", "engine"),
+    [
+        ("events@0 freeze@69.9+10#5 alarm@72.9+120#5", CODEDEPLOY),
+        ("task@370.2#1 replace@370.4#4 freeze@371.4+400#4", "ecs:again,early"),
+        ("outage:lambda@70.2+4000 task@1800#3", CODEDEPLOY),
+    ],
+)
+def test_a_rollback_beside_one_failure_costs_no_quorum(schedule: str, engine: str) -> None:
+    assert run(read(schedule), engine=engine).wrong == ()
+
+
+def test_the_votes_go_back_once_the_desired_count_is_raised_again() -> None:
+    """All three reverse handovers gave up within two minutes, and the rollback never ended."""
+    ran = run(read(f"few@{last_call('remove', 3) - 5:.1f}+700#1"))
+    assert (ran.ends["deploy/one"], ran.wrong) == ("RolledBack", ())
+
+
+def test_a_failure_is_reported_although_sns_refuses_once() -> None:
+    schedule = read("task@0.5")
+    last = max(call.number for call in known_calls(schedule) if call.by == "NotifyFailed")
+    assert run((*schedule, *read(f"throttled@{last}"))).wrong == ()
 
 
 @pytest.mark.parametrize("who", ["poll", "stop:deploy", "replace"])
@@ -267,10 +298,10 @@ def test_what_is_not_computed_again_makes_no_difference(schedule: str, size: int
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("engine", [CODEDEPLOY, ECS])
+@pytest.mark.parametrize(("engine", "variants"), [(CODEDEPLOY, [CODEDEPLOY]), (ECS, BY_ECS)])
 @pytest.mark.parametrize("first", [0, 20])
 def test_a_seed_is_run_again_as_the_matrix_ran_it(
-    first: int, engine: str, monkeypatch: pytest.MonkeyPatch
+    first: int, engine: str, variants: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """With every call and every message, though the matrix takes shortcuts. Under ECS two of three
     seeds went another way when they were run again."""
@@ -282,7 +313,7 @@ def test_a_seed_is_run_again_as_the_matrix_ran_it(
 
     monkeypatch.setattr("tests.crash.world.judge", judged)
     for seed in range(first, first + 20):
-        tally_of_seeds([seed], [engine])
+        tally_of_seeds([seed], variants)
         in_the_matrix = shown[-1]
         monkeypatch.setattr("sys.argv", ["crash", "--engine", engine, "--seed", str(seed)])
         assert main() == 0

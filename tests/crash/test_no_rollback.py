@@ -6,10 +6,17 @@ from typing import Any
 
 import pytest
 
+from tests.crash.campaign import plain
 from tests.crash.faults import read
-from tests.crash.world import World
+from tests.crash.world import BEGAN, World
 
 pytestmark = pytest.mark.slow
+
+
+def protected_late(seconds: int, engine: str) -> World:
+    """A blue task is protected once the votes have left it. Earlier it would take green's slot."""
+    left = max(one.at for one in plain(engine=engine).calls if one.operation == "remove") - BEGAN
+    return World(read(f"protect@{left + 0.5:.1f}+{seconds}#1"), engine=engine)
 
 
 def subjects(world: World) -> list[str]:
@@ -18,7 +25,7 @@ def subjects(world: World) -> list[str]:
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
 def test_a_protected_blue_task_that_outlasts_the_deadline_is_named(engine: str) -> None:
-    world = World(read("protect@1+13000#1"), engine=engine)
+    world = protected_late(13000, engine)
     ran = world.run()
     (deployment,) = world.engine.all.values()
     assert (deployment.status, deployment.stopped, ran.wrong) == ("Succeeded", False, ())
@@ -36,7 +43,7 @@ def test_a_protected_blue_task_that_outlasts_the_deadline_is_named(engine: str) 
 )
 def test_a_stop_that_ecs_refuses_announces_no_rollback(seconds: int, last: str) -> None:
     """The poll breaks while blue ends, which asks for a stop."""
-    world = World(read(f"protect@1+{seconds}#1"), engine="ecs")
+    world = protected_late(seconds, "ecs")
     alarms = world.aws.operations["cloudwatch"]["describe_alarms"]
 
     def broken(**given: Any) -> Any:

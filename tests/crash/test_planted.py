@@ -172,6 +172,12 @@ def the_way_back_unlocks_voters(patch: Patch) -> None:
     patch.setattr(VoteLocks, "lock_all", lambda self, seen: None)
 
 
+def green_votes_unlocked(patch: Patch) -> None:
+    """A rollback ends that voter, and one lost task then costs the quorum."""
+    space = "quorumshift.domain.handover.search.space.Space"
+    patch.setattr(f"{space}._votes_only_locked", lambda *_: False)
+
+
 def the_way_back_shrinks(patch: Patch) -> None:
     """2.3: with less than the minimum of voters it is content."""
     rule: Any = quorumshift.domain.handover.turns.next_turn
@@ -368,6 +374,7 @@ PLANTED: dict[Callable[[Patch], None], tuple[str, Callable[[], Iterable[Schedule
     the_keeper_needs_codedeploy: ("quorum", lambda: _at("outage:codedeploy@AT+40000", 70, 85, 5)),
     locks_last_two_hours: ("quorum", lambda: _at("outage:all@AT+10800", 70, 85, 5)),
     the_way_back_unlocks_voters: ("minimum", lambda: _at("stop:deployment@AT", 80, 115)),
+    green_votes_unlocked: ("exposed", lambda: [()]),
     the_way_back_shrinks: ("minimum", lambda: _at("stop:deployment@AT task@AT", 70, 110)),
     an_end_unlocks_what_runs: ("", lambda: _at("stop:deploy@AT", 60, 110, 5)),
     the_watchdog_looks_once: ("", lambda: _slow_and_stopped()),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import json
+import math
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
@@ -11,8 +12,10 @@ from quorumshift.domain.rollout.marks import build_mark, mark_for
 from quorumshift.domain.shown import one_line
 from tests.crash.alike import passes
 from tests.crash.engine import HOOK_FAILED, HOOK_SECONDS, Deployment
-from tests.crash.faults import APPROVE, BUILD, Fault
+from tests.crash.faults import APPROVE, BUILD, USERS, Fault
+from tests.crash.functions import FunctionError
 from tests.crash.machines import DEPLOY, HANDOVER, Execution
+from tests.crash.recording import Call
 from tests.tasks.aws import SETTINGS
 
 if TYPE_CHECKING:
@@ -65,29 +68,46 @@ def judge(world: World) -> Iterator[Wrong]:
 
 
 def _messages(world: World, one: Execution) -> list[tuple[str, str]]:
-    """What was told of it: what happened, and the text."""
+    """What was told of it: what happened, and the text. A message that SNS refused for good counts:
+    it must be true all the same."""
+    sent = [(subject, text) for _, subject, text in world.aws.messages]
     return [
         (subject.removeprefix(f"{SETTINGS.service}: "), text)
-        for _, subject, text in world.aws.messages
+        for subject, text in (*sent, *_refused_by_sns(world))
         if one.arn in text
     ]
+
+
+def _refused_by_sns(world: World) -> Iterator[tuple[str, str]]:
+    """The last try of each message that never arrived, unless it was worth another try."""
+    tries: dict[tuple[str, str], list[tuple[Call, dict[str, str]]]] = {}
+    for invocation in world.functions.invocations:
+        for deed in invocation.deeds:
+            if isinstance(deed, tuple) and deed[0].operation == "publish":
+                tries.setdefault((invocation.state, deed[1]["Subject"]), []).append(deed)
+    arrived = {text for _, _, text in world.aws.messages}
+    for each in tries.values():
+        for call, given in each:
+            lasting = call.fault == "denied" or len(each) > 1
+            if lasting and given["Message"] not in arrived:
+                yield given["Subject"], given["Message"]
 
 
 def _told(world: World, one: Execution) -> Iterator[Wrong]:
     """One last message, a true one, which says what a hook has found; the rollback is announced.
     At least once is what is promised: the same message twice is one."""
-    if _could_not_tell(world):
-        return
     said = _messages(world, one)
     last = {each: text for each, text in said if each.startswith(FINAL)}
     quiet = one.ended is not None and one.ended.at == "Skipped"
     # A stop does not end the function that is telling people, nor is it known whether it will.
     twice = one.status == "ABORTED" and one.states[-1] in TELL_AN_END
-    if len(last) not in ((1, 2) if twice else (0,) if quiet else (1,)):
+    unsent = not last and _never_ran(world, one, (*TELL_AN_END, "Watchdog"))
+    if len(last) not in ((1, 2) if twice else (0,) if quiet else (1,)) and not unsent:
         yield f"told {one.name}", f"the last messages about {one.name} were {sorted(last)}"
     refused = any(made.final and not made.stopped for made in _of(world, one))
     expected = ("rolling", "replaced", *(["cannot be stopped"] if refused else []))
     announced = any(each.startswith(expected) for each, _ in said)
+    announced = announced or _never_ran(world, one, ("NotifyRollingBack",))
     if "NotifyRollingBack" in one.states and not announced:
         yield "announced", f"nobody was told that {one.name} is being rolled back"
     mine = list(_of(world, one))
@@ -116,12 +136,19 @@ def _explained(world: World, deployment: Deployment, text: str) -> Iterator[Wron
             return
 
 
-def _could_not_tell(world: World) -> bool:
-    """What could not be delivered rings an alarm of its own."""
-    return (
-        bool(world.functions.undelivered)
-        or any(call.operation == "publish" and call.fault for call in world.calls.made)
-        or any(one.api in ("sns", "all", "lambda", "logs") for one in world.schedule)
+def _never_ran(world: World, one: Execution, states: tuple[str, ...]) -> bool:
+    """Whether Lambda refused or killed every try of the function that had to tell. A failed
+    execution and an undelivered event fire alarms of their own."""
+    if "Watchdog" in states and one.status == "ABORTED":
+        return any(state == "Watchdog" for state, _ in world.functions.undelivered)
+    until = one.stopped if one.stopped is not None else math.inf
+    tries = [
+        each
+        for each in world.functions.invocations
+        if each.state in states and each.state in one.states and one.started <= each.began <= until
+    ]
+    return len(tries) > 1 and all(
+        isinstance(each.error, FunctionError) or each.ended == math.inf for each in tries[-2:]
     )
 
 
@@ -156,7 +183,7 @@ def _builds(world: World) -> Iterator[Wrong]:
         one = waits[build.mark]
         alone = one.stopped is not None and one.stopped < build.ended
         told = any(UNDONE in text for _, text in _messages(world, one))
-        if alone and build.status != "STOPPED" and not told and not _could_not_tell(world):
+        if alone and build.status != "STOPPED" and not told:
             yield "build", f"{build.id} went on, and nobody waited for it"
 
 
@@ -179,7 +206,7 @@ def _movers(world: World) -> Iterator[Wrong]:
 
 def _deployed(world: World) -> Iterator[Wrong]:
     """What passes costs no deployment, where it is all that happens."""
-    faults = [fault for fault in world.schedule if fault.kind not in (BUILD, APPROVE)]
+    faults = [fault for fault in world.schedule if fault.kind not in (BUILD, APPROVE, USERS)]
     if len(faults) > 1 or world.first.ended is None:
         return
     if all(_passes(world, fault) for fault in faults):

@@ -13,6 +13,7 @@ from typing import Any
 from unittest import mock
 
 import tasks.wiring
+from quorumshift.domain.cluster.observation import RaftView, Report
 from quorumshift.domain.description.choices import CODEDEPLOY
 from quorumshift.domain.recovery.keeper import EVERY_SECONDS
 from quorumshift.domain.rollout.approval import PAUSES
@@ -23,7 +24,7 @@ from tests.crash.calls import Calls, FaultyProbe, FaultyRaft
 from tests.crash.cluster import JumpingCluster, RememberingRaft
 from tests.crash.deeds import Deeds
 from tests.crash.engine import Engine
-from tests.crash.faults import APPROVE, BUILD, Schedule
+from tests.crash.faults import APPROVE, BUILD, USERS, Schedule
 from tests.crash.functions import Clock, Functions
 from tests.crash.hub import Hub
 from tests.crash.invariants import Watcher
@@ -100,6 +101,11 @@ class World:
         self.service = Service(self.hub, self.cluster, size, f"{DEFINITION}11")
         self.service.changed = self._task_changed
         self.settings = replace(SERVICE, engine=engine.partition(":")[0])
+        self._users = max((one.seconds for one in schedule if one.kind == USERS), default=0)
+        if self._users:
+            draining = replace(SERVICE.policy, drain_minutes=5)
+            self.settings = replace(self.settings, policy=draining)
+        self._blue = self.service.primary
         own = None
         if engine != CODEDEPLOY:
             own = OwnDeployments(self.hub, self.service, self.functions.start, engine)
@@ -156,9 +162,20 @@ class World:
         if api != "raft":
             return self.aws.operations[api][operation](**given)
         if operation == "observe":
-            return self.raft.observe(given)
+            return self._with_users(self.raft.observe(given))
         whom, via, sent = given
         return self._step(operation, whom, lambda: getattr(self.raft, operation)(whom, via), sent)
+
+    def _with_users(self, view: RaftView) -> RaftView:
+        """A blue task reports its users even when it is no member any more."""
+        if self.hub.now >= BEGAN + self._users:
+            return view
+        reports = dict(view.reports)
+        for task in self._blue.tasks:
+            if task.running and (task.address in reports or not self.cluster.at(task.address)):
+                report = reports.get(task.address) or Report(task.arn, 0, None, 0, 0)
+                reports[task.address] = replace(report, connections=5)
+        return replace(view, reports=reports)
 
     def _function_ended(self, number: int, one: Invocation) -> None:
         if self._alike is not None and not self._outcome:

@@ -250,7 +250,7 @@ FAILURES = {
         "TrafficAstray", "no target group", LOOK, "misled@100+600"
     ),
     "somebody protects an old task for hours": Failure(
-        "CannotRollBack", "protects 10.0.0.2", "goes on to its end", "protect@1+13000#1"
+        "CannotRollBack", "protects 10.0.0.2", "goes on to its end", "protect@85+13000#1"
     ),
     "the votes cannot go back": Failure(
         "RollbackFailed", "d-000000001", LOOK, "stop:deployment@70 outage:raft@70+20000"

@@ -107,8 +107,8 @@ def test_no_event_is_a_step_of_the_handover() -> None:
 
 def test_the_steps_are_those_of_the_planner() -> None:
     assert " ".join(map(str, handover_steps(3))) == (
-        "lock-1 admit-1 promote-1 remove-1 release-1 lock-2 admit-2 promote-2 admit-3 promote-3 "
-        "transfer-1 remove-2 remove-3 release-2"
+        "lock-1 admit-1 promote-1 remove-1 release-1 lock-2 admit-2 promote-2 remove-2 "
+        "transfer-1 release-2 lock-3 admit-3 promote-3 remove-3"
     )
     kinds = Counter(step.kind for step in handover_steps(5))
     assert (kinds[StepKind.ADMIT], kinds[StepKind.PROMOTE], kinds[StepKind.REMOVE]) == (5, 5, 5)
@@ -131,10 +131,10 @@ def test_all_faults_can_be_typed_and_are_complete(nodes: int) -> None:
 
 def test_a_blue_node_can_be_killed_as_long_as_one_votes() -> None:
     names = all_faults(3)
-    assert "kill-blue-leader@remove-2" not in names
+    assert "kill-blue-leader@remove-3" not in names
     assert "kill-blue-follower@remove-2" in names
     assert "kill-blue-follower@remove-3" in names
-    assert "kill-blue-follower@release-2" not in names
+    assert "kill-blue-follower@transfer-1" not in names
 
 
 def test_what_is_expected() -> None:

@@ -164,12 +164,12 @@ EFFECTS: dict[str, tuple[str, Scenario, list[str]]] = {
     "green has the votes": (
         "answer_succeeded",
         lambda aws: handover_until(aws, "done"),
-        [_YES[0], *_locks(1), *_YES[1:]],
+        [*_YES],
     ),
     "green has the votes, and ECS waits": (
         "answer_succeeded",
         lambda aws: handover_until(aws, "done", lifecycleEventHookExecutionId="returned"),
-        [*_locks(1), *_YES[1:]],
+        [*_YES[1:]],
     ),
     "green does not get the votes": (
         "conclude",

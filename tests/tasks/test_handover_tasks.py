@@ -74,32 +74,10 @@ def test_green_gets_the_votes_and_codedeploy_its_answer(aws: MemoryAws) -> None:
     assert left["evidence"]["voters"] == ["g1", "g2", "g3"]
 
 
-@pytest.mark.parametrize("refused", [False, True])
-def test_before_the_yes_every_vote_is_locked_that_ecs_allows(refused: bool, aws: MemoryAws) -> None:
-    """Otherwise a stop before blue has ended could end the third vote of green."""
-    state = run(aws, dict(ASKED))
-    assert len(aws.service.locked) == 2
-    if refused:
-        aws.apis["ecs"].answers["update_task_protection"] = refusal("ThrottlingException")
-    assert answer_succeeded.handler(state, None)["answered"]
-    assert aws.answers == [("hook-1", "Succeeded")]
-    assert len(aws.service.locked & aws.service.voters()) == (2 if refused else 3)
-
-
-@pytest.mark.parametrize(
-    ("hook", "api", "call"),
-    [
-        ("hook-1", "ecs", "update_task_protection"),
-        (RETURNED, "ecs", "update_task_protection"),
-        (RETURNED, "logs", "put_log_events"),
-    ],
-)
 @pytest.mark.parametrize("stopped", [False, True])
-def test_after_a_slow_call_it_looks_again(
-    hook: str, api: str, call: str, stopped: bool, aws: MemoryAws
-) -> None:
+def test_after_a_slow_call_it_looks_again(stopped: bool, aws: MemoryAws) -> None:
     """ECS hears the yes only when the handover has ended, which is after the log."""
-    state = run(aws, {**ASKED, "lifecycleEventHookExecutionId": hook})
+    state = run(aws, {**ASKED, "lifecycleEventHookExecutionId": RETURNED})
 
     def slow(**_: Any) -> None:
         aws.service.clock.sleep(15)
@@ -107,7 +85,7 @@ def test_after_a_slow_call_it_looks_again(
             aws.service.stop(DEPLOYMENT)
         raise refusal("ThrottlingException")
 
-    aws.apis[api].answers[call] = slow
+    aws.apis["logs"].answers["put_log_events"] = slow
     assert answer_succeeded.handler(state, None)["answered"] is not stopped
 
 

@@ -7,7 +7,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
-from unittest.mock import Mock
 
 import pytest
 
@@ -132,16 +131,6 @@ def test_it_leaves_alone_what_the_execution_or_the_watchdog_looks_after(
     aws.executions[EXECUTION["name"]] = status
     assert keep.handler({}, None) == {"deeds": [], "failed": [], "news": [], "gaps": []}
     assert aws.messages == []
-
-
-def test_the_vote_that_a_rollback_needs_is_locked_before_the_no(aws: MemoryAws) -> None:
-    """The poll of an execution leaves the locks to the handover, also to one that is dead."""
-    orphan(aws)
-    handover_dies(aws)
-    answered: list[int] = []
-    locks: Any = Mock(before_rollback=lambda _: answered.append(len(aws.answers)))
-    replace(wiring().keeping, locks=locks).keep()
-    assert (answered, aws.answers) == ([0], [("hook-1", "Failed")])
 
 
 def test_a_deployment_that_nobody_follows_is_answered_and_stopped(

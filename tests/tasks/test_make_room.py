@@ -5,16 +5,14 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 from typing import Any
-from unittest.mock import Mock
 
 import pytest
 
-from quorumshift.domain.errors import DeploymentActive, Transient
+from quorumshift.domain.errors import DeploymentActive
 from quorumshift.domain.recovery.rollback import GRACE
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
 from quorumshift.domain.rollout.rollout import Progress, RolloutStage, StageStatus
 from quorumshift.domain.rollout.room import ROOM_SECONDS
-from quorumshift.usecases.vote_locks import VoteLocks
 from tasks import make_room, validate_request
 from tests.adapters.aws.api import refusal
 from tests.tasks.aws import EXECUTION, MemoryAws
@@ -62,15 +60,6 @@ def test_what_is_under_way_is_stopped_and_told_why(aws: MemoryAws) -> None:
     found = execution.look()
     assert (found["decision"], found["stopped"]) == ("free", True)
     assert aws.service.deeds == ["stop"]
-
-
-def test_the_stop_waits_for_the_lock_that_it_needs(
-    aws: MemoryAws, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    execution = under_way(aws)
-    monkeypatch.setattr(VoteLocks, "before_rollback", Mock(side_effect=[Transient("busy"), None]))
-    assert (execution.look()["reason"], aws.service.deeds) == ("AWS could not be asked: busy", [])
-    assert (execution.look()["stopped"], aws.service.deeds) == (True, ["stop"])
 
 
 @pytest.mark.parametrize("installed", [True, False])

@@ -28,14 +28,12 @@ from quorumshift.domain.rollout.rollout import (
     StageStatus,
     TaskFailure,
 )
-from quorumshift.usecases.vote_locks import VoteLocks
 from quorumshift.usecases.watching import Pace, Undone
 from tasks.wiring import evidence, wiring
 from tests.tasks.aws import MemoryAws
 from tests.tasks.test_keeping import WHOLE, minutes_left
 from tests.usecases.service import DEPLOYMENT
 from tests.usecases.test_handover import Service
-from tests.usecases.test_stopping import exposed
 
 PACE = Pace(15, 86_400)
 BEGUN = RolloutStage("BeforeInstall", StageStatus.DONE)
@@ -106,34 +104,6 @@ def test_locks_that_cannot_be_made_are_logged_and_stop_nothing(
     aws.apis["ecs"].answers["update_task_protection"] = error("not now")
     assert wiring().watch.look(DEPLOYMENT, None, PACE).meaning == WAIT
     assert capsys.readouterr().out == "locks not kept: not now\n"
-
-
-@pytest.mark.parametrize(
-    ("error", "decision"),
-    [
-        (None, RolloutDecision.DANGER),
-        (ChangeRefused("not now"), RolloutDecision.DANGER),
-        (Transient("not now"), RolloutDecision.WAIT),
-    ],
-)
-def test_a_stop_waits_for_the_lock_that_it_needs_unless_ecs_refuses_it(
-    aws: MemoryAws,
-    capsys: pytest.CaptureFixture[str],
-    error: Exception | None,
-    decision: RolloutDecision,
-) -> None:
-    parts: Any = Mock(**{"look.return_value": exposed(""), "lock.side_effect": error})
-    parts.failures.return_value = (TaskFailure("arn:g0", "out of memory"),) * 3
-    w = wiring()
-    watch = replace(w.watch, observer=parts, green=parts, locks=VoteLocks(parts, parts, w.policy))
-    seen = watch.look(DEPLOYMENT, None, PACE)
-    (green,) = (node.task for node in exposed("").nodes if node.address == "g1")
-    parts.lock.assert_called_once_with((green,), w.policy.lock_minutes)
-    assert seen.meaning is not None
-    assert seen.meaning.decision is decision
-    assert seen.unseen == ("not now" if isinstance(error, Transient) else "")
-    logged = "not locked before the rollback: not now\n" if isinstance(error, ChangeRefused) else ""
-    assert capsys.readouterr().out == logged
 
 
 def test_while_the_handover_goes_on_the_locks_are_left_to_it(aws: MemoryAws) -> None:

@@ -84,7 +84,8 @@ class MemoryService:
     def lock(self, tasks: Sequence[str], minutes: int) -> None:
         """Lock tasks as ECS does: no more than the service wants. Protection from before is
         kept."""
-        held = {task.arn for task in self.tasks.values() if task.locked_until}
+        now = self.clock.now()
+        held = {task.arn for task in self.tasks.values() if (task.locked_until or 0) > now}
         if len(held | set(tasks)) > self.size:
             raise ChangeRefused("DEPLOYMENT_BLOCKED")
         until = self.clock.now() + minutes * 60

@@ -35,7 +35,7 @@ POLICY = Policy(
     drain_connections=10,
     drain_minutes=2,
 )
-HANDED_OVER = fleet(3, 3, voters="g1 g2 g3", leader="g1", locked="g1 g2")
+HANDED_OVER = fleet(3, 3, voters="g1 g2 g3", leader="g1", locked="g1 g2 g3")
 
 
 def with_users(seen: ClusterObservation, **users: int | None) -> ClusterObservation:

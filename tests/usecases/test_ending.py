@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import Any
-from unittest.mock import Mock
 
 import pytest
 
@@ -258,22 +256,3 @@ def test_a_deployment_is_stopped_even_if_the_cluster_cannot_be_seen() -> None:
     service.roster = down
     ending_of(service).after_failure("arn:one", "2026-11-22T10:00:00Z")
     assert service.deeds == ["stop", "resume"]
-
-
-@pytest.mark.parametrize(
-    ("stage", "seen", "deeds"),
-    [
-        (StageStatus.RUNNING, "a look", ["a look", "stop"]),
-        (StageStatus.RUNNING, Transient("ECS is out of order"), ["stop"]),
-        (StageStatus.PENDING, "a look", ["stop"]),
-    ],
-)
-def test_votes_that_may_be_green_are_locked_before_the_stop_if_they_can_be_seen(
-    stage: StageStatus, seen: object, deeds: list[str]
-) -> None:
-    service = MemoryService()
-    service.rollout = replace(service.rollout, stages=(RolloutStage(HANDOVER_STAGE, stage),))
-    parts: Any = Mock(before_rollback=service.deeds.append, **{"look.side_effect": [seen]})
-    ending = replace(ending_of(service), observer=parts, locks=parts)
-    assert not ending.after_failure("execution", "since", DEPLOYMENT).runs_on
-    assert service.deeds[: len(deeds)] == deeds

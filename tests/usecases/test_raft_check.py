@@ -120,8 +120,8 @@ def test_reading_changes_nothing_and_counts_each_node_once() -> None:
         "ok member list: confirmed",
         "ok health: 3 of 3 voters are healthy under a in term 2: tolerance is 1, the policy "
         "requires 1.",
-        "ok handover: possible in 14 steps, tolerance never below 1: lock, admit, promote, remove, "
-        "release, lock, admit, promote, admit, promote, transfer, remove, remove, release",
+        "ok handover: possible in 15 steps, tolerance never below 1: lock, admit, promote, remove, "
+        "release, lock, admit, promote, remove, transfer, release, lock, admit, promote, remove",
     ]
     assert nodes.calls == []
 

@@ -11,14 +11,13 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.errors import ClusterUnsafe, ObservationFailed
+from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.messages.execution import Execution, Place
 from quorumshift.domain.rollout.rollout import Progress, Rollout, RolloutStage, StageStatus
 from quorumshift.domain.rollout.stop_request import StopRequest
 from quorumshift.usecases.arriving import IN_FLIGHT_SECONDS
 from quorumshift.usecases.stopping import (
     CREATION_SECONDS,
-    LOCK_SECONDS,
     StopEffect,
     Stopped,
     Stopping,
@@ -247,48 +246,6 @@ def test_what_cannot_be_undone_is_stopped_only_while_an_old_voter_is_left() -> N
     account.old_voters = ("b1",)
     assert stop(account).deed is StopEffect.STOPPED_DEPLOYMENT
     assert account.done == ["d-1"]
-
-
-@pytest.mark.parametrize("stage", [StageStatus.RUNNING, StageStatus.DONE])
-def test_a_stop_waits_until_the_vote_that_is_needed_is_locked(stage: StageStatus) -> None:
-    said: list[str] = []
-    account = handing_over(stage)
-    found = stop(account, said.append, lambda _: exposed("g1" if account.time >= 2 else ""))
-    assert (found.deed, account.done, account.time) == (StopEffect.STOPPED_DEPLOYMENT, ["d-1"], 2)
-    assert said == ["a voter is lost; the deployment is stopped once another is locked"]
-
-
-def test_a_stop_that_would_end_the_quorum_is_refused_with_the_task_to_protect() -> None:
-    account = handing_over(StageStatus.RUNNING)
-    with pytest.raises(ClusterUnsafe, match=r"d-1 was not stopped: .* First protect \S*g1 \(aws"):
-        stop(account, sees=lambda _: exposed(""))
-    assert (account.done, account.time) == ([], LOCK_SECONDS)
-
-
-def test_the_refusal_says_whose_place_that_task_can_take() -> None:
-    seen = fleet(3, 3, voters="b1 b2 b3 g1", silent="b3", locked="b1 b2 b3")
-    todo = r"First end the protection of \S*b3 and protect \S*g1 \(aws"
-    with pytest.raises(ClusterUnsafe, match=todo):
-        stop(handing_over(StageStatus.RUNNING), sees=lambda _: seen)
-
-
-def test_a_cluster_that_cannot_be_seen_does_not_hold_up_a_stop() -> None:
-    def unseen(deployment: str) -> ClusterObservation:
-        raise ObservationFailed("Lambda is out of order")
-
-    account = handing_over(StageStatus.RUNNING)
-    assert stop(account, sees=unseen).deed is StopEffect.STOPPED_DEPLOYMENT
-    assert (account.done, account.time) == (["d-1"], 0)
-
-
-def handing_over(stage: StageStatus) -> Account:
-    rollout = Rollout("d-1", Progress.RUNNING, (RolloutStage("AfterAllowTraffic", stage),))
-    return Account(state="WaitForDeployment", rollout=rollout)
-
-
-def exposed(locked: str) -> ClusterObservation:
-    """One of four voters is lost, so the quorum needs the green one."""
-    return fleet(3, 3, voters="b1 b2 b3 g1", gone="b3", silent="b3", locked=f"b1 b2 {locked}")
 
 
 def test_a_stop_that_the_engine_refuses_announces_no_rollback() -> None:

@@ -45,7 +45,7 @@ def run(
     handover = machine(service, policy)
     planned: Planned | None = None
     act: StepResult | None = None
-    for turn in range(400):
+    for turn in range(1000):
         meddle(turn)
         look = handover.look(DEPLOYMENT)
         planned = next_turn(look, goal, planned, act, service.raft.dialect, policy)
@@ -105,8 +105,8 @@ NODES = ("b1", "b2", "b3", "g1", "g2", "g3")
 def test_a_task_that_others_protect_takes_a_place_and_stays_protected(
     theirs: set[str], stopped: bool
 ) -> None:
-    """If others protect two tasks of one colour, there are too few places for locks on the
-    other."""
+    """A blue one takes the place that a green voter needs, and so do two green ones that of
+    blue's quorum."""
     service = MemoryService()
     until = {address: service.clock.now() + 50_000 for address in theirs}
     for address in theirs:
@@ -119,7 +119,7 @@ def test_a_task_that_others_protect_takes_a_place_and_stays_protected(
 
     planned = run(service, meddle=meddle)
     assert planned.decision is TurnDecision.DONE
-    room = len({address[0] for address in theirs}) == len(theirs)
+    room = len(theirs) == 1 and min(theirs).startswith("g")
     assert (planned.goal is Colour.GREEN) is (room and not stopped)
     if not room:
         assert f"somebody else protects {', '.join(sorted(theirs))}" in planned.turned
@@ -149,7 +149,7 @@ def test_a_single_look_at_a_foreign_lock_does_not_turn_it_back() -> None:
 
 
 @pytest.mark.parametrize("goal", [Colour.GREEN, Colour.BLUE])
-def test_a_short_protection_is_restored_before_its_task_may_end(
+def test_a_short_protection_is_waited_for_or_restored(
     goal: Colour,
 ) -> None:
     """CodeDeploy waits for the end of every protection: of theirs, but not of ours."""
@@ -161,6 +161,8 @@ def test_a_short_protection_is_restored_before_its_task_may_end(
     service.protect(leaving, theirs := service.clock.now() + 900)
     planned = run(service, goal)
     assert (planned.decision, planned.goal) == (TurnDecision.DONE, goal)
+    # A blue task's slot is needed, so the handover has waited for it.
+    assert (service.clock.now() > theirs) is (goal is Colour.GREEN)
     assert service.tasks[leaving].locked_until == theirs
     assert leaving not in service.voters()
 

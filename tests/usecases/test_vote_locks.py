@@ -11,7 +11,6 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
-from tests.domain.strategies import fleet
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
 POLICY = Policy()
@@ -114,18 +113,3 @@ def test_all_locks_are_given_back() -> None:
     for _ in range(2):
         locks(service, policy).keep_needed(observer.look(None))
         assert service.locked == set()
-
-
-def test_before_a_rollback_a_blue_lock_goes_to_the_voter_that_is_needed(
-    capsys: pytest.CaptureFixture[str],
-) -> None:
-    """If ECS refuses, that is said, and the rollback is not held up."""
-    service = MemoryService()
-    service.lock(["arn:b1", "arn:g1", "arn:g2"], 120)
-    seen = fleet(3, 3, voters="g1 g2 g3", leader="g2", silent="g1", locked="b1 g1 g2")
-    seen = replace(seen, nodes=tuple(replace(n, task=f"arn:{n.address}") for n in seen.nodes))
-    locks(service).before_rollback(seen)
-    assert service.locked == {"g1", "g2", "g3"}
-    service.size = 2
-    locks(service).before_rollback(seen)
-    assert capsys.readouterr().out == "not locked before the rollback: DEPLOYMENT_BLOCKED\n"

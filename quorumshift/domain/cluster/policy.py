@@ -32,7 +32,7 @@ class Policy:
     bake_before_majority: bool = False
     """Pause the handover at the last point from which green may still vanish without harm."""
     allow_unlocked: bool = False
-    """Go on even if ECS cannot protect a quorum of the voters at every moment."""
+    """Go on even if ECS cannot protect a quorum, and every green voter, at every moment."""
     allow_inferred: bool = False
     """Go on even if the member list can only be pieced together. Set it only for the one deployment
     of SnakeTron's migration (docs/snaketron.md)."""

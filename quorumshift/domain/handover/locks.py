@@ -10,7 +10,7 @@ that ECS has for protected tasks. That protection is not ours to give back (see 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import (
@@ -92,9 +92,9 @@ def quorum_lock_step(observation: ClusterObservation, policy: Policy) -> Step | 
 
     Hooks use this too: it keeps the votes and changes no membership. ECS protects at most as many
     tasks as the service wants, so locks that protect no healthy vote may have to be given back
-    first. The lock of a silent voter is given back only if no other is left, and none is while it
-    is not known who votes. If there are too few places for a quorum, the locks go where the end of
-    one colour would do harm.
+    first. An unreachable voter loses its lock only if no other is left, and never if it is green:
+    a rollback would end it. No lock is given back while it is not known who votes. If there are
+    too few places for a quorum, the locks go where the end of one colour would do harm.
     """
     voters = observation.voters
     reading = read(observation, policy)
@@ -130,55 +130,6 @@ def lock_all_step(observation: ClusterObservation, policy: Policy) -> Step | Non
         return None
     text = "Every vote is locked, so that ECS ends only tasks without one."
     return lock_step(StepKind.LOCK, unlocked[:free], text)
-
-
-def blind_lock_step(observation: ClusterObservation, voted: Sequence[str]) -> Step | None:
-    """While it is not known who votes: the step that locks the green tasks among ``voted``, in that
-    order, as many as ECS lets us; ``None``: there is no such task, or no place.
-
-    A cluster that cannot be seen is soon rolled back, which ends what is not locked of green. If a
-    locked task was lost meanwhile, the quorum needs one of those.
-    """
-    exposed = {
-        node.task: node
-        for node in observation.nodes
-        if node.colour is Colour.GREEN and not is_locked(node, observation.at)
-    }
-    free = max(0, observation.desired - len(locked(observation)))
-    chosen = [exposed[task] for task in voted if task in exposed][:free]
-    if not observation.blind or not chosen:
-        return None
-    text = "It is not known who votes now, so a rollback must not end a task that voted before."
-    return lock_step(StepKind.LOCK, chosen, text)
-
-
-def rollback_steps(
-    observation: ClusterObservation, unwell: Collection[str] = ()
-) -> tuple[Step, ...]:
-    """The steps without which a rollback would end the quorum now: a lock, and before it a release
-    if ECS has no place for that lock. Empty: it would not, or no lock prevents it.
-
-    A rollback ends all tasks that are neither blue nor locked. The quorum needs one of them if a
-    locked voter was lost or is silent, and the handover has not replaced its lock yet. The place
-    comes from blue, which outlives a rollback without a lock; a silent green voter would not.
-    ``unwell``: addresses to lock last.
-    """
-    at = observation.at
-    alive = [node for node in observation.voters if node.task and node.report]
-    exposed = [n for n in alive if n.colour is not Colour.BLUE and not is_locked(n, at)]
-    missing = quorum(len(observation.voters)) - (len(alive) - len(exposed))
-    places = missing - (observation.desired - len(locked(observation)))
-    spare = [n for n in our_locks(observation) if n.colour is Colour.BLUE and not is_pinned(n, at)]
-    if not 0 < missing <= len(exposed) or places > len(spare):
-        return ()
-    exposed.sort(key=lambda node: node.address in unwell)
-    text = "A locked voter is lost or silent, so a rollback must not end another."
-    lock = lock_step(StepKind.LOCK, exposed[:missing], text)
-    if places <= 0:
-        return (lock,)
-    spare.sort(key=lambda node: node in alive)
-    text = "A rollback ends no blue task, and a green voter needs the place of this lock."
-    return lock_step(StepKind.RELEASE, spare[:places], text), lock
 
 
 def unneeded_locks(observation: ClusterObservation, policy: Policy) -> tuple[Node, ...]:
@@ -260,7 +211,7 @@ def _locks_in_the_way(
         if node not in useful and not is_pinned(node, observation.at)
     ]
     no_voters = [node for node in others if node.standing is not Standing.VOTER]
-    silent = [node for node in others if node.standing is Standing.VOTER]
+    silent = [n for n in others if n.standing is Standing.VOTER and n.colour is not Colour.GREEN]
     return no_voters + silent[: max(0, places - len(no_voters))]
 
 

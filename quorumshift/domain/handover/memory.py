@@ -89,9 +89,6 @@ class Memory:
     membership does, so they are not admitted again."""
     passed_over: frozenset[str] = frozenset()
     """The tasks of learners that did not become fit to vote. Others are tried before them."""
-    voted: tuple[str, ...] = ()
-    """The tasks that voted when that was last known. If a step since then may have given or taken a
-    vote, its task comes last."""
     learners: tuple[Learner, ...] = ()
     """The learners, when that was last known, and the one that was to be admitted since."""
 
@@ -161,7 +158,6 @@ def updated_memory(
         memory,
         removed=before.removed | _removed(seen, before, step),
         passed_over=before.passed_over | _late_learners(memory, policy),
-        voted=_voted(seen, before.voted, step),
         learners=_learners(seen, before.learners, step),
     )
 
@@ -287,15 +283,6 @@ def _removed(seen: ClusterObservation, before: Memory, step: Step | None) -> set
     if node is None or node.standing is not Standing.OUTSIDE:
         return set()
     return {step.task} & {one.task for one in before.unhealthy if one.votes}
-
-
-def _voted(seen: ClusterObservation, before: tuple[str, ...], step: Step | None) -> tuple[str, ...]:
-    """See :attr:`Memory.voted`."""
-    if not seen.blind:
-        return tuple(node.task for node in seen.voters if node.task)
-    if step and step.task and step.kind in (StepKind.ADMIT, StepKind.PROMOTE, StepKind.REMOVE):
-        return (*(task for task in before if task != step.task), step.task)
-    return before
 
 
 def _learners(

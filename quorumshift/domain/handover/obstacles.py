@@ -79,17 +79,28 @@ def _too_few_voters(size: int, policy: Policy) -> Obstacle | None:
     return None
 
 
-def lock_covers(situation: Situation) -> tuple[LockCover, ...]:
+def _lock_variants(situation: Situation) -> Iterator[tuple[Situation, LockCover]]:
     """What the locks should protect on the way, the best first.
 
     On the way forward a quorum must be locked, unless the policy allows less. On the way back less
     is accepted, because it would be worse to stay: green's locks outlive a stop, but not for long.
+
+    Either way green votes only while it is locked. A rollback that ends a voter spends tolerance,
+    so only a policy that requires none, or allows unlocked votes, goes forward without that. The
+    way back may end a green voter that the policy does not need, if it has no other path.
     """
-    if situation.policy.allow_unlocked:
-        return (LockCover.QUORUM, LockCover.EITHER, LockCover.NONE)
-    if is_forward(situation):
-        return (LockCover.QUORUM,)
-    return (LockCover.QUORUM, LockCover.EITHER)
+    policy = situation.policy
+    back = () if is_forward(situation) else (LockCover.EITHER,)
+    for cover in (LockCover.QUORUM, *back):
+        yield situation, cover
+    if back or policy.allow_unlocked or not policy.tolerance:
+        less = (LockCover.EITHER, LockCover.NONE) if policy.allow_unlocked else back
+        for cover in (LockCover.QUORUM, *less):
+            yield replace(situation, unlocked_green=True), cover
+
+
+def _has_path(situation: Situation) -> bool:
+    return any(find_path(*variant) is not None for variant in _lock_variants(situation))
 
 
 def search_variants(situation: Situation) -> Iterator[tuple[Situation, LockCover]]:
@@ -101,10 +112,10 @@ def search_variants(situation: Situation) -> Iterator[tuple[Situation, LockCover
     """
     silent = any(node.address not in situation.healthy for node in situation.observation.voters)
     strict = situation.dialect.joins_need_every_voter
-    for cover in lock_covers(situation):
-        yield situation, cover
+    for variant, cover in _lock_variants(situation):
+        yield variant, cover
         if silent and strict and not is_forward(situation):
-            yield replace(situation, assume_admission=True), cover
+            yield replace(variant, assume_admission=True), cover
 
 
 def plan_without_path(situation: Situation) -> Plan:
@@ -160,8 +171,7 @@ def _what_may_come(situation: Situation) -> str:
     """What could open a path without our help; empty: nothing."""
     if awaits_election(situation):
         return f"{situation.leader.address} leads until its task has ended. An election follows."
-    recovered = replace(situation, assume_recovery=True)
-    if any(find_path(recovered, cover) is not None for cover in lock_covers(situation)):
+    if _has_path(replace(situation, assume_recovery=True)):
         return f"No path keeps what the policy requires{voter_complaints(situation)}."
     if awaits_tasks(situation.observation, situation.goal):
         return missing_tasks_text(situation)
@@ -174,20 +184,21 @@ def _blocked(situation: Situation) -> Obstacle:
     able = replace(
         situation.dialect, removal=True, leadership_transfer=True, learners_at_a_time=learners
     )
-    least = lock_covers(situation)[-1]
     if limited_nodes(situation.observation) and _only_capabilities_lack(situation):
         return (
             f"{_missing_calls(situation)}, and every path needs that.",
             "Deploy a version of the service that can remove a member and move leadership.",
         )
-    if situation.dialect != able and find_path(replace(situation, dialect=able), least) is not None:
+    with_all_calls = replace(situation, dialect=able, unlocked_green=True)
+    if situation.dialect != able and _has_path(with_all_calls):
         return _what_the_raft_lacks(situation)
     if find_path(situation, LockCover.NONE) is not None:
         others = protected_by_others(situation.observation)
+        remedy = "End that protection" if others else "Raise the desired count"
         return (
-            "No path keeps a quorum of the voters locked at every moment: ECS protects no more "
-            f"tasks than the service wants ({situation.observation.desired}){others}.",
-            "Raise the desired count, or set allow_unlocked in the policy to go on without.",
+            "No path keeps a quorum and every green voter locked: ECS protects no more tasks than "
+            f"the service wants ({situation.observation.desired}){others}.",
+            f"{remedy}, or set allow_unlocked in the policy to go on without.",
         )
     floor = min(present_row(situation).tolerance, situation.policy.tolerance)
     return (
@@ -216,7 +227,7 @@ def _what_the_raft_lacks(situation: Situation) -> Obstacle:
     enough = max(4, 2 * policy.tolerance + 2)
     advice = f"Run at least {enough} tasks with a healthy vote each"
     lower = replace(situation, policy=replace(policy, tolerance=max(0, policy.tolerance - 1)))
-    if find_path(lower, lock_covers(situation)[-1]) is not None:
+    if _has_path(lower):
         advice += f", or lower the tolerance in the policy to {lower.policy.tolerance}"
     kept = f"a tolerance of {policy.tolerance} and a locked quorum"
     return f"{why}. So no path keeps {kept}{voter_complaints(situation)}.", f"{advice}."

@@ -68,7 +68,9 @@ class _PathWriter:
             self.locked ^= {node.address}
             nodes.append(node)
         if move is Move.LOCK:
-            self._add(lock_step(StepKind.LOCK, nodes, _WHY_LOCK[self.cover]))
+            green = all(node.colour is Colour.GREEN for node in nodes)
+            why = _WHY_LOCK_GREEN if green else _WHY_LOCK[self.cover]
+            self._add(lock_step(StepKind.LOCK, nodes, why))
         else:
             self._add(lock_step(StepKind.RELEASE, nodes, _WHY_RELEASE[self.cover]))
 
@@ -228,6 +230,7 @@ _WHY_LOCK = {
     LockCover.EITHER: "A quorum must be left, whichever colour's unlocked tasks end.",
     LockCover.NONE: "As many votes as possible are locked.",
 }
+_WHY_LOCK_GREEN = "A green task is locked before it votes, so that a rollback ends no voter."
 _WHY_RELEASE = {
     LockCover.QUORUM: "A quorum of the voters stays locked without it.",
     LockCover.EITHER: "A quorum is left without it, whichever colour's unlocked tasks end.",

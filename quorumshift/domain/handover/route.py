@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.handover.locks import is_pinned
 from quorumshift.domain.handover.memory import Memory, excluded_nodes, lost_learner_step
 from quorumshift.domain.handover.planned import Planned, TurnDecision
 from quorumshift.domain.handover.planner import (
@@ -18,6 +19,9 @@ from quorumshift.domain.handover.planner import (
 )
 from quorumshift.domain.handover.steps import Goal, Plan, PlanDecision, RefusedSteps, StepKind
 from quorumshift.domain.rollout.rollout import WAS_STOPPED
+
+PROTECTION_SECONDS = 1800.0
+"""How long the handover waits for somebody else's protection of a blue task to expire."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,8 +98,6 @@ class Route:
     """The planner's answer for this goal."""
     stuck_since: float | None
     """Since when nothing has moved, in epoch seconds; ``None``: the handover gets on."""
-    urgent: bool = False
-    """Whether its step cannot wait for a second look at a voter: a rollback is ending tasks."""
 
     def is_late(self, at: float) -> bool:
         """Whether nothing has moved for longer than the policy's settle deadline."""
@@ -121,9 +123,20 @@ def find_route(
     late = onward.is_late(look.cluster.at)
     if goal is Colour.BLUE:
         return _last_resort(look.cluster, onward) if late and not between_deployments else onward
+    if _awaits_slots(look.cluster, onward.plan, last.began if last else look.cluster.at):
+        return replace(onward, stuck_since=None)
     if onward.plan.decision is PlanDecision.BLOCKED or (late and not onward.plan.resting):
         return _turn_back(look.cluster, onward)
     return onward
+
+
+def _awaits_slots(seen: ClusterObservation, found: Plan, began: float) -> bool:
+    """Whether the plan waits for the slots of protections that expire soon. That is no standstill,
+    and blue could not end before they expire anyway."""
+    theirs = [n for n in seen.nodes if n.colour is Colour.BLUE and is_pinned(n, seen.at)]
+    soon = all((node.foreign_until or 0) <= began + PROTECTION_SECONDS for node in theirs)
+    no_path = found.decision is PlanDecision.WAIT and len(found.path) == 1
+    return bool(theirs) and soon and no_path and not found.path[0].unhealthy
 
 
 def _current_goal(look: Look, asked: Colour, last: Planned | None) -> tuple[Colour, str]:

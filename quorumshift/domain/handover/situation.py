@@ -44,6 +44,8 @@ class Situation:
     assume_admission: bool = False
     """Expect that the Raft admits a node while a voter is unhealthy, even if the dialect says that
     it does not."""
+    unlocked_green: bool = False
+    """Let a green node vote without a lock."""
 
     @property
     def leader(self) -> Node:
@@ -122,6 +124,7 @@ class Situation:
             cover=cover,
             here=tuple(counts.voters for counts in self.start()) if refused else (),
             ending=not is_forward(self),
+            locks_green=cover is not LockCover.NONE and not self.unlocked_green,
         )
 
     @property

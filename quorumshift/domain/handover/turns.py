@@ -11,14 +11,12 @@ from dataclasses import dataclass, replace
 from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Dialect, Policy
-from quorumshift.domain.cluster.reading import read
 from quorumshift.domain.handover.between_deployments import (
     decide_without_deployment,
     trouble_text,
     with_votes_locked,
 )
 from quorumshift.domain.handover.draining import drain_wait
-from quorumshift.domain.handover.locks import blind_lock_step, rollback_steps
 from quorumshift.domain.handover.memory import Memory, updated_memory
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
 from quorumshift.domain.handover.route import PlanningRules, Route, find_route
@@ -110,7 +108,7 @@ def next_turn(
     route = _with_votes_locked(route, turn)
     troubled_since = _troubled_since(turn, route.plan)
 
-    planned = _follow_plan(route)
+    planned = _follow_plan(route, turn)
     drained = _wait_for_users(planned, turn, route.goal)
     settled = _follow_tasks(drained, turn, route.plan, troubled_since)
     allowed = _wait_for_stop(settled, turn, route.plan)
@@ -131,22 +129,11 @@ def _overtaken(look: Look, asked: Colour, last: Planned | None) -> Planned:
 
 
 def _with_votes_locked(route: Route, turn: _Turn) -> Route:
-    """The route, with the locks that the planner does not know of, unless ECS refuses locks: those
-    that votes have between deployments, those of votes that cannot be seen, and those without which
-    the rollback that has begun would end the quorum."""
-    found, rules = route.plan, route.rules
-    if any(kind is StepKind.LOCK for kind, _ in rules.refused(route.goal)):
+    """The route, with the locks that votes have between deployments, unless ECS refuses locks."""
+    refused = any(kind is StepKind.LOCK for kind, _ in route.rules.refused(route.goal))
+    if refused or not turn.between_deployments or turn.look.busy:
         return route
-    if turn.between_deployments and not turn.look.busy:
-        found = with_votes_locked(found, turn.seen, rules.policy)
-    elif lock := blind_lock_step(turn.seen, rules.memory.voted):
-        found = replace(found, decision=PlanDecision.STEP, step=lock, reason=lock.reason)
-    elif turn.look.stopped and (
-        steps := rollback_steps(turn.seen, read(turn.seen, rules.policy).complaints)
-    ):
-        found = replace(found, decision=PlanDecision.STEP, step=steps[0], reason=steps[0].reason)
-        return replace(route, plan=found, urgent=True)
-    return replace(route, plan=found)
+    return replace(route, plan=with_votes_locked(route.plan, turn.seen, route.rules.policy))
 
 
 def _planned(
@@ -182,20 +169,19 @@ def _planned(
 # The phases
 
 
-def _follow_plan(route: Route) -> _Ruling:
+def _follow_plan(route: Route, turn: _Turn) -> _Ruling:
     """What the planner says, and which steps were refused so far."""
     found, rules = route.plan, route.rules
     decision, reason = TurnDecision(found.decision.value), found.sentence
-    if rules.looks_doubtful(found) and not route.urgent:
+    if rules.looks_doubtful(found):
         who = comma_list(rules.memory.doubtful(rules.policy))
         decision = TurnDecision.WAIT
         reason = f"{who} looks unhealthy. A second look must confirm it before the next step."
-    elif (
-        found.decision is PlanDecision.BLOCKED
-        and route.goal is Colour.BLUE
-        and not rules.last_resort
-    ):
-        decision = TurnDecision.WAIT  # it may pass by itself, and else the last resort follows
+    elif found.decision is PlanDecision.BLOCKED and route.goal is Colour.BLUE:
+        # It may pass by itself, and else the last resort follows. A desired count that is too low
+        # is waited for even then: only three reverse handovers can be started.
+        too_few = turn.seen.desired < turn.policy.minimum_voters and not turn.between_deployments
+        decision = TurnDecision.WAIT if too_few or not rules.last_resort else decision
     refused = rules.memory.refusals_text() if decision is not TurnDecision.DONE else ""
     return _Ruling(decision, f"{reason} {refused}".strip())
 

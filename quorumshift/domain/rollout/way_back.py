@@ -27,11 +27,6 @@ def may_be_final(rollout: Rollout) -> bool:
     return rollout.irreversible or rollout.unstoppable
 
 
-def green_may_vote(rollout: Rollout) -> bool:
-    """Whether the handover has begun. Until then no rollback ends a vote."""
-    return rollout.stage(HANDOVER_STAGE) in (StageStatus.RUNNING, StageStatus.DONE)
-
-
 def is_final(rollout: Rollout, cluster: ClusterObservation | None) -> bool:
     """Whether ``rollout`` runs and must go on to its end: it is irreversible and its last old voter
     has left, or the engine does not stop it any more.

@@ -57,6 +57,8 @@ class Puzzle:
     """Whether a node gets the log before its vote."""
     has_transfer: bool = True
     """Whether leadership can be moved."""
+    locks_green: bool = True
+    """Whether a green node must be locked for as long as it votes."""
 
     def need(self, state: State) -> int:
         """A majority of the voters."""
@@ -69,6 +71,22 @@ class Puzzle:
     def missing(self, state: State) -> int:
         """How many locks are missing until a quorum of healthy voters is locked."""
         return max(0, self.need(state) - len(state.voters & self.fit & state.locked))
+
+    def exposed(self, state: State) -> frozenset[str]:
+        """The green voters that a rollback would end, if that is forbidden."""
+        loose = state.voters - state.locked if self.locks_green else ()
+        return frozenset(node for node in loose if node.startswith("g"))
+
+    def lacks(self, state: State) -> bool:
+        """Whether a green voter that should stay could be locked and is not."""
+        return not self.ending and bool(self.exposed(state) & self.fit)
+
+    def held_up(self, state: State) -> int:
+        """How many locks would be missing even then, if green voters keep theirs."""
+        if not self.locks_green:
+            return 0
+        green = {node for node in state.voters & state.locked if node.startswith("g")}
+        return self.need(state) - len(green & self.fit) - max(0, self.budget - len(green))
 
     def unlockable(self, state: State) -> int:
         """How many would be missing even if every lock were taken that ECS allows."""
@@ -86,7 +104,7 @@ class Puzzle:
 
     def solved(self, state: State) -> bool:
         """Whether the goal votes and leads, a quorum of it is locked, and nothing else is."""
-        done = state.voters == self.goal and state.leader in self.goal
+        done = state.voters == self.goal and state.leader in self.goal and not self.lacks(state)
         return done and state.locked <= self.goal and self.missing(state) <= self.unlockable(state)
 
     def moves(self, state: State) -> Iterator[State]:
@@ -99,13 +117,14 @@ class Puzzle:
             after = state._replace(locked=state.locked - {node})
             if self.missing(after) <= self.missing(state) and not self.ends_too_many(node, after):
                 yield after
-        if self.missing(state) > self.unlockable(state):
+        if self.missing(state) > max(self.unlockable(state), self.held_up(state)):
             return
         for after in self.changes(state):
             lower = self.spare(after) < max(0, self.weakest, min(self.tolerance, self.spare(state)))
             fit, fit_before = len(after.voters & self.fit), len(state.voters & self.fit)
             fewer = fit < min(self.minimum, fit_before)
             looser = self.missing(after) > self.missing(state)
+            looser |= bool(self.exposed(after) - state.voters)
             short = self.unlockable(after) > self.unlockable(state)
             if not (lower or fewer or looser or short) and self.may_pass(state, after):
                 yield after
@@ -120,9 +139,11 @@ class Puzzle:
                 yield state._replace(leader=node)
 
     def ends_too_many(self, node: str, after: State) -> bool:
-        """Whether the node ends without its lock, though the policy needs its vote."""
+        """Whether the node may end without its lock, though the policy needs its vote."""
         if not self.has_transfer and after.voters ^ self.goal == {node} == {after.leader}:
             return False
+        if node in self.exposed(after):
+            return True
         wanted = {one for one in self.goal if not one.startswith("g")}
         stay = len(after.voters & self.fit & (wanted | after.locked))
         few = stay < self.minimum or stay - self.need(after) < self.tolerance
@@ -167,7 +188,7 @@ class Puzzle:
         """What the operation costs that leads from one state to the other, the most important part
         first."""
         price = dict.fromkeys(range(10 + LEVELS), 0)
-        price[0] = int(self.missing(state) > 0)
+        price[0] = int(self.missing(state) > 0 or self.lacks(state))
         price[9 + LEVELS] = 1
         if state.voters != after.voters:
             price[1] = int(self.mixed(after))
@@ -182,10 +203,10 @@ class Puzzle:
             price[3 + LEVELS] = 1
             price[6 + LEVELS] = LEVELS - self.spare(state)
         if state.locked == after.locked:
-            price[8 + LEVELS] = int(state.leader not in state.locked)
+            price[7 + LEVELS] = int(state.leader not in state.locked)
         for node in (state.locked - after.locked) & state.voters & self.fit - self.goal:
             if node in after.voters:
-                price[7 + LEVELS] = LEVELS - self.spare(state)
+                price[8 + LEVELS] = LEVELS - self.spare(state)
         return tuple(price.values())
 
 
@@ -213,7 +234,7 @@ def cost_of(puzzle: Puzzle, weakest: int, rows: tuple[PathRow, ...]) -> Cost:
 
 def _states(rows: tuple[PathRow, ...]) -> Iterator[State]:
     """The states of a path, one for each operation. Of several locks in one row the voters' come
-    first."""
+    first, green before blue."""
     for row in rows:
         state = State(frozenset(row.voters), frozenset(row.locked), row.leader)
         if row.step is None:
@@ -222,7 +243,7 @@ def _states(rows: tuple[PathRow, ...]) -> Iterator[State]:
             continue
         if row.step.kind in (StepKind.ADMIT, StepKind.END) and state.voters == last.voters:
             continue
-        keys = sorted(last.locked ^ state.locked, key=lambda node: node not in last.voters)
+        keys = sorted(last.locked ^ state.locked, key=lambda at: (at not in last.voters, at < "g"))
         if row.step.kind in (StepKind.LOCK, StepKind.RELEASE):
             for node in keys:
                 last = last._replace(locked=last.locked ^ {node})

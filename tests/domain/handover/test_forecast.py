@@ -292,7 +292,9 @@ def test_the_loss_of_the_only_node_that_can_remove_others_is_stuck() -> None:
         for death in deaths
         if row.step and row.green and death.outlook is Outlook.STUCK
     ]
-    assert stuck == [(StepKind.PROMOTE, "g1")]
+    assert stuck == [
+        (StepKind(kind), "g1") for kind in ["promote", "transfer", "remove", "release", "lock"]
+    ]
 
 
 def test_green_may_not_end_after_a_way_back_that_leaves_a_green_voter() -> None:

@@ -98,7 +98,7 @@ class TestFallbackGoal:
 
     def test_after_it_it_is_blue_if_green_is_stuck(self) -> None:
         observation = fleet(
-            3, 3, voters="b1 g1 g2", leader="g1", locked="b1 g1 g2", learners="g3", silent="g3"
+            3, 3, voters="b1 g1 g2", leader="g1", locked="g1 g2 g3", learners="g3", silent="g3"
         )
         assert self.turned(observation, stuck=False) == GREENS
         assert self.turned(observation) == BLUES

@@ -50,8 +50,8 @@ def planned(observation: ClusterObservation, policy: Policy | None = None) -> Pl
 @pytest.mark.parametrize(
     ("size", "stations"),
     [
-        (3, "3/0 3/1 2/1 2/2 2/3 2/3G 1/3G 0/3G"),
-        (5, "5/0 5/1 5/2 5/3 5/4 4/4 4/5 4/5G 3/5G 2/5G 1/5G 0/5G"),
+        (3, "3/0 3/1 2/1 2/2 1/2 1/2G 1/3G 0/3G"),
+        (5, "5/0 5/1 5/2 5/3 4/3 4/4 3/4 3/4G 3/5G 2/5G 1/5G 0/5G"),
     ],
 )
 def test_the_published_paths(size: int, stations: str) -> None:
@@ -71,6 +71,29 @@ def test_each_path_passes_one_mixed_configuration() -> None:
         mixed = {(row.blue, row.green) for row in path if row.mixed}
         assert len(mixed) == 1, f"{size}: {route(path)}"
         assert sum(row.point_of_no_return for row in path) == 1
+
+
+@pytest.mark.parametrize("back", [False, True])
+@pytest.mark.parametrize("size", range(3, 10))
+def test_a_rollback_ends_no_voter_anywhere_on_the_path(size: int, back: bool) -> None:
+    voters = " ".join(f"{'g' if back else 'b'}{at}" for at in range(1, size + 1))
+    seen = fleet(size, size, voters=voters, leader=voters[:2], locked=voters)
+    goal = goal_for(seen, Colour.BLUE if back else Colour.GREEN)
+    path = plan(seen, goal, ETCD, Policy()).path
+    assert set(path[-1].voters) == goal.voters
+    for row in path:
+        assert {at for at in row.voters if at[0] == "g"} <= set(row.locked)
+        assert row.quorum <= len({*row.voters} & {*row.locked}) <= len(row.locked) <= size
+        assert row.tolerance >= (size - 1) // 2
+
+
+def test_green_does_not_vote_unlocked_for_a_task_that_somebody_else_protects() -> None:
+    it = Sketch("pinned b1")
+    found = planned(it.seen)
+    assert (found.decision, len(found.path)) == (PlanDecision.WAIT, 1)
+    assert "somebody else protects b1. End that protection" in found.sentence
+    allowed = planned(it.seen, Policy(allow_unlocked=True))
+    assert allowed.path[-1].voters == ("g1", "g2", "g3")
 
 
 def test_one_task_cannot_be_locked_at_all() -> None:
@@ -104,10 +127,11 @@ PUZZLES: dict[str, tuple[Callable[[], ClusterObservation], Policy]] = {
 }
 
 
+@pytest.mark.parametrize("unlocked_green", [False, True])
 @pytest.mark.parametrize("name", PUZZLES)
-def test_no_path_is_better_than_ours(name: str) -> None:
+def test_no_path_is_better_than_ours(name: str, unlocked_green: bool) -> None:
     make, policy = PUZZLES[name]
-    compare(make(), policy)
+    compare(make(), policy, unlocked_green=unlocked_green)
 
 
 @pytest.mark.parametrize("voters", ["g1 g2 g3", "g1 g2", "b1 g1 g2", "b1 b2 g1 g2"])
@@ -188,6 +212,8 @@ def compare(
     keep: bool = False,
     back: bool = False,
     dialect: Dialect = ETCD,
+    *,
+    unlocked_green: bool = False,
 ) -> None:
     """The path that the search finds must cost as little as the best one by brute force.
 
@@ -198,7 +224,9 @@ def compare(
     reading = read(observation, policy)
     if reading.leader is None:
         return
-    situation = Situation(observation, reading, goal, dialect, policy)
+    situation = Situation(
+        observation, reading, goal, dialect, policy, unlocked_green=unlocked_green
+    )
     if keep:
         others = [at for at in healthy_others(situation) if at in situation.fully_capable]
         situation = replace(situation, keepers=frozenset(others[:1]))
@@ -207,6 +235,7 @@ def compare(
         puzzle_of(observation, situation.wanted, policy, back=back),
         has_learners=bool(dialect.learners_at_a_time),
         has_transfer=dialect.leadership_transfer,
+        locks_green=not unlocked_green,
     )
     start = State(
         frozenset(node.address for node in observation.voters),

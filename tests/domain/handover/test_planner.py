@@ -141,7 +141,8 @@ def check_path(found: Plan, policy: Policy, desired: int, *, back: bool = False)
 def check_locks(before: PathRow, after: PathRow, desired: int) -> None:
     """Before the change as many voters are locked as possible, and after it no more are missing."""
     fit = set(before.voters) - set(before.unhealthy)
-    assert before.quorum - lacking(before) >= min(before.quorum, len(fit), desired)
+    kept = sum(at.startswith("g") and at in before.locked for at in before.unhealthy)
+    assert before.quorum - lacking(before) >= min(before.quorum, len(fit), desired - kept)
     assert lacking(after) <= lacking(before)
 
 
@@ -262,12 +263,13 @@ def test_following_the_plan_ends_with_green_alone() -> None:
         "lock g2",
         "admit g2",
         "promote g2",
+        "remove b3",
+        "transfer g1",
+        "release b1",
+        "lock g3",
         "admit g3",
         "promote g3",
-        "transfer g1",
-        "remove b3",
         "remove b1",
-        "release b1",
     ]
 
 

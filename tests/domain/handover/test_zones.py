@@ -7,9 +7,11 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import ClusterObservation, quorum
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, quorum
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.handover.forecast import Objective, reached
 from tests.domain.handover.test_path import planned
-from tests.domain.strategies import fleet
+from tests.domain.strategies import ETCD, fleet
 
 
 def in_zones(size: int, shift: int) -> ClusterObservation:
@@ -30,7 +32,10 @@ def test_no_zone_holds_the_quorum_on_the_way(size: int, shift: int) -> None:
     of four votes."""
     seen = in_zones(size, shift)
     zone = {node.address: node.zone for node in seen.nodes}
-    for row in planned(seen).path:
+    objective = Objective(Colour.GREEN, ETCD, Policy())
+    while len(path := planned(seen).path) > 1:
+        row = path[1]
+        seen = reached(seen, row, objective)
         votes = Counter(zone[address] for address in row.voters)
         left = len(row.voters) - max(votes.values())
         assert left >= quorum(len(row.voters)) or len(row.voters) % 2 == 0, (row.step, votes)

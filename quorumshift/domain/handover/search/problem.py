@@ -82,6 +82,8 @@ class Problem:
     ending: bool = False
     """Whether a task that should leave ends as soon as it is not locked, as on the way back, when
     nobody wants its colour any more."""
+    locks_green: bool = True
+    """Whether a green node is locked for as long as it votes, so that a rollback ends no voter."""
 
 
 class Move(StrEnum):
@@ -125,7 +127,8 @@ def _unit(position: int) -> int:
 
 
 UNLOCKED_QUORUM = _unit(0)
-"""An operation while less than a quorum of the voters is locked."""
+"""An operation while less than a quorum of the voters is locked, or a green voter of the goal is
+not."""
 MIXED = _unit(1)
 """A mixed configuration: the loss of either colour would cost the quorum."""
 AT_TOLERANCE = tuple(_unit(2 + level) for level in range(LEVELS))
@@ -141,10 +144,10 @@ AFTER_TRANSFER = _unit(5 + LEVELS)
 less likely to have to move it again."""
 WEAK_TRANSFER = _unit(6 + LEVELS)
 """The tolerance that is missing while leadership moves."""
-WEAK_RELEASE = _unit(7 + LEVELS)
+UNLOCKED_LEADER = _unit(7 + LEVELS)
+"""A change while the leader's task is not locked."""
+WEAK_RELEASE = _unit(8 + LEVELS)
 """The tolerance that is missing when a voter that should leave loses its lock: its task may end at
 once."""
-UNLOCKED_LEADER = _unit(8 + LEVELS)
-"""A change while the leader's task is not locked."""
 OPERATION = _unit(9 + LEVELS)
 """Any operation."""

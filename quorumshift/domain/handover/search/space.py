@@ -10,6 +10,9 @@ edge is one operation that leads to another state. There is no edge for what may
   protect more, or an operation makes them protect less than before.
 - More tasks are locked than the service wants, which ECS answers with ``DEPLOYMENT_BLOCKED``, or a
   configuration needs that many locks. There may be more from before.
+- A green node gets its vote without a lock, or loses its lock while it votes
+  (``Problem.locks_green``). A rollback would end it, and spend the tolerance. Only the last leader
+  that cannot hand over has to end as a voter.
 - A lock of somebody else is given back.
 - A voter's lock is given back, its task ends for that (``Problem.ending``), and fewer voters or
   less tolerance stay than the policy requires. The last leader that cannot hand over has to end
@@ -97,11 +100,21 @@ class Space(Layout):
         """How many votes of the goal's quorum cannot be locked."""
         self.goal_locks = goal.quorum - self.goal_unlockable
         """How many votes of the goal must be locked in the end."""
+        self._forward = problem.locks_green and not problem.ending
+        self._goal_green = goal.green if self._forward else 0
+        self._green = [at for at, one in enumerate(self.groups) if one.colour is Colour.GREEN]
+        theirs = sum(one.size for one in self.groups if one.pinned and not one.goal)
+        self._green_fits = self._goal_green + theirs <= problem.budget
 
     def missing(self, state: int) -> int:
         """How many locks are missing until a quorum of healthy voters is locked."""
         lacking = self.votes(state & self.voters_mask).quorum - self.locked_votes(state)
         return lacking if lacking > 0 else 0
+
+    def exposed(self, state: int) -> int:
+        """On the way forward: how many healthy green voters a rollback would end."""
+        green = self.votes(state & self.voters_mask).green if self._forward else 0
+        return max(0, green - (state >> self.green_at & TOTAL))
 
     def uncovered(self, state: int) -> int:
         """How many locks are missing until they protect what they must."""
@@ -129,9 +142,9 @@ class Space(Layout):
         return known
 
     def is_goal(self, state: int) -> bool:
-        """Whether the goal votes and leads, a quorum of it is locked, and we lock nothing else."""
+        """Whether the goal votes and leads, has its locks, and we lock nothing else."""
         astray = state >> self.astray_at & TOTAL
-        enough = self.locked_votes(state) >= self.goal_locks
+        enough = self.locked_votes(state) >= self.goal_locks and not self.exposed(state)
         return not astray and enough and self._is_plain_goal(state & self.plain_mask)
 
     def _is_plain_goal(self, plain: int) -> bool:
@@ -142,11 +155,10 @@ class Space(Layout):
 
     def edges(self, state: int, weakest: int) -> Iterator[Edge]:
         """What may be done on a path whose tolerance is never below ``weakest``."""
-        missing = self.missing(state)
         uncovered = self.uncovered(state)
-        price = OPERATION + (UNLOCKED_QUORUM if missing else 0)
+        price = OPERATION + (UNLOCKED_QUORUM if self.missing(state) or self.exposed(state) else 0)
         yield from self._lock_edges(state, uncovered, price)
-        if uncovered > self.votes(state & self.voters_mask).floors[self.problem.cover]:
+        if uncovered and uncovered > self._least_uncovered(state):
             return
         leader_locks = state >> self.locked_at[self.leader(state)] & COUNTER
         price += 0 if leader_locks else UNLOCKED_LEADER
@@ -157,6 +169,19 @@ class Space(Layout):
             if meanwhile and self._uncovered_of(state, meanwhile) > uncovered:
                 continue
             yield operation, after, price + extra
+
+    def _least_uncovered(self, state: int) -> int:
+        """How many locks are missing even if those that may move are spread as well as possible."""
+        votes, cover = self.votes(state & self.voters_mask), self.problem.cover
+        if not self.problem.locks_green:
+            return votes.floors[cover]
+        held = sum(state >> self.locked_at[at] & COUNTER for at in self._green)
+        places = max(0, self.problem.budget - held)
+        if cover is LockCover.QUORUM:
+            short = votes.quorum - (state >> self.green_at & TOTAL) - places
+        else:
+            short = votes.blue - votes.tolerance - places
+        return max(votes.floors[cover], short)
 
     def _meanwhile(self, move: Move, state: int) -> Tally | None:
         """The votes in the middle of the move; ``None``: it has no middle."""
@@ -192,13 +217,15 @@ class Space(Layout):
                     yield Operation(Move.RELEASE, at, voting=True), after, price + loose
 
     def _may_release(self, at: int, after: int) -> bool:
-        """Whether enough voters stay if one of this group loses its lock."""
+        """Whether a voter of this group may lose its lock."""
         problem, group = self.problem, self.groups[at]
-        if _needs_no_lock(group) or not group.healthy or not problem.ending:
-            return True
         voters = after & self.voters_mask
         last = voters == self.goal_voters + (1 << self.voters_at[at])
         if last and at == self.leader(after) and not problem.transfer:
+            return True
+        if self._votes_only_locked(group):
+            return False
+        if _needs_no_lock(group) or not group.healthy or not problem.ending:
             return True
         staying = sum(
             after >> (self.voters_at if _needs_no_lock(one) else self.locked_at)[each] & COUNTER
@@ -206,6 +233,9 @@ class Space(Layout):
             if one.healthy
         )
         return staying >= max(problem.minimum_voters, self.votes(voters).quorum + problem.tolerance)
+
+    def _votes_only_locked(self, group: NodeGroup) -> bool:
+        return self.problem.locks_green and group.colour is Colour.GREEN
 
     def _change_edges(self, state: int, weakest: int) -> Iterator[Edge]:
         """The changes of members and leader, with the locks of the nodes that they concern."""
@@ -219,7 +249,8 @@ class Space(Layout):
             if move in (Move.PROMOTE, Move.JOIN):
                 if others:
                     yield Operation(move, at, locked=True), after + locked_node_votes, price
-                if voters + others < self.groups[at].size:
+                group = self.groups[at]
+                if voters + others < group.size and not self._votes_only_locked(group):
                     yield Operation(move, at), after, price
             elif move is Move.REMOVE:
                 if locked:
@@ -345,10 +376,11 @@ class Space(Layout):
         """The least that a path to the goal costs; ``None``: there is none. Only the costs that the
         locks cause may be too low."""
         plain = self._best_plain(state & self.plain_mask, weakest)
-        if plain is None:
+        held = state >> self.held_at & TOTAL
+        if plain is None or (held < self._goal_green and not self._green_fits):
             return None
         steps = state >> self.astray_at & TOTAL
-        steps += max(0, self.goal_locks - (state >> self.held_at & TOTAL))
+        steps += max(0, max(self.goal_locks, self._goal_green) - held)
         repair = max(0, self.missing(state) - self.goal_unlockable)
         return plain + steps * OPERATION + repair * UNLOCKED_QUORUM
 

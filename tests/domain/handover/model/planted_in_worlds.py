@@ -63,7 +63,7 @@ def does_not_read_alarms(_: Patch) -> Planner:
     return each(lambda n: replace(n, report=n.report and replace(n.report, alarms=())))
 
 
-@bug("while a vote could be locked", world=CUT)
+@bug("tolerance is broken", world=CUT)
 def takes_whoever_answers_for_healthy(_: Patch) -> Planner:
     def lie(seen: ClusterObservation) -> ClusterObservation:
         leader = next((n.report.leader for n in seen.nodes if n.report and n.report.leader), None)

@@ -17,6 +17,7 @@ from tests.domain.handover.model.worlds import (
     SHORT,
     VOTER,
     Flaw,
+    N,
     Nodes,
     Rules,
     World,
@@ -28,6 +29,8 @@ from tests.domain.handover.model.worlds import (
     spare,
     survives_stop,
 )
+
+ENDS_A_VOTER = "steps back that end a voter"
 
 
 @dataclass
@@ -46,6 +49,7 @@ class Properties:
         self._check_released_votes(world, step, after)
         self._check_one_change(world, step, after)
         self._check_number_of_locks(world, step, after)
+        self._check_green_is_locked(world, step, after)
         if cover is LockCover.NONE:
             may = self.rules.policy.allow_unlocked or world.last_resort
             self.require(may, "unlocked without the policy's word", world, step)
@@ -96,6 +100,18 @@ class Properties:
         stay = sum(n.votes and (n.colour == BLUE or n.lock != FREE) for n in after)
         enough = stay >= max(policy.minimum_voters, majority(after) + tolerance)
         self.require(enough, "a vote that is needed ends without its lock", world, step)
+
+    def _check_green_is_locked(self, world: World, step: Step, after: Nodes) -> None:
+        """No step forward leaves a green voter to a rollback. Those on the way back are counted,
+        but for a leader that cannot hand over."""
+        policy = self.rules.policy
+        if policy.allow_unlocked or not policy.tolerance or world.last_resort:
+            return
+        for was, node in zip(world.nodes, after, strict=True):
+            if _is_exposed(node) and not _is_exposed(was):
+                self.require(world.goal == BLUE, "a rollback would end a voter", world, step)
+                if not node.leads or self.rules.dialect.leadership_transfer:
+                    self.ends[ENDS_A_VOTER] = self.ends.get(ENDS_A_VOTER, 0) + 1
 
     def _check_one_change(self, world: World, step: Step, after: Nodes) -> None:
         """Voters change one at a time, and there are not too many learners."""
@@ -194,6 +210,8 @@ class Properties:
         if world.goal == BLUE:  # on the way forward a refused lock is waited for
             needed = min(needed, lockable(world.nodes, self.rules.desired))
         self.require(locked_votes(world.nodes) >= needed, "done without locks", world, None)
+        exposed = any(node.votes and _is_exposed(node) for node in world.nodes)
+        self.require(not (exposed and self.rules.policy.tolerance), "done unlocked", world, None)
 
     def check_stuck(self, world: World, now: Plan) -> None:
         """A run ends without being done only if something is broken, and says why."""
@@ -228,6 +246,10 @@ class Properties:
             self.require(votes == min(len(ours), self.rules.desired), "votes lack", world, None)
             self.require(survives_stop(world.nodes, GREEN), "green may not end", world, None)
         return True
+
+
+def _is_exposed(node: N) -> bool:
+    return node.colour == GREEN and node.standing == VOTER and node.lock == FREE
 
 
 def silent_tasks(nodes: Nodes) -> frozenset[str]:

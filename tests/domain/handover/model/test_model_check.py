@@ -14,8 +14,9 @@ import pytest
 from quorumshift.domain.cluster.policy import Policy
 from tests.domain.handover.model.check import Check, report
 from tests.domain.handover.model.planted_bugs import BUGS, LIMITED, WORLDS
+from tests.domain.handover.model.properties import ENDS_A_VOTER
 from tests.domain.handover.model.starts import alarmed, every, limited, ordinary, sample
-from tests.domain.handover.model.worlds import BLUE, GREEN, Flaw, Nodes, Rules
+from tests.domain.handover.model.worlds import BLUE, GREEN, VOTER, Flaw, Nodes, Rules
 from tests.domain.strategies import LACKING, NEITHER, NO_LEARNERS, NO_TRANSFER
 
 STRICT = Policy()
@@ -149,6 +150,8 @@ def test_every_world_is_safe_and_every_run_ends(name: str) -> None:
     report(name, worlds, check)
     assert worlds > len(starts)
     assert any(end.startswith("done") for end in check.ends)
+    if not any(node.colour == GREEN and node.standing == VOTER for one in starts for node in one):
+        assert ENDS_A_VOTER not in check.ends
 
 
 def test_there_are_bugs_enough() -> None:

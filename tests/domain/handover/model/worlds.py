@@ -291,7 +291,11 @@ def is_denied(nodes: Nodes, step: Step) -> bool:
 
 
 def lockable(nodes: Nodes, desired: int) -> int:
-    """How many votes ECS lets us lock. Once it has refused a lock, it takes no further one."""
+    """How many votes ECS lets us lock. Once it has refused a lock, it takes no further one. An
+    unhealthy green voter keeps its place."""
     if any(node.refused & BITS[StepKind.LOCK] for node in nodes):
         return locked_votes(nodes)
-    return min(desired, sum(node.votes for node in nodes))
+    kept = sum(
+        n.colour == GREEN and n.standing == VOTER and n.lock != FREE and not n.votes for n in nodes
+    )
+    return min(desired - kept, sum(node.votes for node in nodes))

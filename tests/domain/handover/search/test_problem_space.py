@@ -50,7 +50,11 @@ def space_of(puzzle: Puzzle, cover: LockCover = LockCover.QUORUM) -> Space:
         for at in sorted(puzzle.nodes)
     )
     asked = replace(
-        PROBLEM, budget=puzzle.budget, tolerance=puzzle.tolerance, minimum_voters=puzzle.minimum
+        PROBLEM,
+        budget=puzzle.budget,
+        tolerance=puzzle.tolerance,
+        minimum_voters=puzzle.minimum,
+        locks_green=puzzle.locks_green,
     )
     return Space(replace(asked, groups=groups, strict=True, ending=puzzle.ending, cover=cover))
 
@@ -122,7 +126,7 @@ def test_the_lesser_cover_lacks_what_the_end_of_one_colour_would_take(voters: st
 def test_when_the_goal_votes_only_locks_on_healthy_votes_remain(
     budget: int, locked: str, missing: int
 ) -> None:
-    space = space_of(replace(FORWARD, budget=budget, fit=FORWARD.fit - {"g3"}))
+    space = space_of(replace(FORWARD, budget=budget, fit=FORWARD.fit - {"g3"}, locks_green=False))
     state = packed(space, State(FORWARD.goal, names(locked), "g1"))
     assert space.is_goal(state) is (missing == 0)
     assert space.remaining(state, 0) == missing * (OPERATION + UNLOCKED_QUORUM)
