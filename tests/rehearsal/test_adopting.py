@@ -14,8 +14,11 @@ import pytest
 
 from awsstage.cloudformation.provision import provision
 from awsstage.core.world import ACCOUNT, REGION, World
+from quorumshift.adapters.raft.bootstrap_port import BootstrapPort
+from quorumshift.adapters.raft.json_http import post
 from quorumshift.config import load
 from quorumshift_rehearsal import run
+from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.result import Outcome, Result
 from quorumshift_rehearsal.run import Rehearsal
@@ -92,6 +95,21 @@ def command(*words: str) -> str:
 
 class Adoption(Rehearsal):
     """Follows docs/adopting.md when the team's service is up, and then deploys."""
+
+    bootstrapped = False
+
+    def _is_up(self) -> bool:
+        """The team has no function that bootstraps its cluster, and does that by hand."""
+        tasks = [*read_instances(self.ecs.instances_path("ledger"))]
+        port = self.configuration.raft.bootstrap_port
+        statuses = {} if self.bootstrapped else BootstrapPort(port).statuses(tasks)
+        nodes = [{"address": address, "node": one.node} for address, one in statuses.items() if one]
+        if len(nodes) == self.options.nodes:
+            for address in tasks:
+                body = {"cluster": "ledger", "nodes": nodes}
+                assert post(address, port, "/bootstrap", body, 5).status < 300
+            self.bootstrapped = True
+        return super()._is_up()
 
     def _deploy(self) -> Result:
         file = self.world.directory / "drafted.toml"
