@@ -23,14 +23,24 @@ from quorumshift.report.json_schema import Schema, Together, schema_of
 from quorumshift.report.nodes import NodeRow
 from quorumshift.usecases.stopping import Stopped
 
-Revision = TypedDict("Revision", {"from": str, "to": str, "image": str, "registered": bool})
-Revision.__doc__ = """The revisions of the task definition.
+_Revision = TypedDict("_Revision", {"from": str, "to": str, "image": str, "registered": bool})
 
-``from``: the ARN of the one before.
-``to``: the ARN of the new one.
-``image``: its image.
-``registered``: whether it was registered for this deployment.
-"""
+
+class Revision(_Revision, total=False):
+    """The revisions of the task definition.
+
+    ``from``: the ARN of the one before.
+    ``to``: the ARN of the new one.
+    ``image``: its image.
+    ``registered``: whether it was registered for this deployment.
+    ``serves``: the digest that served before, if that revision names its image by a tag.
+    ``moved``: the same revision is deployed again, but its tag names another image by now.
+    ``warnings``: where it may differ from what was meant.
+    """
+
+    serves: str
+    moved: bool
+    warnings: list[str]
 
 
 class Record(TypedDict):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from types import SimpleNamespace
+from typing import get_type_hints
 
 import pytest
 from moto import mock_aws
@@ -18,6 +19,7 @@ from quorumshift.domain.request.request import parse_request
 from quorumshift.domain.rollout.marks import describe, mark_for, read_mark
 from quorumshift.domain.rollout.previous import Deployed
 from quorumshift.domain.rollout.way_back import is_irreversible
+from quorumshift.report.documents import Revision
 from tasks import register_task_definition
 from tests.adapters.aws.loopback import session
 
@@ -64,6 +66,7 @@ class Account:
         """The state's result. The deployment succeeds, and leaves its mark."""
         state = {"request": to_json(parse_request(request, "config"))}
         found = state["revision"] = register_task_definition.handler(state, None)
+        assert found.keys() <= get_type_hints(Revision).keys(), "the schema must name each key"
         mark = mark_for(
             "e",
             found["to"],
