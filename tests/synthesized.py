@@ -115,13 +115,14 @@ OF_AN_ACCOUNT = {
 """What an account's rules or limits may ask for."""
 AT_THE_LIMITS = {
     "service.name": "n" * 25,
+    "service.container": "TaskRole",
     "names.repository": "r" * 256,
     **{
         f"names.{key}": "s" * 100
         for key in ("service", "cluster", "family", "application", "topic")
     },
 }
-"""The longest names that load."""
+"""The longest names that load, and one that the CDK uses itself."""
 AS_IT_IS: Mapping[str, Any] = MappingProxyType({})
 
 

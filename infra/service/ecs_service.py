@@ -152,7 +152,8 @@ class EcsService(Construct):
         )
         ports = dict.fromkeys((service.port, service.health[0], raft.port, raft.peer_port))
         definition.add_container(
-            service.container,
+            "Container",  # not its name, which may be that of a sibling, such as TaskRole
+            container_name=service.container,
             image=ecs.ContainerImage.from_ecr_repository(
                 ecr.Repository.from_repository_name(self, "Images", self._names.repository),
                 service.image_tag,
