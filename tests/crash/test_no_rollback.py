@@ -2,21 +2,23 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
-from tests.crash.campaign import plain
 from tests.crash.faults import read
-from tests.crash.world import BEGAN, World
+from tests.crash.world import World
 
 pytestmark = pytest.mark.slow
 
 
-def protected_late(seconds: int, engine: str) -> World:
-    """A blue task is protected once the votes have left it. Earlier it would take green's slot."""
-    left = max(one.at for one in plain(engine=engine).calls if one.operation == "remove") - BEGAN
-    return World(read(f"protect@{left + 0.5:.1f}+{seconds}#1"), engine=engine)
+def protected(seconds: int, engine: str) -> World:
+    """A blue task is protected. That takes a green voter's slot, so the policy must allow it."""
+    world = World(read(f"protect@1+{seconds}#1"), engine=engine)
+    policy = replace(world.settings.policy, allow_unlocked=True)
+    world.settings = replace(world.settings, policy=policy)
+    return world
 
 
 def subjects(world: World) -> list[str]:
@@ -25,10 +27,11 @@ def subjects(world: World) -> list[str]:
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
 def test_a_protected_blue_task_that_outlasts_the_deadline_is_named(engine: str) -> None:
-    world = protected_late(13000, engine)
+    world = protected(13000, engine)
     ran = world.run()
     (deployment,) = world.engine.all.values()
-    assert (deployment.status, deployment.stopped, ran.wrong) == ("Succeeded", False, ())
+    assert (deployment.status, deployment.stopped) == ("Succeeded", False)
+    assert ran.kinds == ("exposed",)
     assert [one for one in subjects(world) if one != "cleaned up"] == [
         "started",
         "failed (CannotRollBack)",
@@ -43,7 +46,7 @@ def test_a_protected_blue_task_that_outlasts_the_deadline_is_named(engine: str) 
 )
 def test_a_stop_that_ecs_refuses_announces_no_rollback(seconds: int, last: str) -> None:
     """The poll breaks while blue ends, which asks for a stop."""
-    world = protected_late(seconds, "ecs")
+    world = protected(seconds, "ecs")
     alarms = world.aws.operations["cloudwatch"]["describe_alarms"]
 
     def broken(**given: Any) -> Any:
@@ -52,5 +55,5 @@ def test_a_stop_that_ecs_refuses_announces_no_rollback(seconds: int, last: str) 
         return alarms(**given)
 
     world.aws.operations["cloudwatch"]["describe_alarms"] = broken
-    assert world.run().wrong == ()
+    assert world.run().kinds == ("exposed",)
     assert subjects(world)[:3] == ["started", "cannot be stopped (ValueError)", last]

@@ -35,6 +35,7 @@ from quorumshift.adapters.aws.codedeploy.starter import CodeDeployStarter
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.errors import DeploymentActive, Transient
+from quorumshift.domain.handover.steps import LockCover
 from quorumshift.domain.recovery.rollback import RollbackAssessment, RollbackDecision
 from quorumshift.domain.rollout.rollout import HookResult, Progress
 from quorumshift.usecases.ending import Ending
@@ -174,8 +175,10 @@ def the_way_back_unlocks_voters(patch: Patch) -> None:
 
 def green_votes_unlocked(patch: Patch) -> None:
     """A rollback ends that voter, and one lost task then costs the quorum."""
-    space = "quorumshift.domain.handover.search.space.Space"
-    patch.setattr(f"{space}._votes_only_locked", lambda *_: False)
+    patch.setattr(
+        "quorumshift.domain.handover.obstacles._lock_variants",
+        lambda situation: [(replace(situation, unlocked_green=True), LockCover.QUORUM)],
+    )
 
 
 def the_way_back_shrinks(patch: Patch) -> None:
@@ -371,11 +374,11 @@ PLANTED: dict[Callable[[Patch], None], tuple[str, Callable[[], Iterable[Schedule
     nothing_asks_how_it_ended: ("", lambda: _unseen_and_next()),
     what_passes_is_not_waited_for: ("deployed", lambda: _at("outage:ecs@AT+240", 20, 90, 10)),
     nobody_keeps: ("astray", lambda: _at("outage:all@AT+5000 stop:deploy@AT", 60, 100, 10)),
-    the_keeper_needs_codedeploy: ("quorum", lambda: _at("outage:codedeploy@AT+40000", 70, 85, 5)),
-    locks_last_two_hours: ("quorum", lambda: _at("outage:all@AT+10800", 70, 85, 5)),
+    the_keeper_needs_codedeploy: ("quorum", lambda: _at("outage:codedeploy@AT+40000", 60, 68, 4)),
+    locks_last_two_hours: ("quorum", lambda: _at("outage:all@AT+10800", 60, 68, 4)),
     the_way_back_unlocks_voters: ("minimum", lambda: _at("stop:deployment@AT", 80, 115)),
     green_votes_unlocked: ("exposed", lambda: [()]),
-    the_way_back_shrinks: ("minimum", lambda: _at("stop:deployment@AT task@AT", 70, 110)),
+    the_way_back_shrinks: ("minimum", lambda: _at("stop:deployment@AT task@AT", 56, 76)),
     an_end_unlocks_what_runs: ("", lambda: _at("stop:deploy@AT", 60, 110, 5)),
     the_watchdog_looks_once: ("", lambda: _slow_and_stopped()),
     the_sdk_repeats_what_is_done_once: (
@@ -389,7 +392,7 @@ PLANTED: dict[Callable[[Patch], None], tuple[str, Callable[[], Iterable[Schedule
         lambda: _calls("refused", operation="describe_services"),
     ),
     skipping_is_asked_for_once: ("skips", lambda: _at("skip@AT", 0, 3, 0.2)),
-    the_pace_forgets_the_history: ("history", lambda: [read("protect@3+9000#2")]),
+    the_pace_forgets_the_history: ("history", lambda: [read("protect@75+9000#2")]),
     alarms_that_are_off_ring: ("deployed", lambda: _at("silenced@AT+600", 10, 60, 10)),
     who_serves_is_said_unmeasured: ("serves", lambda: _at("misled@AT+90", 95, 125, 5)),
     an_empty_page_is_the_last: ("reason", lambda: _calls("denied", "AfterInstall")),

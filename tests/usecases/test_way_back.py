@@ -196,9 +196,10 @@ def test_a_step_that_is_never_done_is_named_and_given_up(how: str) -> None:
 @pytest.mark.parametrize("how", ["refusing", "lying"])
 def test_another_node_leads_if_the_first_choice_never_does(how: str) -> None:
     """The first choice never becomes the leader."""
-    back = Back("b1 g1 g2 g3")
-    assert back.service.cluster.leader == back.node("g1").raft_id
-    getattr(back.service.raft, how).add(f"move leadership to {back.node('b1').raft_id}")
+    usual, back = Back("b1 g1 g2 g3"), Back("b1 g1 g2 g3")
+    usual.run()
+    *_, first = (one for one in usual.service.raft.asked if one.startswith("move leadership"))
+    getattr(back.service.raft, how).add(first)
     planned = back.run()
     assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
     assert back.took < 60
