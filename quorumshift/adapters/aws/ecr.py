@@ -117,12 +117,18 @@ class EcrImages:
         return digest
 
     def _platforms(self, asked: ImageReference, index: str) -> set[str]:
-        """The digests that an index lists; none for a single image."""
-        found = self._ecr.batch_get_image(
-            **self._repository(asked),
-            imageIds=[{"imageDigest": index}],
-            acceptedMediaTypes=_INDEXES,
-        )["images"]
+        """The digests that an index lists; none for a single image, and none for a caller whose
+        policy is that of 0.1.0. The image then counts as another one, which is the safe side."""
+        try:
+            found = self._ecr.batch_get_image(
+                **self._repository(asked),
+                imageIds=[{"imageDigest": index}],
+                acceptedMediaTypes=_INDEXES,
+            )["images"]
+        except ClientError as error:
+            if code(error) != "AccessDeniedException":
+                raise
+            found = []
         manifests = [json.loads(one["imageManifest"]) for one in found]
         return {
             str(part["digest"]) for one in manifests for part in one.get("manifests") or () if part

@@ -119,3 +119,11 @@ def test_an_image_that_cannot_be_pulled_from_the_archive_is_refused(status: str,
         ours.check(f"{OWN}@{INDEX}")
     detail["imageStatus"] = "ACTIVE"
     assert ours.resolve("7") == f"{OWN}@{INDEX}"
+
+
+def test_a_policy_that_cannot_list_platforms_takes_the_image_for_another() -> None:
+    """That of 0.1.0 lacks BatchGetImage, and `rollback` must go on working with it."""
+    ours, api = images()
+    api.answers["batch_get_image"] = refusal("AccessDeniedException")
+    assert ours.runs(f"{OWN}:7", INDEX)
+    assert not ours.runs(f"{OWN}:7", PLATFORM)
