@@ -126,9 +126,8 @@ class Deeds:
         """ECS then ends what is not locked. That is a failure of the unlocked voters, so it is left
         out if another failure has spent the tolerance, and before the first lock."""
         service, now = self._service, self._hub.now
-        loose = {task.address for task in service.tasks if not task.locked(now)}
         excused = self._watcher.has_failures() or not service.guarded
-        if excused and not self._watcher.tolerates(loose):
+        if excused and not self._watcher.tolerates(self._watcher.without_our_lock()):
             return
         before, few = max(service.desired, self._world.size), fault.which % 3
         if not few:

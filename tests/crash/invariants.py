@@ -108,10 +108,19 @@ class Watcher:
         """Whether a voter is down."""
         return not all(one.up for one in self.world.cluster.voters())
 
+    def without_our_lock(self) -> set[str]:
+        """Addresses of the tasks that a desired count which is too low ends, now or later."""
+        now, tasks = self.world.hub.now, self.world.service.tasks
+        return {
+            t.address for t in tasks if not t.locked(now) or t.locked_until == t.protected_until
+        }
+
     def tolerates(self, addresses: set[str]) -> bool:
         """Whether a quorum is left if the nodes at these addresses fail too. The world strikes only
         then, so no lost quorum is ever excused."""
         voters = self.world.cluster.voters()
+        if self.world.service.desired < min(3, self.world.size):
+            addresses = addresses | self.without_our_lock()
         return sum(one.up and one.address not in addresses for one in voters) >= quorum(len(voters))
 
     def at_rest(self) -> bool:
