@@ -90,6 +90,6 @@ def test_every_key_is_described(verb: str, capsys: pytest.CaptureFixture[str]) -
 def test_without_rehearsals_it_says_how_to_install_them(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("importlib.metadata.entry_points", lambda **_: ())
+    monkeypatch.setattr("quorumshift.cli.installation.find_spec", lambda _: None)
     assert main(["schema", "rehearse"]) == 2
     assert "rehearsals are not installed here" in capsys.readouterr().err

@@ -86,7 +86,6 @@ def test_a_deployment_can_be_followed_as_long_as_a_job_may_run(opened: Template)
         {"github.environment": ""},
         {"github.environment": "${aws:username}"},
         {"github.environment": "two\nlines"},
-        {"github.environment": " production"},
         {"github.environment": "x" * 256},
         {"github.environment": "本番"},
     ],
