@@ -3,11 +3,13 @@
 The template only says where listeners forward to when the stack is created. After that CodeDeploy
 changes the weights, and the two groups swap roles with every deployment. CloudFormation does not
 touch the listeners as long as their part of the template stays the same, so nothing variable may
-get into it. If ECS itself deploys the service, it changes a rule of each listener instead, and all
-this holds for the rules.
+get into it. If it does change while green serves, ``ListenerGuard`` fails the update. If ECS itself
+deploys the service, it changes a rule of each listener instead, and all this holds for the rules.
 """
 
 from __future__ import annotations
+
+from typing import cast
 
 from aws_cdk import CfnOutput, Duration
 from aws_cdk import aws_ec2 as ec2
@@ -16,6 +18,7 @@ from constructs import Construct
 
 from infra import imported_resources
 from infra.service.access_logs import AccessLogs
+from infra.service.listener_guard import ListenerGuard, Route
 from infra.shared_resources import (
     NetworkResources,
     TargetGroupNames,
@@ -51,6 +54,7 @@ class LoadBalancing(Construct):
         super().__init__(scope, "LoadBalancing")
         self._configuration = configuration
         self.listeners: list[elb.ApplicationListener] = []
+        self._weighted: dict[Route, str] = {}
         names, adopt = configuration.names, configuration.adopt
         ports = configuration.load_balancer
         self._balancer, full_name = (
@@ -70,6 +74,8 @@ class LoadBalancing(Construct):
             production_rule=self._rule("Production", production, adopt.production_listener),
             test_rule=self._rule("Test", test, adopt.test_listener),
         )
+        if self._weighted:
+            ListenerGuard(self, names, self._weighted, self._green.target_group_arn)
         if configuration.redirecting_port:
             self._redirect(configuration.redirecting_port, ports.listener_port)
 
@@ -192,6 +198,10 @@ class LoadBalancing(Construct):
             ),
         )
         self.listeners.append(listener)
+        if not self._configuration.created_for_ecs:
+            made = cast(elb.CfnListener, listener.node.default_child)
+            secure = f" {certificate} {made.ssl_policy}" if certificate else ""
+            self._weighted[made] = f"{port}{secure}"
         return listener.listener_arn
 
     def _rule(self, name: str, listener: str, adopted: str) -> str:
@@ -227,6 +237,7 @@ class LoadBalancing(Construct):
                 )
             ],
         )
+        self._weighted[made] = f"rule {balancer.rule_priority} {value}"
         return made.ref
 
     def _redirect(self, port: int, target: int) -> None:

@@ -62,6 +62,11 @@ class Template:
             if resource["Type"] == kind
         }
 
+    def deploying_functions(self) -> dict[str, dict[str, Any]]:
+        """Logical id → properties, of all functions but the one that only CloudFormation calls."""
+        found = self.of("AWS::Lambda::Function").items()
+        return {name: one for name, one in found if not name.startswith("LoadBalancingGuard")}
+
     def one(self, kind: str) -> dict[str, Any]:
         """The properties of the only resource of one type."""
         (properties,) = self.of(kind).values()

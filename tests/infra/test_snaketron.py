@@ -23,7 +23,7 @@ READER = "arn:aws:secretsmanager:us-east-1:123456789012:secret:snaketron-prod/re
 
 def functions(template: Template) -> dict[str, dict[str, Any]]:
     """Function name → properties."""
-    found = template.of("AWS::Lambda::Function").values()
+    found = template.deploying_functions().values()
     return {properties["FunctionName"]: properties for properties in found}
 
 

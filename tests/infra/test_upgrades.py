@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from quorumshift.adapters.aws.listener_guard import route_name
 from quorumshift.domain.releases import VERSION
 from tests.releases.test_promises import RECORDS, promised
 
@@ -16,3 +17,16 @@ def test_no_output_of_a_release_is_gone(template, release):
 def test_each_stack_carries_the_version(template):
     parts = ("Network", "Service", "Deployment")
     assert {template.outputs[f"{part}Version"]["Value"] for part in parts} == {VERSION}
+
+
+def test_the_guard_knows_the_listeners_as_aws_describes_them(snaketron):
+    """Otherwise the first update would be refused while green serves. With a certificate, which
+    tests/releases/test_listener_guard.py cannot have."""
+    listeners = snaketron.of("AWS::ElasticLoadBalancingV2::Listener").values()
+    weighted = [one for one in listeners if one["DefaultActions"][0]["Type"] == "forward"]
+    guard = snaketron.one("AWS::CloudFormation::CustomResource")
+    assert guard["Routes"] == [
+        route_name(one["Port"], one["Certificates"][0]["CertificateArn"], one["SslPolicy"])
+        for one in weighted
+    ]
+    assert {tag["Key"] for tag in guard["StackTags"]} == {"environment", "service"}

@@ -112,6 +112,7 @@ def test_the_deployment_group_is_whole(came_up: dict[str, Any]) -> None:
 
 def test_every_function_is_there_with_its_settings(came_up: dict[str, Any]) -> None:
     functions = {f["FunctionName"]: f for f in came_up["found"]["functions"]}
+    del functions["sample-listener-guard"]  # only CloudFormation calls it
     assert sorted(functions) == sorted(f"sample-{kebab(state)}" for state in FUNCTIONS)
     for function in functions.values():
         variables = function["Environment"]["Variables"]

@@ -37,7 +37,7 @@ def plain(template: Template) -> Iterator[Variable]:
         for each in container.get("Environment", ()):
             yield container["Name"], each["Name"], each["Value"]
     for function in template.of("AWS::Lambda::Function").values():
-        for name, value in function["Environment"]["Variables"].items():
+        for name, value in function.get("Environment", {}).get("Variables", {}).items():
             yield function["FunctionName"], name, value
     for project in template.of("AWS::CodeBuild::Project").values():
         for each in project["Environment"].get("EnvironmentVariables", ()):

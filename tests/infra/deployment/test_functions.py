@@ -45,8 +45,8 @@ NAMES = Names("sample")
 
 
 def functions(template: Template) -> dict[str, dict[str, Any]]:
-    """Function name → properties."""
-    found = template.of("AWS::Lambda::Function").values()
+    """Function name → properties, of those that deploy."""
+    found = template.deploying_functions().values()
     return {properties["FunctionName"]: properties for properties in found}
 
 

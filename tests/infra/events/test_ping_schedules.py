@@ -20,7 +20,7 @@ def test_every_function_is_called_three_times_in_14_days(which, request):
         for one in schedules
         if "canary" not in one["Name"]
     }
-    for name, function in template.of("AWS::Lambda::Function").items():
+    for name, function in template.deploying_functions().items():
         schedule, own = by_target[name], function["FunctionName"]
         assert schedule["State"] == "ENABLED"
         times = parse(schedule["ScheduleExpression"])

@@ -12,7 +12,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from awsstage.cloudformation import update
+from awsstage.cloudformation import custom, update
 from awsstage.cloudformation.blame import CreationFailed, blame
 from awsstage.cloudformation.kinds import MADE, NATIVE, RECORDED, Kind
 from awsstage.cloudformation.shapes import parameters
@@ -35,7 +35,7 @@ class CloudFormationEngine:
         model = _model(self.world)
         for name, kind in MADE.items():
             kinds[name] = type(name.replace("::", ""), (model,), {"kind": kind, "type_name": name})
-        for name in RECORDED:
+        for name in (*RECORDED, custom.TYPE):
             kinds[name] = type(name.replace("::", ""), (model,), {"kind": None, "type_name": name})
         _patch_creation(parsing)
         _patch_failure()
@@ -90,11 +90,13 @@ def _model(world: World) -> type[Any]:
             cloudformation_json: dict[str, Any],
             account_id: str,
             region_name: str,
-            **_: Any,
+            **more: Any,
         ) -> Made:
+            properties = cloudformation_json.get("Properties", {})
+            if cls.type_name == custom.TYPE:
+                return cls(custom.create(world, more["LogicalId"], properties), {})
             if cls.kind is None:
                 return cls(resource_name, {})
-            properties = cloudformation_json.get("Properties", {})
             return cls(*_make(world, cls.kind, resource_name, properties))
 
     return Made
@@ -146,7 +148,7 @@ def _patch_creation(parsing: Any) -> None:
         return made, cleaned, kind
 
     def resource_class_from_type(resource_type: str) -> Any:
-        if resource_type not in (MADE.keys() | NATIVE.keys() | RECORDED.keys()):
+        if resource_type not in (MADE.keys() | NATIVE.keys() | RECORDED.keys() | {custom.TYPE}):
             raise NotStaged(
                 "the stage does not know this resource type;"
                 " add it in packages/awsstage/awsstage/cloudformation/kinds.py"

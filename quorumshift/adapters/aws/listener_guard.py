@@ -1,0 +1,100 @@
+"""A custom resource that fails a stack update before it can reset the listeners' weights.
+
+Deployments change the weights, and the template keeps the first ones. When CloudFormation updates a
+listener or a rule, for whatever property, it sends the template's actions too (aws/aws-cdk, issue
+36649). If green serves, all users then reach an empty target group.
+
+The listeners depend on this resource, and its properties change whenever theirs do. Its physical
+id is a hash of the properties that it last accepted, so a rollback to those always succeeds.
+
+This file is the function's whole code, and stands in the template. It imports nothing of ours.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import urllib.request
+from collections.abc import Iterator
+from typing import Any
+
+import botocore.session
+
+Json = dict[str, Any]
+
+
+def handler(event: Json, context: object) -> None:
+    """Answer CloudFormation, whatever happens: without an answer it waits."""
+    wanted, known = event["ResourceProperties"], event.get("PhysicalResourceId", "none")
+    digest = hashlib.sha256(json.dumps(wanted, sort_keys=True).encode()).hexdigest()
+    refusal = ""
+    if event["RequestType"] != "Delete" and digest != known:
+        try:
+            elbv2 = botocore.session.get_session().create_client("elbv2")
+            refusal = _refusal(elbv2, wanted, first=event["RequestType"] == "Create")
+        except Exception as error:  # noqa: BLE001 # unknown weights must not be reset either
+            refusal = f"The listeners' weights cannot be read: {str(error)[:500]}. Try again."
+        known = known if refusal else digest
+    answer = {
+        **{key: event[key] for key in ("StackId", "RequestId", "LogicalResourceId")},
+        "Status": "FAILED" if refusal else "SUCCESS",
+        "Reason": refusal,
+        "PhysicalResourceId": known,
+    }
+    # The URL is signed for an empty content type.
+    request = urllib.request.Request(
+        event["ResponseURL"], json.dumps(answer).encode(), {"Content-Type": ""}, method="PUT"
+    )
+    urllib.request.urlopen(request, timeout=20).close()
+
+
+def _refusal(elbv2: Any, wanted: Json, *, first: bool) -> str:
+    """``first``: the stack had no guard, so only the listeners show whether they will change."""
+    (green,) = elbv2.describe_target_groups(TargetGroupArns=[wanted["Green"]])["TargetGroups"]
+    routes = [one for arn in green.get("LoadBalancerArns", ()) for one in _routes(elbv2, arn)]
+    serves = any(_weight(action, wanted["Green"]) for _, action in routes)
+    sticky = {name for name, action in routes if _is_sticky(action)}
+    if not serves or (first and sticky.issuperset(wanted["Routes"])):
+        return ""
+    return (
+        f"This update changes a listener or its rule while {green['TargetGroupName']} gets "
+        "requests. CloudFormation would send all users to the other target group, which may be "
+        "empty, so no listener was changed. Wait until no deployment runs. If this group serves "
+        "then, swap the two with `quorumshift deploy`. Then update the stack again."
+    )
+
+
+def route_name(*parts: object) -> str:
+    """A listener by port, certificate and TLS policy, or a rule by priority and condition."""
+    return " ".join(str(part) for part in parts if part)
+
+
+def _routes(elbv2: Any, balancer: str) -> Iterator[tuple[str, Json]]:
+    """Each action of the load balancer's listeners and rules, with the name of its route."""
+    for listener in _every(elbv2, "describe_listeners", "Listeners", LoadBalancerArn=balancer):
+        arns = [one["CertificateArn"] for one in listener.get("Certificates") or ()]
+        name = route_name(listener["Port"], *arns, arns and listener.get("SslPolicy"))
+        yield from ((name, action) for action in listener["DefaultActions"])
+        for rule in _every(elbv2, "describe_rules", "Rules", ListenerArn=listener["ListenerArn"]):
+            if not rule.get("IsDefault"):
+                values = [value for one in rule["Conditions"] for value in one.get("Values", ())]
+                name = route_name("rule", rule["Priority"], *values)
+                yield from ((name, action) for action in rule["Actions"])
+
+
+def _every(elbv2: Any, operation: str, key: str, **asked: str) -> Iterator[Json]:
+    for page in elbv2.get_paginator(operation).paginate(**asked):
+        yield from page[key]
+
+
+def _weight(action: Json, group: str) -> int:
+    weighted = action.get("ForwardConfig", {}).get("TargetGroups")
+    if not weighted:
+        return int(action.get("TargetGroupArn") == group)
+    return sum(one.get("Weight", 1) for one in weighted if one["TargetGroupArn"] == group)
+
+
+def _is_sticky(action: Json) -> bool:
+    """The templates of format 1 had no stickiness, so an update changes all their listeners."""
+    stickiness = action.get("ForwardConfig", {}).get("TargetGroupStickinessConfig", {})
+    return bool(stickiness.get("Enabled"))

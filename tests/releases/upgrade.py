@@ -1,0 +1,143 @@
+"""Rehearses an upgrade under load. Arguments: the earlier release's checkout, and a folder.
+
+A process of its own, because a rehearsal has its own embedded AWS. It fails with a traceback.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from dataclasses import replace
+from pathlib import Path
+from unittest import mock
+
+from awsstage.cloudformation.provision import provision
+from awsstage.core.world import REGION
+from awsstage.ecr.images import push_program
+from quorumshift.domain.releases import VERSION
+from quorumshift_rehearsal import run
+from quorumshift_rehearsal.options import Options
+from quorumshift_rehearsal.programs.choice import Program
+from quorumshift_rehearsal.programs.images import with_etcd
+from quorumshift_rehearsal.samples import ETCD
+from quorumshift_rehearsal.service.node import LAST_SECONDS
+from tests.rehearsal.quick import quick
+
+SPEED = 30.0
+
+
+class Upgrade(run.Rehearsal):
+    """Begins with the stacks of the release in ``checkout``, and that release's own file."""
+
+    def __init__(self, checkout: Path, folder: Path) -> None:
+        theirs = replace(ETCD, configuration=checkout / "examples" / "etcd" / "quorumshift.toml")
+        super().__init__(Options(3, 20, 50, SPEED, None, quick(theirs, folder)))
+        self._checkout, self._folder = checkout, folder
+        # That release has no bootstrap, so its sample learns of its peers from the stage.
+        self.ecs.stage_variables = True
+
+    def _push(self, world, repository, tag, version, behaviour, contract, last_seconds) -> str:
+        """Push an image of that release's sample: an upgrade does not change the user's program."""
+        packages = [self._checkout, *self._checkout.glob("packages/*")]
+        path = f"PYTHONPATH={os.pathsep.join(map(str, packages))}"
+        says = {
+            "QUORUMSHIFT_IMAGE_VERSION": version,
+            "QUORUMSHIFT_IMAGE_BEHAVIOUR": behaviour,
+            "QUORUMSHIFT_IMAGE_CONTRACT": contract,
+            LAST_SECONDS: str(last_seconds),
+            **with_etcd(world.directory),
+        }
+        command = ["/usr/bin/env", path, sys.executable, "-m", "quorumshift_rehearsal.service"]
+        return push_program(world, repository, tag, command, says)
+
+    def bring_up(self) -> None:
+        old = self._old_assembly()
+
+        def provision_old(world, _):
+            self.aws.lambdas.names_source = True  # its functions' roles have a source condition
+            outputs = provision(world, old)
+            self.aws.lambdas.names_source = False
+            return outputs
+
+        with (
+            mock.patch.object(run, "provision", provision_old),
+            mock.patch.object(Program, "push", self._push),
+        ):
+            super().bring_up()
+
+    def _old_assembly(self) -> Path:
+        libraries, output = self._folder / "libraries", self._folder / "old.out"
+        (libraries / "python").mkdir(parents=True)
+        (libraries / "python" / "README").write_text("The functions use the test's own.\n")
+        given = ("--config", self.options.configuration, "--overrides", json.dumps(self.overrides))
+        subprocess.run(
+            [sys.executable, "-m", "infra", *given, "--libraries", libraries, "--output", output],
+            cwd=self._checkout,
+            env={**os.environ, "CDK_VALIDATION": "false"},
+            check=True,
+        )
+        return output
+
+    def command(self, *words: str):
+        """Run today's command, which must succeed; return what it prints."""
+        self.world.events.say("stage", f"quorumshift {' '.join(words)}")
+        file = self.options.described(self.world.directory)
+        aws = {
+            **dict.fromkeys(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), "rehearsal"),
+            **dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), REGION),
+            "AWS_ENDPOINT_URL": self.world.endpoint,
+        }
+        line = [sys.executable, "-m", "quorumshift.cli.main", *words]
+        line += ["--config", file, "--output", "json"]
+        ran = subprocess.run(line, env={**os.environ, **aws}, stdout=subprocess.PIPE, check=True)
+        return json.loads(ran.stdout)
+
+    def release(self) -> str | None:
+        """What the deployed functions say of themselves."""
+        name = self.configuration.names.function("Observe")
+        answer = json.load(self.world.client("lambda").invoke(FunctionName=name)["Payload"])
+        assert "cluster" in answer, answer
+        return answer.get("release", {}).get("version")
+
+    def serving(self) -> set[str]:
+        """The target groups to which the listeners give a weight."""
+        elb = self.world.client("elbv2")
+        (balancer,) = elb.describe_load_balancers()["LoadBalancers"]
+        listeners = elb.describe_listeners(LoadBalancerArn=balancer["LoadBalancerArn"])
+        actions = (action for one in listeners["Listeners"] for action in one["DefaultActions"])
+        groups = (one for action in actions for one in action["ForwardConfig"]["TargetGroups"])
+        return {one["TargetGroupArn"].split("/")[1] for one in groups if one["Weight"]}
+
+    def rehearse(self) -> None:
+        """The update comes while green serves and an execution of the old release runs."""
+        self.bring_up()
+        waits = ("--approval-at", "before-handover", "--wait-until", "handover-approval")
+        self.command("deploy", "--yes", "--image", self._request["image"], *waits)
+        assert (self.release(), self.serving()) == (None, {"sample-green"})
+
+        outputs = provision(self.world, self._assembly({}))
+        assert outputs["DeploymentVersion"] == VERSION
+        assert (self.release(), self.serving()) == (VERSION, {"sample-green"})
+
+        self.command("approve")
+        ended = [self.command(*words) for words in (["watch"], ["deploy", "--yes"])]
+        ended.append(self.command("rollback", "--yes"))
+        found = [(one["ending"], one["revision"]["to"].rpartition("/")[2]) for one in ended]
+        assert found == [("deployed", f"sample:{number}") for number in (2, 2, 1)], found
+        assert self.command("verify")["decision"] == "proceed"
+
+        load, seen = self.load.finish(quorum=True), self.observer.finish()
+        writes = run.Writes.of(load, measured=True)
+        print(f"{load.total} requests, {load.failed} failed; {writes}")
+        assert min(load.total, writes.acknowledged) > 0
+        assert (load.failed, writes.lost, seen.quorum_lost_seconds) == (0, 0, 0)
+        assert load.version_served == "1"
+
+
+if __name__ == "__main__":
+    as_it_is = mock.patch.object(Program, "overrides", return_value={})  # for today's sample
+    with as_it_is, Upgrade(*map(Path, sys.argv[1:])) as upgrade:
+        upgrade.world.events.listen(lambda event: print(event.text, file=sys.stderr, flush=True))
+        upgrade.rehearse()
