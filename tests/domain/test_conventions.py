@@ -53,6 +53,7 @@ SAYS_SOMETHING: dict[str, Any] = {
     "Plan.cover": "quorum",
     "Policy.reconcile": True,
     "Policy.voters": "all",
+    "Problem.locks_green": True,
     "Report.capabilities": "full",
     "Request.when_busy": "fail",
     # The keeper looks after a deployment unless it was seen that somebody else does, or need not.

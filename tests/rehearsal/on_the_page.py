@@ -54,7 +54,7 @@ def a_person_approves_and_then_stops(described: Path, told: Path) -> None:
                 shows(page, "says", "Users move to green")
                 press(page, "Stop")
                 shows(page, "says", "Rolled back: sample")
-                assert "stopped the rollout" in text(page, "cause")
+                assert "stopped by " in text(page, "cause")
                 assert "approved by" in text(page, "checks")
             assert process.wait() == 3
         finally:
