@@ -259,7 +259,7 @@ def what_a_dry_run_shows(stage: Stage) -> None:
     dry = ("deploy", "--dry-run", "--timeout", "20m", "--task-definition", str(file))
     assert stage.json(0, *dry)["preview"]["changes"] == []
     _, said = stage.run(0, *dry, "--image", "v1", "--description", "Fix it\n\nWhy.")
-    assert f"account    123456789012 in {REGION}\nasked for  image v1 in " in said
+    assert f"account    123456789012 in {REGION}\nasked for  image v1 in" in said
     slow = ("--deployment-config", "CodeDeployDefault.ECSLinear10PercentEvery1Minutes")
     _, said = stage.run(0, "rollback", "--dry-run", *slow)
     assert "the traffic takes 9 min to go back; --now moves" in said
