@@ -80,7 +80,7 @@ def test_a_cluster_that_can_be_handed_over(
 ) -> None:
     code, found = checked(capsys, cluster, "--change", "--spare", cluster.spare(0))
     assert (code, {state for state, _ in found.values()}) == (0, {"ok"}), found
-    assert "possible in 14 steps, tolerance never below 1" in found["handover"][1]
+    assert "possible in 15 steps, tolerance never below 1" in found["handover"][1]
     assert set(found) >= {"status", "leadership", "admission", "promotion", "removal"}
     members = {one.address for one in cluster.control.observe(cluster.voters).members}
     assert members == set(cluster.voters), "everything is as it was"
