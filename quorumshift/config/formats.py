@@ -12,6 +12,8 @@ from quorumshift.domain.releases import FORMAT, VERSION
 from quorumshift.domain.shown import one_line
 
 KEY = "format"
+_LOG = logging.getLogger(__name__)
+_LOG.setLevel(logging.WARNING)  # importing the Step Functions SDK sets the root logger to ERROR
 _RAISED = (
     ("alarms", "period_seconds", (10, 30), 60, "load balancers send their metrics once a minute"),
     (
@@ -69,4 +71,4 @@ _ABOUT_HTTPS = {"certificate", "host", "plain_http", "grpc"}
 @functools.cache  # a command may read its file many times
 def _warn(text: str) -> None:
     """On standard error, unless the program has configured logging."""
-    logging.getLogger("quorumshift").warning("WARNING: %s", one_line(text))
+    _LOG.warning("WARNING: %s", one_line(text))
