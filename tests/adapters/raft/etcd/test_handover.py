@@ -11,7 +11,6 @@ from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.handover.guard import termination_guard
-from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.handover.turns import next_turn
 from tests.adapters.raft.bench import until
 from tests.adapters.raft.etcd.cluster import EtcdBench
@@ -62,20 +61,17 @@ def test_the_quorum_outlives_a_rollback_beside_a_frozen_voter(etcd: EtcdBench) -
     handover.run(until=one_blue_is_left)
     seen = handover.observe()
     green = [node for node in seen.voters if node.colour is Colour.GREEN]
-    frozen, loose, *_ = (n for n in green if n.report and n.report.leader != n.raft_id)
-    handover.locks.until = {str(n.task): seen.at + 7200 for n in seen.voters if n is not loose}
+    locked = [node for node in green if node.task in handover.locks.until]
+    frozen, other, *_ = (n for n in locked if n.report and n.report.leader != n.raft_id)
     etcd.freeze(frozen.address)
 
-    last = handover.last
-    for kind in (StepKind.RELEASE, StepKind.LOCK):
-        look = Look(handover.observe(), stopped=True)
-        last = next_turn(look, Colour.GREEN, last, None, etcd.control.dialect, handover.policy)
-        assert last.plan.step is not None, last.reason
-        assert last.plan.step.kind is kind, last.reason
-        handover.act(last.plan.step, look.cluster)
-        assert frozen.task in handover.locks.until, "the rollback may end it at any moment"
+    look = Look(handover.observe(), stopped=True)
+    back = next_turn(look, Colour.GREEN, handover.last, None, etcd.control.dialect, handover.policy)
+    assert len(back.plan.path) > 1, back.reason
+    for row in back.plan.path:
+        assert set(row.voters) & set(handover.green) <= set(row.locked)
 
     for node in green:
-        if node.task not in handover.locks.until:
+        if node not in locked:  # what a rollback does
             etcd.crash(node.address)
-    until(etcd, "a write", lambda: etcd.write("after", "the rollback", loose.address))
+    until(etcd, "a write", lambda: etcd.write("after", "the rollback", other.address))
