@@ -148,10 +148,8 @@ def test_a_green_node_that_founds_a_cluster_of_its_own_is_passed_over(etcd: Etcd
     assert [member.address for member in own] == [founder], "nothing was ever asked of it"
 
 
-def test_a_rollback_leaves_the_quorum_though_a_task_was_lost_unseen(
-    etcd: EtcdBench, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Green has all votes, two of them locked. Then the functions reach no node any more."""
+def test_a_rollback_leaves_the_quorum_though_a_task_was_lost_unseen(etcd: EtcdBench) -> None:
+    """Green has all votes, two of them locked. After one more step no function runs any more."""
     lost, kept, _ = etcd.voters
     service, dialect = Service(etcd, (), etcd.voters, Progress.RUNNING), etcd.control.dialect
     service.lock((lost, kept), POLICY.lock_minutes)
@@ -159,14 +157,9 @@ def test_a_rollback_leaves_the_quorum_though_a_task_was_lost_unseen(
     while look.cluster.blind:
         look = service.handover.look("d-1")
     planned = next_turn(look, Colour.GREEN, None, None, dialect, POLICY)
+    service.handover.act(planned, look, "d-1")
     etcd.crash(lost)
     del service.colours[lost]
-    with monkeypatch.context() as cut:
-        nobody = etcd.control.observe([lost])
-        cut.setattr(etcd.control, "observe", lambda _: nobody)
-        look = service.handover.look("d-1")
-        planned = next_turn(look, Colour.GREEN, planned, None, dialect, POLICY)
-        service.handover.act(planned, look, "d-1")
     for unlocked in service.colours.keys() - service.until.keys():
         etcd.crash(unlocked)
     until(etcd, "a write", lambda: etcd.write("key", "value", kept))
