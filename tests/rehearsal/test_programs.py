@@ -151,10 +151,11 @@ def test_a_program_that_dies_at_its_start_ends_the_rehearsal_with_its_last_words
 @pytest.mark.slow
 def test_a_command_is_deployed_and_its_writes_are_not_measured(tmp_path):
     (tmp_path / "node.pyz").write_bytes(starter.launcher())
-    own = quick(ETCD, tmp_path, {"launcher = true": ""})
+    # etcd's /health is a linearizable read, which a leadership transfer may fail.
+    own = quick(ETCD, tmp_path, {"launcher = true": "", '"/health"': '"/version"'})
     ran = rehearse(own, [sys.executable, str(tmp_path / "node.pyz"), "etcd"])
     assert ran.returncode == 0, ran.stderr[-4000:]
     result = json.loads(ran.stdout)
     assert (result["standIn"], result["versionServed"]) == (False, "2")
     assert (result["writes"]["measured"], result["quorum"]["measured"]) == (False, True)
-    assert (result["requests"]["failed"], result["quorum"]["lostSeconds"]) == (0, 0)
+    assert (result["requests"]["failed"], result["quorum"]["lostSeconds"]) == (0, 0), ran.stderr
