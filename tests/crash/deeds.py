@@ -39,7 +39,7 @@ class Deeds:
         self._service, self._cluster = world.service, world.cluster
 
     def is_misled(self, at: float) -> bool:
-        """Whether a person leads users to nobody at this time, or wants no task."""
+        """Whether a person leads users to nobody at this time, or wants one task at most."""
         return any(begin <= at <= end for begin, end in self._misled)
 
     def do(self, fault: Fault) -> None:
@@ -130,7 +130,7 @@ class Deeds:
         if excused and not self._watcher.tolerates(self._watcher.without_our_lock()):
             return
         before, few = max(service.desired, self._world.size), fault.which % 3
-        if not few:
+        if few < 2:  # nobody serves if the only task is lost
             self._misled.append((now, now + fault.seconds + RESTARTS_SECONDS))
         service.scale(few)
         self._hub.after(fault.seconds, lambda: service.scale(max(before, service.desired)))

@@ -54,13 +54,15 @@ class Watcher:
 
     def stepped(self, step: str, before: int, stood: bool, died: int) -> None:
         """After a step of ours: how many voters were up ``before`` it, whether they were a quorum,
-        and how many had ``died`` since it was sent."""
+        and how many had ``died`` since it was sent; negative: so many came back."""
         after, least = self.healthy_voters(), min(3, self.world.size)
+        if step.startswith("release") and self.world.service.desired < least:
+            least = 0  # a person wants too few tasks, so ECS ends the released blue voter
         if stood and not self.world.cluster.has_quorum():
             self.say("quorum", f"{step} lost the quorum")
         if overruled := self._overruled():
             self.say("overruled", f"{step}: {overruled}")
-        if after + died < min(before, least):
+        if after + max(0, died) < min(before + min(0, died), least):
             self.say("minimum", f"{step} left {after} of {before} healthy voters")
 
     def _exposed(self) -> None:

@@ -220,10 +220,10 @@ class World:
 
     def _step(self, operation: str, whom: str, do: Callable[[], Any], sent: int = 0) -> Any:
         """A change that a function of ours makes. ``sent``: how many voters were up when it left:
-        who dies while it is under way is not its doing."""
+        who dies or comes back while it is under way is not its doing."""
         before, stood = self.watcher.healthy_voters(), self.cluster.has_quorum()
         done = do()
-        self.watcher.stepped(f"{operation} {whom}", before, stood, max(0, sent - before))
+        self.watcher.stepped(f"{operation} {whom}", before, stood, sent - before if sent else 0)
         if operation == "admit":
             self.service.admitted(whom)
         return done
