@@ -20,7 +20,7 @@ from botocore.httpsession import DEFAULT_CA_BUNDLE
 from quorumshift.names import module
 from quorumshift.states import VERIFY_RAFT
 from tests.adapters.raft.etcd.cluster import ROOT_USER, Authority, EtcdBench
-from tests.tasks.aws import SETTINGS
+from tests.sample import SETTINGS
 
 STATE = VERIFY_RAFT
 """Of all that ask nodes, it needs the fewest clients. So TLS weighs most here."""

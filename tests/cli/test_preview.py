@@ -13,7 +13,8 @@ from quorumshift.config import Deployment
 from quorumshift.domain.releases import VERSION, StackRelease, unnumbered
 from quorumshift.domain.request.request import KEYS, Request
 from tasks.wiring import wiring
-from tests.tasks.aws import DEFINITION, MemoryAws
+from tests.sample import DEFINITION
+from tests.tasks.aws import MemoryAws
 from tests.tasks.conftest import in_memory
 
 

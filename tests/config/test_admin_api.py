@@ -15,7 +15,7 @@ from quorumshift.domain.errors import ChangeRefused
 from quorumshift.settings import RESOURCES, Settings
 from tests.adapters.raft.http.admin_api import COMPLETE, EXAMPLES
 from tests.config.files import SMALLEST, refusal
-from tests.tasks.aws import SETTINGS
+from tests.sample import SETTINGS
 
 
 def described(name: str) -> str:

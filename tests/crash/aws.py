@@ -17,7 +17,7 @@ from tests.crash.logs import Logs
 from tests.crash.machines import ARNS, Execution, Machines
 from tests.crash.service import LOST, MEASURED_SECONDS, Service, Task
 from tests.crash.source import Source
-from tests.tasks.aws import ACCOUNT, REPOSITORY, SETTINGS
+from tests.sample import ACCOUNT, REPOSITORY, SETTINGS
 
 Operation = Callable[..., Any]
 ALARM = "sample-5xx"

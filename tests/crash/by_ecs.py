@@ -27,7 +27,7 @@ from tests.crash.engine import (
 from tests.crash.functions import OUT_OF_ORDER
 from tests.crash.hub import FOREVER, Hub, Process
 from tests.crash.service import Service, TaskSet
-from tests.tasks.aws import ACCOUNT
+from tests.sample import ACCOUNT
 
 SERVICE = f"arn:aws:ecs:us-east-1:{ACCOUNT}:service/sample-cluster/sample"
 DEPLOYMENTS = SERVICE.replace(":service/", ":service-deployment/")

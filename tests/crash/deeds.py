@@ -15,7 +15,7 @@ from tests.crash.aws import ALARM
 from tests.crash.faults import APPROVE, EVENTS, Fault
 from tests.crash.functions import Clock
 from tests.crash.service import HEALTHY_SECONDS, LOST, STARTS_SECONDS, Task
-from tests.tasks.aws import SETTINGS
+from tests.sample import SETTINGS
 
 if TYPE_CHECKING:
     from tests.crash.world import World

@@ -12,7 +12,7 @@ from typing import Any
 
 from tests.crash.functions import Functions
 from tests.crash.hub import Hub, Process
-from tests.tasks.aws import SETTINGS
+from tests.sample import SETTINGS
 from tests.workflows.event_costs import BOTH_ENDS
 from tests.workflows.interpreter import Copied, Ended, Listen, run, through_json, waits_for_token
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from tests.adapters.aws.api import refusal
 from tests.crash.hub import Hub
-from tests.tasks.aws import DEFINITION, DIGEST, REPOSITORY
+from tests.sample import DEFINITION, DIGEST, REPOSITORY
 
 Operation = Callable[..., Any]
 PROJECT = "sample-build"

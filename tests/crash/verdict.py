@@ -16,7 +16,7 @@ from tests.crash.faults import APPROVE, BUILD, USERS, Fault
 from tests.crash.functions import FunctionError
 from tests.crash.machines import DEPLOY, HANDOVER, Execution
 from tests.crash.recording import Call
-from tests.tasks.aws import SETTINGS
+from tests.sample import SETTINGS
 
 if TYPE_CHECKING:
     from tests.crash.world import World

@@ -35,7 +35,7 @@ from tests.crash.shortcuts import SHORTCUTS
 from tests.crash.source import PROJECT, SOURCE
 from tests.crash.verdict import judge
 from tests.crash.waits import Waits
-from tests.tasks.aws import DEFINITION, SETTINGS
+from tests.sample import DEFINITION, SETTINGS
 from tests.workflows.interpreter import through_json
 
 BEGAN = 1_800_000_000.0

@@ -22,7 +22,7 @@ from quorumshift.report.chronicle import record
 from tests.crash.faults import read
 from tests.crash.world import World
 from tests.pages.blocks import ROOT
-from tests.tasks.aws import DEFINITION
+from tests.sample import DEFINITION
 
 GOLDEN = ROOT / "tests" / "testdata" / "failures.txt"
 NOTHING, UNDONE, LOOK = "Nothing was touched", "Its tasks hold all votes", "by hand"

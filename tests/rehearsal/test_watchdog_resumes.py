@@ -22,7 +22,7 @@ from awsstage.testing.service import until
 from quorumshift.states import HANDOVER, tasks
 from quorumshift_rehearsal.synthesis import ROOT
 from tests.infra.packaging.packaged import sources
-from tests.tasks.aws import SETTINGS
+from tests.sample import SETTINGS
 
 pytestmark = pytest.mark.slow
 

@@ -7,7 +7,8 @@ from collections.abc import Iterator
 import pytest
 
 import tasks.wiring
-from tests.tasks.aws import SETTINGS, MemoryAws
+from tests.sample import SETTINGS
+from tests.tasks.aws import MemoryAws
 from tests.tasks.site import Site, site_of
 
 

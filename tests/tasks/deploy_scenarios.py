@@ -12,7 +12,8 @@ from quorumshift.domain.rollout.marks import build_mark
 from quorumshift.domain.rollout.rollout import Progress
 from tasks import create_deployment, poll_deployment, validate_request
 from tests.adapters.aws.api import Api, build_environment, refusal
-from tests.tasks.aws import DEFINITION, EXECUTION, REPOSITORY, MemoryAws
+from tests.sample import DEFINITION, EXECUTION, REPOSITORY
+from tests.tasks.aws import MemoryAws
 from tests.usecases.service import DEPLOYMENT
 
 _MARKED = "[quorumshift 0123456789ab r12]"

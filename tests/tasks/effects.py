@@ -9,7 +9,8 @@ from collections.abc import Callable
 from typing import Any
 
 from quorumshift.domain.rollout.rollout import Progress
-from tests.tasks.aws import EXECUTION, MemoryAws
+from tests.sample import EXECUTION
+from tests.tasks.aws import MemoryAws
 from tests.tasks.deploy_scenarios import (
     another_image,
     building,

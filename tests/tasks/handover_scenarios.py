@@ -8,7 +8,8 @@ from typing import Any
 
 from quorumshift.domain.cluster.observation import Colour, Task
 from tasks import act, observe, plan
-from tests.tasks.aws import EXECUTION, SETTINGS, MemoryAws
+from tests.sample import EXECUTION, SETTINGS
+from tests.tasks.aws import MemoryAws
 from tests.tasks.deploy_scenarios import created
 from tests.usecases.service import DEPLOYMENT
 

@@ -17,7 +17,8 @@ from quorumshift.domain.rollout.checks.analysis import Analysis, Comparison, Sha
 from quorumshift.domain.rollout.rollout import RolloutStage, StageStatus
 from tasks.hooks import after_allow_traffic
 from tests.adapters.aws.api import refusal
-from tests.tasks.aws import SETTINGS, MemoryAws
+from tests.sample import SETTINGS
+from tests.tasks.aws import MemoryAws
 from tests.tasks.test_deploy_tasks import MARKED, started
 from tests.tasks.test_own_checks import CALL, polls, shift
 from tests.tasks.test_service_hooks import ask

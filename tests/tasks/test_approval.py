@@ -22,7 +22,8 @@ from quorumshift_rehearsal.samples import ETCD
 from tasks.hooks import after_allow_test_traffic, after_allow_traffic
 from tasks.wiring import wiring
 from tests.adapters.aws.api import refusal
-from tests.tasks.aws import ACCOUNT, MemoryAws
+from tests.sample import ACCOUNT
+from tests.tasks.aws import MemoryAws
 from tests.tasks.site import Site
 from tests.tasks.test_hooks import EVENT
 from tests.tasks.test_service_hooks import IN_PROGRESS, ask

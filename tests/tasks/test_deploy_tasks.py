@@ -42,8 +42,9 @@ from tasks import (
 from tasks.wiring import evidence
 from tasks.wiring import wiring as wired
 from tests.adapters.aws.api import refusal
+from tests.sample import DEFINITION, DIGEST, EXECUTION, REPOSITORY, SETTINGS
 from tests.tasks import deploy_scenarios
-from tests.tasks.aws import DEFINITION, DIGEST, EXECUTION, REPOSITORY, SETTINGS, MemoryAws
+from tests.tasks.aws import MemoryAws
 from tests.usecases.service import DEPLOYMENT
 
 MARKED = "[quorumshift 0123456789ab r12]"

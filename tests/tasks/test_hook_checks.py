@@ -19,7 +19,8 @@ from quorumshift.ports import LoadSeen, Reply
 from quorumshift.usecases.checks.hook_checks import TrialLoad
 from quorumshift.wiring import Wiring
 from tasks.wiring import wiring
-from tests.tasks.aws import DIGEST, REPOSITORY, SETTINGS, MemoryAws
+from tests.sample import DIGEST, REPOSITORY, SETTINGS
+from tests.tasks.aws import MemoryAws
 from tests.tasks.site import Site
 from tests.usecases.service import DEPLOYMENT
 

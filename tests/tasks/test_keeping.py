@@ -28,7 +28,8 @@ from quorumshift.usecases.observer import Observer
 from tasks import keep
 from tasks.wiring import wiring
 from tests.adapters.aws.api import refusal
-from tests.tasks.aws import EXECUTION, SETTINGS, MemoryAws
+from tests.sample import EXECUTION, SETTINGS
+from tests.tasks.aws import MemoryAws
 from tests.tasks.test_watchdog import ASKED, create
 from tests.usecases.service import DEPLOYMENT
 from tests.usecases.test_replacing import replacing

@@ -15,7 +15,8 @@ from quorumshift.domain.rollout.rollout import Progress, RolloutStage, StageStat
 from quorumshift.domain.rollout.room import ROOM_SECONDS
 from tasks import make_room, validate_request
 from tests.adapters.aws.api import refusal
-from tests.tasks.aws import EXECUTION, MemoryAws
+from tests.sample import EXECUTION
+from tests.tasks.aws import MemoryAws
 from tests.usecases.service import DEPLOYMENT
 
 OTHERS = "theirs [quorumshift ffffffffffff r12]"

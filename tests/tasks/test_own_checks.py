@@ -20,7 +20,8 @@ from tasks import notify_rolled_back, poll_deployment, stop_deployment, verify_r
 from tasks.hooks import after_allow_test_traffic, before_allow_traffic
 from tests.adapters.aws.api import Api, refusal
 from tests.domain.rollout.test_hook_call import event
-from tests.tasks.aws import SETTINGS, MemoryAws
+from tests.sample import SETTINGS
+from tests.tasks.aws import MemoryAws
 from tests.tasks.site import Site
 from tests.tasks.test_deploy_tasks import MARKED, started
 from tests.usecases.service import DEPLOYMENT

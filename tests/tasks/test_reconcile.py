@@ -10,7 +10,8 @@ import pytest
 from quorumshift.domain.cluster.observation import Colour, Task
 from tasks import act, conclude, observe, plan, reconcile
 from tests.adapters.aws.api import refusal
-from tests.tasks.aws import SETTINGS, MemoryAws
+from tests.sample import SETTINGS
+from tests.tasks.aws import MemoryAws
 
 BLUE = {"goal": "blue"}
 EVENT = {"id": "e-1", "detail-type": "ECS Task State Change"}

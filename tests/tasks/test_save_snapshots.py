@@ -12,7 +12,8 @@ from quorumshift.domain.errors import (
 from quorumshift.usecases.snapshots import Snapshots
 from tasks import save_snapshot
 from tasks.wiring import wiring
-from tests.tasks.aws import EXECUTION, MemoryAws
+from tests.sample import EXECUTION
+from tests.tasks.aws import MemoryAws
 from tests.usecases.test_patience import Context
 from tests.usecases.test_recovering import MemorySnapshots
 

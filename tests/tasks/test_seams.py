@@ -35,7 +35,8 @@ from tasks import (
     watchdog,
 )
 from tasks.hooks import after_allow_traffic
-from tests.tasks.aws import DEFINITION, EXECUTION, SETTINGS, MemoryAws
+from tests.sample import DEFINITION, EXECUTION, SETTINGS
+from tests.tasks.aws import MemoryAws
 from tests.tasks.test_hooks import EVENT
 from tests.tasks.test_reconcile import replace_task
 from tests.tasks.test_watchdog import changed, create

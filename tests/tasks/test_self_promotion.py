@@ -15,7 +15,8 @@ from quorumshift.domain.request.request import Request
 from quorumshift.settings import Settings
 from tasks import register_task_definition
 from tasks.wiring import wiring
-from tests.tasks.aws import SETTINGS, MemoryAws
+from tests.sample import SETTINGS
+from tests.tasks.aws import MemoryAws
 from tests.tasks.test_deploy_tasks import validated
 
 

@@ -8,7 +8,8 @@ from quorumshift.domain.errors import (
     InvalidRequest,
 )
 from tasks import poll_build, register_task_definition, start_build
-from tests.tasks.aws import REPOSITORY, MemoryAws
+from tests.sample import REPOSITORY
+from tests.tasks.aws import MemoryAws
 from tests.tasks.deploy_scenarios import building, state_of
 
 

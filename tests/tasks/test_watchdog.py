@@ -28,7 +28,8 @@ from quorumshift.usecases.votes_first import RETURNED
 from tasks import conclude, create_deployment, poll_deployment, validate_request, watchdog
 from tasks.wiring import evidence, wiring
 from tests.adapters.aws.api import Api, build_environment, refusal
-from tests.tasks.aws import DEFINITION, EXECUTION, SETTINGS, MemoryAws
+from tests.sample import DEFINITION, EXECUTION, SETTINGS
+from tests.tasks.aws import MemoryAws
 from tests.usecases.service import DEPLOYMENT
 
 ASKED = {"deploymentId": DEPLOYMENT, "lifecycleEventHookExecutionId": "hook-1", "goal": "green"}

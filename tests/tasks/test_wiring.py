@@ -22,7 +22,8 @@ from quorumshift.names import module
 from quorumshift.settings import Settings, evidence_group
 from quorumshift.wiring import Wiring
 from tests.adapters.aws.api import Api
-from tests.tasks.aws import SETTINGS, SNAKETRON, MemoryAws
+from tests.sample import SETTINGS, SNAKETRON
+from tests.tasks.aws import MemoryAws
 
 ROOT = Path(__file__).parents[2]
 # Lambda's runtime has none of these.

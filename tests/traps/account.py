@@ -27,7 +27,7 @@ from quorumshift.adapters.raft.snaketron.dialect import ENVIRONMENT
 from quorumshift.settings import Settings
 from quorumshift.wiring import Wiring
 from tasks import create_deployment, register_task_definition
-from tests.tasks.aws import EXECUTION
+from tests.sample import EXECUTION
 
 OTHERS = sys.argv[1]
 GOLDEN = Path(__file__).parents[2] / "workflows" / "golden"

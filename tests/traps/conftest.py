@@ -14,8 +14,9 @@ import tasks.wiring
 from quorumshift.config import Configuration, load
 from quorumshift.settings import PREFIX, Settings
 from tests.infra.template import Template, merged
+from tests.sample import SETTINGS
 from tests.synthesized import ROOT, SHIPPED, synthesized
-from tests.tasks.aws import SETTINGS, MemoryAws
+from tests.tasks.aws import MemoryAws
 from tests.tasks.conftest import aws as aws
 from tests.usecases.service import MemoryService
 

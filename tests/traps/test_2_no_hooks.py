@@ -12,7 +12,8 @@ from quorumshift.adapters.aws.codedeploy import starter
 from quorumshift.domain.rollout.appspec import Blueprint, app_spec
 from quorumshift.names import HOOKS
 from tasks import create_deployment
-from tests.tasks.aws import EXECUTION, MemoryAws
+from tests.sample import EXECUTION
+from tests.tasks.aws import MemoryAws
 from tests.traps.conftest import Deployed, Shipped
 
 REVISION = "arn:aws:ecs:us-east-1:123456789012:task-definition/game:7"

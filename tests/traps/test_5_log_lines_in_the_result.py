@@ -26,7 +26,7 @@ from quorumshift_rehearsal.result import (
 )
 from tasks import create_deployment
 from tests.domain.cases import TESTDATA
-from tests.tasks.aws import EXECUTION
+from tests.sample import EXECUTION
 from tests.traps.conftest import ROOT, Deployed, Shipped
 from tests.usecases.service import DEPLOYMENT
 

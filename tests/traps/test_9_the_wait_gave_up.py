@@ -16,7 +16,8 @@ import pytest
 
 from quorumshift.domain.rollout.rollout import EndedBy, Progress
 from quorumshift.names import module
-from tests.tasks.aws import EXECUTION, MemoryAws
+from tests.sample import EXECUTION
+from tests.tasks.aws import MemoryAws
 from tests.traps.asl import machine, reachable
 from tests.traps.conftest import Deployed, Shipped
 from tests.workflows.interpreter import Ended, run

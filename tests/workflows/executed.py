@@ -10,7 +10,8 @@ from typing import Any
 from quorumshift.domain.rollout.rollout import EndedBy, Progress
 from quorumshift.names import module
 from tests.adapters.aws.api import refusal
-from tests.tasks.aws import EXECUTION, MemoryAws
+from tests.sample import EXECUTION
+from tests.tasks.aws import MemoryAws
 from tests.tasks.conftest import aws as aws
 from tests.usecases.service import DEPLOYMENT
 from tests.workflows.interpreter import Ended, run

@@ -8,7 +8,8 @@ import pytest
 
 from quorumshift.domain.rollout.rollout import Progress
 from tests.adapters.aws.api import Api, build_environment
-from tests.tasks.aws import DEFINITION, REPOSITORY, MemoryAws
+from tests.sample import DEFINITION, REPOSITORY
+from tests.tasks.aws import MemoryAws
 from tests.tasks.conftest import aws as aws
 from tests.workflows.executed import end_rollout, execute
 

@@ -20,7 +20,7 @@ from quorumshift.domain.rollout.rollout import Progress
 from tasks import keep
 from tests.adapters.aws.api import Api, refusal
 from tests.adapters.aws.ecs.one_target import OneTarget
-from tests.tasks.aws import SETTINGS
+from tests.sample import SETTINGS
 from tests.workflows.test_overtaken import Answers, until
 from tests.workflows.two_deployments import TwoDeployments
 from workflows.rendered import machine

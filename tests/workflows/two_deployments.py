@@ -17,7 +17,8 @@ from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.rollout.rollout import Progress, Rollout
 from quorumshift.names import module
 from tests.adapters.aws.api import Api, refusal
-from tests.tasks.aws import ACCOUNT, DEFINITION, DIGEST, REPOSITORY, MemoryAws
+from tests.sample import ACCOUNT, DEFINITION, DIGEST, REPOSITORY
+from tests.tasks.aws import MemoryAws
 from tests.workflows.interpreter import Ended, run
 from workflows.rendered import machine
 

@@ -21,8 +21,8 @@ from quorumshift.names import kebab, module
 from quorumshift.wiring import Wiring
 from quorumshift_rehearsal.database.authority import ca_file
 from tests.infra.packaging.packaged import sources
+from tests.sample import SETTINGS, SNAKETRON
 from tests.synthesized import ROOT
-from tests.tasks.aws import SETTINGS, SNAKETRON
 
 MOST_BYTES = 1_500_000
 IMPORT = """

@@ -17,7 +17,8 @@ from quorumshift.domain.rollout.rollout import (
 )
 from tasks.hooks import after_allow_traffic
 from tasks.wiring import wiring
-from tests.tasks.aws import SETTINGS, MemoryAws
+from tests.sample import SETTINGS
+from tests.tasks.aws import MemoryAws
 from tests.tasks.test_analysis import PAID
 from tests.tasks.test_deploy_tasks import MARKED
 from tests.tasks.test_hooks import EVENT, evidence, no_after_an_error

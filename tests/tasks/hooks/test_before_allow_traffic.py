@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from tasks.hooks import before_allow_traffic
-from tests.tasks.aws import DIGEST, REPOSITORY, MemoryAws
+from tests.sample import DIGEST, REPOSITORY
+from tests.tasks.aws import MemoryAws
 from tests.tasks.test_hooks import EVENT, evidence, no_after_an_error
 
 

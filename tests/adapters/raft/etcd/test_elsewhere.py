@@ -23,7 +23,7 @@ from quorumshift.usecases.observer import Observer
 from tests.adapters.raft.bench import persist, until
 from tests.adapters.raft.etcd.cluster import CLIENT, EtcdBench, server_version
 from tests.adapters.raft.etcd.test_way_back import Service
-from tests.tasks.aws import SETTINGS
+from tests.sample import SETTINGS
 
 pytestmark = pytest.mark.slow
 

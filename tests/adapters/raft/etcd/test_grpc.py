@@ -22,7 +22,7 @@ from tests.adapters.raft.etcd.cluster import CLIENT, ROOT_USER, EtcdBench
 from tests.adapters.raft.etcd.strangers import answer, listening
 from tests.adapters.raft.etcd.test_limits import one_etcd
 from tests.adapters.raft.etcd.test_security import credentials, seen_by
-from tests.tasks.aws import SETTINGS
+from tests.sample import SETTINGS
 
 ADVICE = "Set raft.grpc = true, and deploy the stacks again."
 

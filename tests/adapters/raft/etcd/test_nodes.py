@@ -35,7 +35,7 @@ from quorumshift.settings import Settings
 from tests.adapters.raft.bench import ids, leader, persist, until
 from tests.adapters.raft.etcd.cluster import EtcdBench
 from tests.adapters.raft.etcd.strangers import PORT, answer, listening, request
-from tests.tasks.aws import SETTINGS
+from tests.sample import SETTINGS
 
 TIMEOUT = 0.25
 PATIENT = 10.0

@@ -25,7 +25,7 @@ from quorumshift.wiring import Wiring
 from tests.adapters.aws.api import Api, refusal
 from tests.adapters.raft.bench import persist, standings, until
 from tests.adapters.raft.etcd.cluster import CLIENT, ROOT_USER, EtcdBench
-from tests.tasks.aws import SETTINGS
+from tests.sample import SETTINGS
 
 
 def credentials(bench: EtcdBench, **others: str) -> NodeCredentials:

@@ -1,0 +1,63 @@
+"""The service that the tests deploy: its names, and the settings of its functions."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.settings import Settings
+
+ACCOUNT = "123456789012"
+
+DEFINITION = f"arn:aws:ecs:us-east-1:{ACCOUNT}:task-definition/sample:"
+
+MACHINE = f"arn:aws:states:us-east-1:{ACCOUNT}:stateMachine:sample-"
+
+EXECUTION = {
+    "id": f"arn:aws:states:us-east-1:{ACCOUNT}:execution:sample-deploy:one",
+    "name": "one",
+    "startTime": "2026-11-22T10:00:00.000Z",
+}
+
+DIGEST = "sha256:" + "2" * 64
+
+REPOSITORY = f"{ACCOUNT}.dkr.ecr.us-east-1.amazonaws.com/sample"
+
+SETTINGS = Settings(
+    service="sample",
+    cluster="sample-cluster",
+    application="sample",
+    deployment_group="sample",
+    family="sample",
+    container="app",
+    port=8080,
+    health_url=":8080/health",
+    websocket_path="/ws",
+    test_url="https://lb.example:9090",
+    dashboard="shop",
+    hook_prefix="sample-",
+    deploy=f"{MACHINE}deploy",
+    handover=f"{MACHINE}handover",
+    topic=f"arn:aws:sns:us-east-1:{ACCOUNT}:sample-deployments",
+    project="",
+    repository=REPOSITORY,
+    dialect="etcd",
+    raft_port=2379,
+    policy=Policy(stabilisation_seconds=2, settle_deadline_seconds=20),
+    deployment_config="CodeDeployDefault.ECSLinear10PercentEvery1Minutes",
+    poll_seconds=15,
+    deadline_minutes=100,
+    listener="arn:production",
+    trial_path="/health",
+    host="play.example.com",
+)
+
+SNAKETRON = replace(
+    SETTINGS,
+    dialect="snaketron",
+    raft_port=50051,
+    raft_peer_port=50052,
+    discovery="postgres",
+    database_secret="snaketron-prod/database",
+    database_region="us-east-1",
+)
