@@ -42,14 +42,9 @@ if TYPE_CHECKING:
     from quorumshift.domain.description.checks import OwnCheck
     from quorumshift.domain.rollout.existing_service import ExistingService
     from quorumshift.domain.rollout.rollout import Rollout
-    from quorumshift.ports import (
-        Clock,
-        Evidence,
-        HookAnswers,
-        NodeRegistry,
-        RaftControl,
-        SentMessages,
-    )
+    from quorumshift.ports import Clock, SentMessages
+    from quorumshift.ports.deployments import Evidence, HookAnswers
+    from quorumshift.ports.raft import NodeRegistry, RaftControl
     from quorumshift.usecases.beginning import Beginning
     from quorumshift.usecases.bootstrap import Bootstrapper
     from quorumshift.usecases.checks.analysing import Analysing

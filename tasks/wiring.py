@@ -20,7 +20,7 @@ from quorumshift.wiring import hook_answers as hook_answers_of
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
-    from quorumshift.ports import Evidence, HookAnswers
+    from quorumshift.ports.deployments import Evidence, HookAnswers
     from quorumshift.usecases.patience import Patience
 
 Handler = Callable[[dict[str, Any], object], dict[str, Any]]

@@ -11,7 +11,7 @@ from quorumshift.adapters.deadline import Deadline
 from quorumshift.adapters.grpc_call import UNUSABLE, Declined, call
 from quorumshift.adapters.http_probe import HttpProbe, no_answer
 from quorumshift.domain.description.load_balancer import GRPC_TRIAL_METHOD
-from quorumshift.ports import Reply
+from quorumshift.ports.traffic import Reply
 
 _UNIMPLEMENTED = "12"
 _SERVING = b"\x08\x01"

@@ -17,7 +17,7 @@ import time
 import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 
-from quorumshift.ports import LoadSeen, Reply, StatusSeen
+from quorumshift.ports.traffic import LoadSeen, Reply, StatusSeen
 
 _GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 """RFC 6455, section 1.3."""

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from quorumshift.config import Configuration
     from quorumshift.domain.messages.execution import Execution
     from quorumshift.domain.releases import StackRelease
-    from quorumshift.ports import Deployments
+    from quorumshift.ports.deployments import Deployments
     from quorumshift.usecases.checks.approving import Approving
     from quorumshift.usecases.stopping import Stopping
     from quorumshift.wiring import Wiring

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from quorumshift.domain.errors import MissingResource, Transient
 from quorumshift.domain.rollout.rollout import Rollout
-from quorumshift.ports import Clock, DeploymentReader
+from quorumshift.ports import Clock
+from quorumshift.ports.deployments import DeploymentReader
 
 IN_FLIGHT_SECONDS = 65.0
 """How long the function of ``CreateDeployment`` may still work after its execution was stopped: its

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from quorumshift.domain.errors import DeploymentActive, Transient
-from quorumshift.ports import RECONCILE, Clock, DeploymentReader, Handovers
+from quorumshift.ports import RECONCILE, Clock, Handovers
+from quorumshift.ports.deployments import DeploymentReader
 
 WAIT_SECONDS = 15.0
 """How long one try waits for a handover between deployments. Such a handover takes seconds, and

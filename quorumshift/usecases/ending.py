@@ -19,7 +19,9 @@ from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
 from quorumshift.domain.rollout.marks import build_mark
 from quorumshift.domain.rollout.rollout import Progress, Rollout, StageStatus
 from quorumshift.domain.rollout.way_back import may_be_final, must_go_on
-from quorumshift.ports import AutoScaling, Builds, Deployments
+from quorumshift.ports import Builds
+from quorumshift.ports.deployments import Deployments
+from quorumshift.ports.tasks import AutoScaling
 from quorumshift.usecases.observer import Observer, Seen, require_healthy
 from quorumshift.usecases.overtaking import describe_owner, other_deployment
 from quorumshift.usecases.vote_locks import VoteLocks

@@ -17,7 +17,9 @@ from quorumshift.domain.handover.steps import OF_ECS, Step, StepKind
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
 from quorumshift.domain.rollout.rollout import WAS_STOPPED, HookResult, Progress
 from quorumshift.domain.wording import comma_list
-from quorumshift.ports import Clock, DeploymentReader, RaftControl
+from quorumshift.ports import Clock
+from quorumshift.ports.deployments import DeploymentReader
+from quorumshift.ports.raft import RaftControl
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.overtaking import look_overtaken
 from quorumshift.usecases.vote_locks import VoteLocks

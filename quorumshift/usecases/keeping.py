@@ -31,17 +31,9 @@ from quorumshift.domain.recovery.keeper import (
 )
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
 from quorumshift.domain.rollout.rollout import HookResult, Progress
-from quorumshift.ports import (
-    AutoScaling,
-    Clock,
-    DeploymentHistory,
-    Deployments,
-    Evidence,
-    Followers,
-    Handovers,
-    HookAnswers,
-    SentMessages,
-)
+from quorumshift.ports import Clock, Followers, Handovers, SentMessages
+from quorumshift.ports.deployments import DeploymentHistory, Deployments, Evidence, HookAnswers
+from quorumshift.ports.tasks import AutoScaling
 from quorumshift.usecases.bootstrap import Bootstrapper
 from quorumshift.usecases.checks.questions import Question, answer
 from quorumshift.usecases.ending import Ending

@@ -14,7 +14,7 @@ from quorumshift.domain.rollout.rollout import HookResult, Progress
 from quorumshift.domain.rollout.room import ROOM_SECONDS
 from quorumshift.domain.rollout.way_back import must_go_on
 from quorumshift.domain.shown import one_line
-from quorumshift.ports import DeploymentHistory
+from quorumshift.ports.deployments import DeploymentHistory
 from quorumshift.usecases.keeping import LONGEST_SECONDS
 from quorumshift.usecases.watching import Pace, Undone, Watch
 

@@ -12,7 +12,9 @@ from quorumshift.domain.cluster.observation import ClusterObservation, RaftView
 from quorumshift.domain.cluster.policy import LimitedContract, Policy
 from quorumshift.domain.cluster.restless import wait_after_scale_in
 from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled, Transient
-from quorumshift.ports import Clock, RaftControl, TaskDiscovery
+from quorumshift.ports import Clock
+from quorumshift.ports.raft import RaftControl
+from quorumshift.ports.tasks import TaskDiscovery
 
 _T = TypeVar("_T")
 PAUSE = 0.5

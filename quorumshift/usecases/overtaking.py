@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorumshift.domain.rollout.overtaken import overtaken
 from quorumshift.domain.rollout.rollout import Progress, Rollout
-from quorumshift.ports import DeploymentReader
+from quorumshift.ports.deployments import DeploymentReader
 
 
 def other_deployment(

@@ -14,7 +14,8 @@ from quorumshift.domain.recovery.lone_restart import (
     plan_recovery,
     plan_restore,
 )
-from quorumshift.ports import Clock, MemberRestart, SnapshotStore
+from quorumshift.ports import Clock
+from quorumshift.ports.raft import MemberRestart, SnapshotStore
 from quorumshift.usecases.bootstrap import Bootstrapper
 from quorumshift.usecases.observer import PAUSE, Observer, patiently
 from quorumshift.usecases.reconciling import Reconciling

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from quorumshift.domain.cluster.observation import ClusterObservation, Replacement
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import ReplacementProgress, leaving_node, progress_of
-from quorumshift.ports import AutoScaling, ServiceSize
+from quorumshift.ports.tasks import AutoScaling, ServiceSize
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,8 @@ from dataclasses import dataclass, replace
 from quorumshift.domain.handover.turns import LONGEST_SECONDS
 from quorumshift.domain.recovery.resume import EndedHandover, Recovery, recovery_of
 from quorumshift.domain.shown import one_line
-from quorumshift.ports import DeploymentReader, Handovers
+from quorumshift.ports import Handovers
+from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.usecases.checks.questions import Question
 
 

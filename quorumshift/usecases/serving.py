@@ -6,7 +6,9 @@ from dataclasses import dataclass
 
 from quorumshift.domain.errors import TrafficAstray
 from quorumshift.domain.rollout.serving import Serving, who_serves
-from quorumshift.ports import Clock, ProductionRoute, TaskRevisions
+from quorumshift.ports import Clock
+from quorumshift.ports.tasks import TaskRevisions
+from quorumshift.ports.traffic import ProductionRoute
 
 PATIENCE_SECONDS = 40
 """How long targets may take to become healthy after the traffic has moved."""

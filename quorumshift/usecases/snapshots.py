@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.reading import read
 from quorumshift.domain.errors import Transient
-from quorumshift.ports import SnapshotSource, SnapshotStore
+from quorumshift.ports.raft import SnapshotSource, SnapshotStore
 from quorumshift.usecases.observer import Observer
 
 

@@ -19,7 +19,8 @@ from quorumshift.domain.rollout.marks import unread_text
 from quorumshift.domain.rollout.rollout import Progress
 from quorumshift.domain.rollout.stop_request import StopRequest
 from quorumshift.domain.rollout.way_back import is_final, may_be_final
-from quorumshift.ports import Clock, Deployments, Evidence, Executions
+from quorumshift.ports import Clock, Executions
+from quorumshift.ports.deployments import Deployments, Evidence
 from quorumshift.states import CREATE_DEPLOYMENT
 from quorumshift.usecases.arriving import IN_FLIGHT_SECONDS
 

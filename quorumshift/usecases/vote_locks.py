@@ -19,7 +19,7 @@ from quorumshift.domain.handover.locks import (
     without_locks,
 )
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.ports import TaskProtection
+from quorumshift.ports.tasks import TaskProtection
 from quorumshift.usecases.observer import Observer
 
 _MOST_STEPS = 6

@@ -17,7 +17,8 @@ from quorumshift.domain.recovery.rollback import members_to_remove
 from quorumshift.domain.rollout.hook_call import HookCall, HookReply, HookStatus
 from quorumshift.domain.rollout.rollout import Progress, Rollout
 from quorumshift.domain.rollout.service_stages import GUARDED, RECONCILE
-from quorumshift.ports import AlarmReader, Clock, DeploymentReader, Handovers
+from quorumshift.ports import Clock, Handovers
+from quorumshift.ports.deployments import AlarmReader, DeploymentReader
 from quorumshift.usecases.arriving import describe_asked
 from quorumshift.usecases.observer import Observer
 

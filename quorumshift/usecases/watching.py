@@ -25,14 +25,9 @@ from quorumshift.domain.rollout.poll import RolloutDecision, RolloutObservation,
 from quorumshift.domain.rollout.rollout import EndedBy, HookResult, Progress, Rollout, StageStatus
 from quorumshift.domain.rollout.way_back import must_go_on
 from quorumshift.domain.shown import one_line
-from quorumshift.ports import (
-    AlarmReader,
-    Clock,
-    Deployments,
-    Evidence,
-    GreenTasks,
-    Handovers,
-)
+from quorumshift.ports import Clock, Handovers
+from quorumshift.ports.deployments import AlarmReader, Deployments, Evidence
+from quorumshift.ports.tasks import GreenTasks
 from quorumshift.usecases.checks.analysing import Analysing
 from quorumshift.usecases.checks.own_checks import OwnChecks
 from quorumshift.usecases.observer import Observer

@@ -26,7 +26,7 @@ from quorumshift.adapters.raft.etcd.snapshot import EtcdSnapshots
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import SnapshotFailed, Transient
-from quorumshift.ports import Roster
+from quorumshift.ports.tasks import Roster
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.snapshots import Snapshots
 from tasks import save_snapshot

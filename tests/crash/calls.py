@@ -17,7 +17,7 @@ from quorumshift.adapters.aws.newer_fields import RAW
 from quorumshift.domain.cluster.observation import Membership, RaftView
 from quorumshift.domain.cluster.policy import Dialect
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.ports import Reply
+from quorumshift.ports.traffic import Reply
 from tests.adapters.aws.api import model, refusal
 from tests.crash.faults import Schedule
 from tests.crash.functions import Functions

@@ -12,8 +12,7 @@ from botocore.exceptions import ClientError
 
 from awsstage.core.loud import Refused
 from awsstage.core.world import World
-from awsstage.eventbridge.schedule_clock import ScheduleClock
-from awsstage.eventbridge.schedule_times import parse
+from awsstage.eventbridge.schedules import ScheduleClock, parse
 from awsstage.server import EmbeddedAws
 from awsstage.testing.made import function_arn, make_role
 from awsstage.testing.plugin import Functions

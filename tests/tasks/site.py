@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.ports import LoadSeen, Reply, StatusSeen
+from quorumshift.ports.traffic import LoadSeen, Reply, StatusSeen
 from tests.adapters.aws.api import Api
 from tests.tasks.aws import MemoryAws
 

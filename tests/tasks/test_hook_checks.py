@@ -15,7 +15,7 @@ from quorumshift.domain.description.checks import OwnCheck
 from quorumshift.domain.rollout.rollout import (
     HookResult,
 )
-from quorumshift.ports import LoadSeen, Reply
+from quorumshift.ports.traffic import LoadSeen, Reply
 from quorumshift.usecases.checks.hook_checks import TrialLoad
 from quorumshift.wiring import Wiring
 from tasks.wiring import wiring

@@ -14,7 +14,7 @@ from botocore.exceptions import ReadTimeoutError
 import tasks.wiring
 from quorumshift.domain.description.checks import OwnCheck
 from quorumshift.domain.rollout.rollout import EndedBy, Progress, Traffic
-from quorumshift.ports import StatusSeen
+from quorumshift.ports.traffic import StatusSeen
 from quorumshift.wiring import Wiring
 from tasks import notify_rolled_back, poll_deployment, stop_deployment, verify_rollback
 from tasks.hooks import after_allow_test_traffic, before_allow_traffic

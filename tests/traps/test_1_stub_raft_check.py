@@ -22,7 +22,7 @@ from quorumshift.domain.cluster.observation import (
     Standing,
 )
 from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled
-from quorumshift.ports import Registered, Server
+from quorumshift.ports.raft import Registered, Server
 from tasks.wiring import wiring
 from tests.adapters.raft.memory_raft import MemoryRaft
 from tests.traps.asl import machine, reachable

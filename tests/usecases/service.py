@@ -13,7 +13,7 @@ from quorumshift.domain.cluster.observation import Colour, Replacement, Task
 from quorumshift.domain.cluster.replacement import mark_leaving
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.rollout.rollout import Progress, Rollout
-from quorumshift.ports import Roster
+from quorumshift.ports.tasks import Roster
 from tests.adapters.raft.memory_cluster import TICK, MemoryCluster
 from tests.adapters.raft.memory_raft import MemoryRaft
 

@@ -11,7 +11,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
 from quorumshift.domain.rollout.rollout import Progress, RolloutStage, StageStatus
-from quorumshift.ports import Roster
+from quorumshift.ports.tasks import Roster
 from quorumshift.usecases.ending import Ending
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks

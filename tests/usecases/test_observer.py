@@ -14,7 +14,7 @@ from quorumshift.domain.errors import (
     ClusterUnsettled,
     Transient,
 )
-from quorumshift.ports import Roster
+from quorumshift.ports.tasks import Roster
 from quorumshift.usecases.observer import PAUSE, HealthWait, Observer, require_healthy
 from tests.domain.strategies import fleet
 from tests.usecases.service import DEPLOYMENT, MemoryService

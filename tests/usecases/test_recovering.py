@@ -17,7 +17,7 @@ from quorumshift.domain.errors import (
 )
 from quorumshift.domain.handover.planned import TurnDecision
 from quorumshift.domain.recovery.lone_restart import RecoveryDecision, SavedSnapshot
-from quorumshift.ports import Roster
+from quorumshift.ports.tasks import Roster
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconciling import Reconciling
 from quorumshift.usecases.recovering import Recovering

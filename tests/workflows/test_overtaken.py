@@ -9,7 +9,7 @@ import pytest
 
 import tasks.wiring
 from quorumshift.domain.rollout.rollout import Progress
-from quorumshift.ports import Reply
+from quorumshift.ports.traffic import Reply
 from tests.sample import SETTINGS
 from tests.workflows.two_deployments import TwoDeployments
 from workflows.rendered import machine

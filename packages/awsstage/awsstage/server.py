@@ -34,10 +34,9 @@ from awsstage.core.loud import (
     refuse,
 )
 from awsstage.core.outage import Outage
-from awsstage.core.parsing import parse_in_turns
 from awsstage.core.permissions import DENIED, cluster_of, denial, needed, refusal
 from awsstage.core.quick import import_moto
-from awsstage.core.shortcuts import take_shortcuts
+from awsstage.core.shortcuts import parse_in_turns, take_shortcuts
 from awsstage.core.world import AWS_PORT, REGION, World
 from awsstage.ecr.tags import TagsEngine
 from awsstage.eventbridge.events import EventsEngine

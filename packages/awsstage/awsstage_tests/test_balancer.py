@@ -15,7 +15,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from awsstage.elb.balancer import cookies, state
+from awsstage.elb.balancer import routing, state
 from awsstage.elb.balancer.framing import BadFraming, Chunked
 from awsstage.elb.balancer.heads import BadHead, read_request, read_response
 from awsstage.testing.balancer_rig import LISTENER, PORT, Rig, listen
@@ -202,12 +202,12 @@ def test_sticky_cookies(tmp_path: Path) -> None:
 
 
 def test_a_cookie_ends_with_its_time() -> None:
-    lasting = cookies.make(b"AWSALB", "a|b", 60).partition(b";")[0]
-    assert cookies.read(b"x=1; " + lasting, b"AWSALB") == "a|b"
-    assert cookies.read(lasting, b"AWSALBTG") is None
-    stale = cookies.make(b"AWSALB", "a|b", -1).partition(b";")[0]
-    assert cookies.read(stale, b"AWSALB") is None
-    assert cookies.read(b"AWSALB=%%%; AWSALB2=1", b"AWSALB") is None
+    lasting = routing.make_cookie(b"AWSALB", "a|b", 60).partition(b";")[0]
+    assert routing.read_cookie(b"x=1; " + lasting, b"AWSALB") == "a|b"
+    assert routing.read_cookie(lasting, b"AWSALBTG") is None
+    stale = routing.make_cookie(b"AWSALB", "a|b", -1).partition(b";")[0]
+    assert routing.read_cookie(stale, b"AWSALB") is None
+    assert routing.read_cookie(b"AWSALB=%%%; AWSALB2=1", b"AWSALB") is None
 
 
 def test_websockets_outlive_weights_and_the_deregistration(tmp_path: Path) -> None:

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from awsstage.codedeploy import scaling
-from awsstage.codedeploy.run import Run
+from awsstage.codedeploy import lifecycle
+from awsstage.codedeploy.lifecycle import Run
 from awsstage.testing.deployments import Group, Questions, group, listen, questions
 from awsstage.testing.made import make_role
 from awsstage.testing.service import until
@@ -336,7 +336,7 @@ def _revision(content: str, sha256: str | None = None) -> dict[str, Any]:
 def test_a_service_scaled_while_traffic_shifts_must_get_steady(
     group: Group, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(scaling, "LEAST", 0.0)
+    monkeypatch.setattr(lifecycle, "LEAST", 0.0)
     group.create()
     deployment = group.deploy(
         deploymentConfigName="CodeDeployDefault.ECSLinear10PercentEvery3Minutes"

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from moto.ecs.exceptions import ECSException
 
-from awsstage.ecs.deployments import configuration
+from awsstage.ecs import deployment_configuration as configuration
 from awsstage.ecs.deployments.uncertain import Protected, Survivor, Uncertain
 from awsstage.testing.lifecycle_hooks import Hooks, hook
 from awsstage.testing.service import until

@@ -16,8 +16,8 @@ import pytest
 
 from awsstage.core.block import Block
 from awsstage.core.calls import Calls, iam_action, operation, signature
-from awsstage.core.parsing import TURN
 from awsstage.core.patching import MotoChanged, expect
+from awsstage.core.shortcuts import TURN
 from awsstage.core.world import AWS_PORT, World
 from awsstage.server import EmbeddedAws
 from awsstage.testing.plugin import Functions

@@ -10,7 +10,7 @@ import pytest
 
 from awsstage.core.world import World
 from awsstage.ecs.engine import EcsEngine
-from awsstage.ecs.rebalancing import crowd
+from awsstage.ecs.services import crowd
 from awsstage.ecs.tasks.record import Place
 from awsstage.testing.service import Stage, engine, service, until
 from awsstage.testing.waiting import heard

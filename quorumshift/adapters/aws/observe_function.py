@@ -15,7 +15,7 @@ from quorumshift.domain.cluster.look import Look, look_from
 from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.domain.releases import StackRelease, unnumbered
 from quorumshift.names import Names
-from quorumshift.ports import DeploymentReader
+from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.states import OBSERVE
 
 

@@ -14,7 +14,7 @@ from quorumshift.adapters.postgres.rows import Row, registered
 from quorumshift.adapters.postgres.session import Session
 from quorumshift.domain.description.choices import TLS
 from quorumshift.domain.errors import InvalidConfiguration, MissingResource
-from quorumshift.ports import Registered
+from quorumshift.ports.raft import Registered
 
 VERIFY_FULL, OFF = TLS
 

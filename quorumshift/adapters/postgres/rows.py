@@ -6,7 +6,7 @@ import ipaddress
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from quorumshift.ports import Registered, Server
+from quorumshift.ports.raft import Registered, Server
 
 
 @dataclass(frozen=True, slots=True)

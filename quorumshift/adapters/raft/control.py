@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from quorumshift.adapters.raft.dialects import dialect, named
-from quorumshift.ports import NodeRegistry, RaftControl
+from quorumshift.ports.raft import NodeRegistry, RaftControl
 from quorumshift.settings import Settings
 
 if TYPE_CHECKING:

@@ -23,7 +23,10 @@ from quorumshift.domain.rollout.checks.own_checks import Answer, judged
 from quorumshift.domain.rollout.poll import RolloutObservation
 from quorumshift.domain.rollout.rollout import HookResult, Progress, Rollout
 from quorumshift.domain.shown import one_line
-from quorumshift.ports import Evidence, MetricReader, ProductionRoute, TaskRevisions
+from quorumshift.ports import MetricReader
+from quorumshift.ports.deployments import Evidence
+from quorumshift.ports.tasks import TaskRevisions
+from quorumshift.ports.traffic import ProductionRoute
 
 
 def votes_may_move(rollout: Rollout, evidence: Evidence) -> bool:

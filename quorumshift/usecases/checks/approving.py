@@ -19,7 +19,8 @@ from quorumshift.domain.rollout.approval import (
     asking_for_handover,
 )
 from quorumshift.domain.rollout.rollout import HookResult, Rollout
-from quorumshift.ports import Clock, Evidence, Handovers, HookAnswers, Notifier
+from quorumshift.ports import Clock, Handovers, Notifier
+from quorumshift.ports.deployments import Evidence, HookAnswers
 
 _READABLE_SECONDS = 60.0
 """How long we wait for an answer to show in the evidence. It usually takes a few seconds."""

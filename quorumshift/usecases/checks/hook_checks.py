@@ -14,16 +14,10 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.rollout.checks.own_checks import is_due
 from quorumshift.domain.rollout.rollout import HookResult
-from quorumshift.ports import (
-    Clock,
-    DeploymentReader,
-    GreenTasks,
-    ImageResolver,
-    Probe,
-    TaskDefinitions,
-    TaskDiscovery,
-    TrialRoute,
-)
+from quorumshift.ports import Clock, ImageResolver, TaskDefinitions
+from quorumshift.ports.deployments import DeploymentReader
+from quorumshift.ports.tasks import GreenTasks, TaskDiscovery
+from quorumshift.ports.traffic import Probe, TrialRoute
 from quorumshift.usecases.checks.own_checks import OwnChecks
 from quorumshift.usecases.observer import PAUSE, Observer, Seen
 from quorumshift.usecases.vote_locks import VoteLocks

@@ -16,7 +16,8 @@ from quorumshift.domain.rollout.checks.own_checks import (
     read_status,
 )
 from quorumshift.domain.rollout.rollout import HookResult, Rollout
-from quorumshift.ports import CheckFunctions, Clock, Probe
+from quorumshift.ports import CheckFunctions, Clock
+from quorumshift.ports.traffic import Probe
 
 _PAUSE = 1.0
 """Seconds between two tries."""

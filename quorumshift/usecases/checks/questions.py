@@ -13,7 +13,7 @@ from quorumshift.domain.rollout.answers import at_step
 from quorumshift.domain.rollout.hook_call import ASKED
 from quorumshift.domain.rollout.rollout import HookResult
 from quorumshift.domain.shown import as_json, one_line
-from quorumshift.ports import Evidence, HookAnswers
+from quorumshift.ports.deployments import Evidence, HookAnswers
 from quorumshift.usecases.patience import Patience
 
 _EVIDENCE_SECONDS = 30.0

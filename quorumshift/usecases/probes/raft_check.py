@@ -19,7 +19,8 @@ from quorumshift.domain.description import admin_api
 from quorumshift.domain.doctor.checks import Checklist, Group, because, listed
 from quorumshift.domain.doctor.raft import check_health, check_nodes
 from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
-from quorumshift.ports import AskedRaft, Clock
+from quorumshift.ports import Clock
+from quorumshift.ports.raft import AskedRaft
 
 NOBODY = "9007199254740881"
 """The Raft id of no member, which may be a number or a text."""

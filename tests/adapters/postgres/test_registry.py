@@ -16,7 +16,7 @@ from awsstage.core.world import World
 from quorumshift.adapters.postgres import session
 from quorumshift.adapters.postgres.registry import PostgresRegistry
 from quorumshift.domain.errors import InvalidConfiguration, MissingResource, Transient
-from quorumshift.ports import Registered, Server
+from quorumshift.ports.raft import Registered, Server
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.database.server import Database
 from tests.adapters.postgres.bench import (

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorumshift.adapters.postgres.rows import Row, registered
-from quorumshift.ports import Registered, Server
+from quorumshift.ports.raft import Registered, Server
 
 PORT = 50051
 

@@ -7,7 +7,7 @@ from typing import Protocol
 
 from quorumshift.domain.cluster.observation import RaftView, Standing
 from quorumshift.domain.errors import Transient
-from quorumshift.ports import RaftControl
+from quorumshift.ports.raft import RaftControl
 
 PAUSES = 300
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from awsstage.ecs.deployments import configuration
+from awsstage.ecs import deployment_configuration as configuration
 from quorumshift.domain.rollout.strategy import (
     BLUE_GREEN,
     CANARY,

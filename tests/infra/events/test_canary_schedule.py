@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from awsstage.eventbridge.schedule_times import parse
+from awsstage.eventbridge.schedules import parse
 from quorumshift.domain.request.request import parse_request
 from tests.infra.template import Template
 

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from awsstage.eventbridge.schedule_times import parse
+from awsstage.eventbridge.schedules import parse
 from quorumshift.names import PING
 
 

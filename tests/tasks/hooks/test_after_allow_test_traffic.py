@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.ports import LoadSeen
+from quorumshift.ports.traffic import LoadSeen
 from tasks.hooks import after_allow_test_traffic
 from tests.tasks.aws import MemoryAws
 from tests.tasks.site import Site

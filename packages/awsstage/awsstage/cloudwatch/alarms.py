@@ -15,25 +15,29 @@ import json
 import math
 import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
 from awsstage.autoscaling.engine import invoke
 from awsstage.cloudwatch.alarm_notices import event_detail, sns_message
-from awsstage.cloudwatch.alarm_questions import MINUTE, CannotEvaluate, Measure, Question, read
 from awsstage.cloudwatch.alarm_states import (
     ALARM,
+    COMPARISONS,
     INSUFFICIENT,
+    MARGIN,
     OK,
+    TREATMENTS,
     Judgement,
+    Terms,
     judge,
     reason,
 )
-from awsstage.cloudwatch.metric_data import MetricData
-from awsstage.cloudwatch.metric_math import result
-from awsstage.cloudwatch.metrics import MetricStore, value
-from awsstage.core.statistics import LATENESS, NAMESPACE, period
+from awsstage.cloudwatch.metric_math import UnknownMath, result
+from awsstage.cloudwatch.metrics import STATISTICS, Dimensions, MetricStore, seconds_of, value
+from awsstage.core.loud import NotStaged
+from awsstage.core.statistics import AWS_PERIOD, LATENESS, NAMESPACE, period
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.core.wrapping import wrap
 from awsstage.eventbridge.events import emit
@@ -97,7 +101,7 @@ class AlarmEngine:
         self._store.update()
         for alarm in list(backend.alarms.values()):
             try:
-                question = read(alarm)
+                question = read_query(alarm)
             except CannotEvaluate as error:
                 self._refuse(alarm, str(error))
                 continue
@@ -135,7 +139,7 @@ class AlarmEngine:
                 self.world.events.say("error", said)
             bucket += 1
 
-    def _point(self, question: Question, age: int, bucket: int) -> float | None:
+    def _point(self, question: AlarmQuery, age: int, bucket: int) -> float | None:
         """The data point that ends ``age`` periods before ``bucket`` does."""
         last = bucket - age * question.minutes
         minutes = range(last - question.minutes + 1, last + 1)
@@ -149,7 +153,7 @@ class AlarmEngine:
         )
         return value(statistic, measure.statistic) if statistic is not None else None
 
-    def _too_busy(self, question: Question, bucket: int) -> bool:
+    def _too_busy(self, question: AlarmQuery, bucket: int) -> bool:
         """Whether the balancer had no time of its own in what ``question`` looks at."""
         if all(one.namespace != NAMESPACE for one in question.measures.values()):
             return False
@@ -169,7 +173,7 @@ class AlarmEngine:
     def _change(
         self,
         alarm: Any,
-        question: Question,
+        question: AlarmQuery,
         judgement: Judgement,
         bucket: int,
         ages: Sequence[int],
@@ -276,3 +280,142 @@ def _backend() -> Any:
 
 def _stamp(at: datetime) -> str:
     return f"{at:%Y-%m-%dT%H:%M:%S}.{at.microsecond // 1000:03d}+0000"
+
+
+# GetMetricData by AWS's minutes. moto's own counts real ones, and begins them at the start
+# time.
+
+
+class MetricData:
+    """Answers for single metrics. Times are real, as those of the data are."""
+
+    def __init__(self, world: World) -> None:
+        self._minute = period(world)
+        self._store = MetricStore(world)
+        self._lock = threading.Lock()
+
+    def install(self) -> None:
+        """Patch moto."""
+        from moto.cloudwatch.models import CloudWatchBackend
+
+        parameters = "self queries start_time end_time scan_by"
+        wrap(CloudWatchBackend, "get_metric_data", parameters, self._get)
+
+    def _get(
+        self, *_: Any, queries: list[Any], start_time: datetime, end_time: datetime, scan_by: str
+    ) -> list[dict[str, Any]]:
+        first, last = (int(seconds_of(at) // self._minute) for at in (start_time, end_time))
+        minutes = range(first, last + 1)[:: 1 if scan_by == "TimestampAscending" else -1]
+        with self._lock:
+            self._store.update()
+            return [self._result(query, minutes) for query in queries]
+
+    def _result(self, query: dict[str, Any], minutes: range) -> dict[str, Any]:
+        asked = query.get("MetricStat") or {}
+        if asked.get("Stat") not in STATISTICS or asked["Period"] != AWS_PERIOD:
+            raise NotStaged(f"GetMetricData only knows {', '.join(STATISTICS)} of single minutes")
+        metric = asked["Metric"]
+        dimensions = frozenset((one["Name"], one["Value"]) for one in metric.get("Dimensions", ()))
+        which = metric["Namespace"], metric["MetricName"], dimensions
+        found = {at: one for at in minutes if (one := self._store.statistic(*which, [at]))}
+        return {
+            "id": query["Id"],
+            "label": query.get("Label") or metric["MetricName"],
+            "timestamps": [datetime.fromtimestamp(at * self._minute, UTC) for at in found],
+            "values": [value(one, asked["Stat"]) for one in found.values()],
+            "status_code": "Complete",
+        }
+
+
+# What an alarm asks: its metrics and its terms, if the stage knows them all.
+
+
+MINUTE = 60
+
+
+class CannotEvaluate(ValueError):
+    """What of the alarm the stage does not know."""
+
+
+@dataclass(frozen=True, slots=True)
+class Measure:
+    """One metric, and which of its statistics counts."""
+
+    namespace: str
+    metric: str
+    dimensions: Dimensions
+    statistic: str
+
+
+@dataclass(frozen=True, slots=True)
+class AlarmQuery:
+    """An alarm's metrics and terms, read and found good.
+
+    ``measures``: by their ids in ``expression``, which says what is compared with the threshold.
+    ``minutes``: the period's length.
+    """
+
+    measures: Mapping[str, Measure]
+    expression: str
+    minutes: int
+    terms: Terms
+
+    @property
+    def ages(self) -> range:
+        """The periods to look at, the oldest first; 0 is the one that is just over."""
+        return range(self.terms.periods + MARGIN - 1, -1, -1)
+
+
+def read_query(alarm: Any) -> AlarmQuery:
+    """Raises :class:`CannotEvaluate`."""
+    if alarm.rule is not None:
+        raise CannotEvaluate("it is a composite alarm")
+    measures, expression, periods_seconds = _measured(alarm)
+    for one in measures.values():
+        if one.statistic not in STATISTICS:
+            raise CannotEvaluate(f"its statistic is {one.statistic}")
+    try:
+        result(expression, dict.fromkeys(measures, 1.0))
+    except UnknownMath as error:
+        raise CannotEvaluate(f"it uses metric math that is not known here: {error}") from None
+    if alarm.comparison_operator not in COMPARISONS:
+        raise CannotEvaluate(f"its comparison is {alarm.comparison_operator}")
+    if len(periods_seconds) != 1 or not all(one and one % MINUTE == 0 for one in periods_seconds):
+        told = " and ".join(str(one) for one in sorted(periods_seconds))
+        raise CannotEvaluate(f"its period of {told} s is no whole number of minutes")
+    missing = alarm.treat_missing_data or "missing"
+    if missing not in TREATMENTS:
+        raise CannotEvaluate(f"it treats missing data as {missing}")
+    periods = int(alarm.evaluation_periods)
+    needed = int(alarm.datapoints_to_alarm or periods)
+    return AlarmQuery(
+        measures,
+        expression,
+        periods_seconds.pop() // MINUTE,
+        Terms(alarm.comparison_operator, float(alarm.threshold), periods, needed, missing),
+    )
+
+
+def _measured(alarm: Any) -> tuple[dict[str, Measure], str, set[int]]:
+    """The metrics by id, the expression over them, and the lengths of their periods in seconds."""
+    queries = alarm.metric_data_queries
+    if not queries:
+        statistic = alarm.extended_statistic or alarm.statistic
+        own = Measure(alarm.namespace, alarm.metric_name, _of(alarm.dimensions), statistic)
+        return {"m1": own}, "m1", {int(alarm.period or 0)}
+    asked = [one for one in queries if one.return_data is not False]
+    if len(asked) != 1:
+        raise CannotEvaluate(f"it returns {len(asked)} results of its metric math")
+    stats = {one.id: one.metric_stat for one in queries if one.metric_stat is not None}
+    measures = {
+        name: Measure(
+            one.metric.namespace, one.metric.metric_name, _of(one.metric.dimensions), one.stat
+        )
+        for name, one in stats.items()
+    }
+    periods = {int(one.period or 0) for one in stats.values()}
+    return measures, asked[0].expression or asked[0].id, periods
+
+
+def _of(dimensions: Any) -> Dimensions:
+    return frozenset((one.name, one.value) for one in dimensions)

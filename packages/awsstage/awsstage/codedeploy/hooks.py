@@ -24,7 +24,7 @@ Wait = Callable[[Callable[[], bool], float], bool]
 
 
 @dataclass
-class Question:
+class Invocation:
     """One hook execution. ``answer``: Succeeded or Failed. ``closed``: no answer is taken."""
 
     deployment: Deployment
@@ -38,13 +38,13 @@ class Hooks:
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._questions: dict[str, Question] = {}
+        self._questions: dict[str, Invocation] = {}
         self._lock = threading.Lock()
 
     def ask(self, deployment: Deployment, event: str, function: str, wait: Wait) -> None:
         """Invoke the function and wait for the answer. Raises :class:`EventFailed`."""
         execution = secrets.token_urlsafe(48)
-        question = Question(deployment, event)
+        question = Invocation(deployment, event)
         with self._lock:
             self._questions[execution] = question
         try:

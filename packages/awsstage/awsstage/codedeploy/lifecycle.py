@@ -1,19 +1,176 @@
-"""The life of one deployment, in a thread of its own: the events, in CodeDeploy's order."""
+"""The threads that run a deployment's lifecycle events, and its rollback."""
 
 from __future__ import annotations
 
 import time
-from typing import Any
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any, Protocol
 
 from awsstage.codedeploy import traffic
 from awsstage.codedeploy.alarms import Watch
+from awsstage.codedeploy.appspec import HOOKS
 from awsstage.codedeploy.configs import Step
 from awsstage.codedeploy.errors import EventFailed, Interrupted
 from awsstage.codedeploy.hooks import Hooks
-from awsstage.codedeploy.models import Colour, Deployment
-from awsstage.codedeploy.run import Outcome, Run
-from awsstage.codedeploy.scaling import EVERY, Scaling
+from awsstage.codedeploy.models import Colour, Deployment, now
+from awsstage.codedeploy.task_sets import TaskSets
+from awsstage.core.acting import Actor, StageEnds
 from awsstage.core.world import World
+
+# What the thread of a deployment and that of a rollback have in common.
+
+
+class Outcome(Protocol):
+    """Who is told how a deployment goes."""
+
+    def started(self, deployment: Deployment) -> None:
+        """It is InProgress."""
+
+    def ready(self, deployment: Deployment) -> None:
+        """It waits for traffic to be shifted, or for blue to be terminated."""
+
+    def ended(
+        self, deployment: Deployment, status: str, code: str, message: str, rollback: bool
+    ) -> None:
+        """It has ended; ``rollback``: a rollback is wanted."""
+
+
+class Run(Actor):
+    """One deployment, acted out by :meth:`steps` of its kind."""
+
+    def __init__(self, world: World, deployment: Deployment, outcome: Outcome) -> None:
+        super().__init__(world, deployment)
+        self.deployment = deployment
+        self.outcome = outcome
+        self.sets = TaskSets(world, deployment)
+
+    def run(self) -> None:
+        """To the end, whatever happens."""
+        deployment = self.deployment
+        try:
+            self.steps()
+            self.outcome.ended(deployment, "Succeeded", "", "", False)
+        except Interrupted as why:
+            self.outcome.ended(deployment, "Stopped", why.code, why.message, why.rollback)
+        except EventFailed as why:
+            self._failed(why.code, why.message)
+        except StageEnds:
+            return
+        except Exception as error:  # noqa: BLE001 # a broken engine is a failed deployment, told
+            if self.world.stopping.is_set():
+                return
+            said = f"the stage's CodeDeploy broke: {type(error).__name__}: {error}"
+            self.world.events.say("error", f"{deployment.id}: {said}", deployment=deployment.id)
+            self._failed("INTERNAL_ERROR", said)
+
+    def steps(self) -> None:
+        """What is done; raises for every end but success."""
+        raise NotImplementedError
+
+    def _failed(self, code: str, message: str) -> None:
+        rules = self.deployment.auto_rollback
+        wanted = bool(rules.get("enabled")) and "DEPLOYMENT_FAILURE" in rules.get("events", [])
+        self.outcome.ended(self.deployment, "Failed", code, message, wanted)
+
+    @contextmanager
+    def event(self, name: str) -> Iterator[None]:
+        """One lifecycle event around what it does."""
+        event = self.deployment.events[name]
+        event.status, event.started = "InProgress", now()
+        self._say(name, "starts")
+        try:
+            self.go_on()
+            yield
+        except (EventFailed, Interrupted) as why:
+            code = why.diagnostics if isinstance(why, EventFailed) else "UnknownError"
+            event.diagnostics = {"errorCode": code, "message": why.message}
+            event.status, event.ended = "Failed", now()
+            self._say(name, f"failed: {why.message}")
+            raise
+        event.diagnostics = {"errorCode": "Success", "message": ""}
+        event.status, event.ended = "Succeeded", now()
+        self._say(name, "succeeded")
+
+    def skip(self, name: str) -> None:
+        """An event that has nothing to do."""
+        self.deployment.events[name].status = "Skipped"
+
+    def send(self, listener: str, colour: Colour, other: Colour) -> None:
+        """All traffic of the listener to ``colour``."""
+        traffic.send(self.world, listener, {other.target_group: 0, colour.target_group: 100})
+
+    def shift(self, green_percent: int, production: str) -> None:
+        """So much of the production traffic to green."""
+        blue, green = self.deployment.blue, self.deployment.green
+        assert blue is not None
+        assert green is not None
+        shares = {blue.target_group: 100 - green_percent, green.target_group: green_percent}
+        traffic.send(self.world, production, shares)
+        self.deployment.weight = green_percent
+        self.world.events.say(
+            "traffic",
+            f"blue {100 - green_percent} %, green {green_percent} %",
+            deployment=self.deployment.id,
+            blue=100 - green_percent,
+            green=green_percent,
+        )
+
+    def _say(self, name: str, what: str) -> None:
+        kind = "hook" if name in HOOKS else "traffic" if "Traffic" in name else "deployment"
+        self.world.events.say(
+            kind,
+            f"{name} {what}",
+            deployment=self.deployment.id,
+            event=name,
+            status=self.deployment.events[name].status,
+        )
+
+
+# A service may be scaled while its traffic shifts, if it gets steady again in time.
+#
+# https://docs.aws.amazon.com/AmazonECS/latest/developerguide/deployment-type-bluegreen.html
+
+
+LIMIT = 300.0
+"""AWS's seconds from the change of the desired count on."""
+LEAST = 10.0
+"""Real seconds: the new tasks are real processes."""
+EVERY = 0.3
+"""Real seconds between two looks."""
+
+
+class Scaling:
+    """Made when the shift begins."""
+
+    def __init__(self, world: World, sets: TaskSets) -> None:
+        self._limit = max(LEAST, world.real(LIMIT))
+        self._sets = sets
+        self._desired = sets.service()["desiredCount"]
+        self._deadline = float("inf")
+
+    def look(self) -> None:
+        """Raises :class:`EventFailed` when a change of the desired count takes too long."""
+        service = self._sets.service()
+        if service["desiredCount"] != self._desired:
+            self._desired = service["desiredCount"]
+            self._deadline = time.monotonic() + self._limit
+        if all(
+            one["stabilityStatus"] == "STEADY_STATE"
+            and one["runningCount"] == one["computedDesiredCount"]
+            for one in service["taskSets"]
+        ):
+            self._deadline = float("inf")
+        if time.monotonic() > self._deadline:
+            raise EventFailed(
+                "TIMEOUT",
+                f"The service was scaled to {self._desired} while its traffic shifted, and was not"
+                f" steady within {LIMIT / 60:.0f} minutes.",
+            )
+
+
+# The life of one deployment, in a thread of its own: the events, in CodeDeploy's order.
+
 
 STEADY_LIMIT = 3600.0
 """AWS's seconds that green has to become steady."""
@@ -146,3 +303,39 @@ class Lifecycle(Run):
     def _blue_green(self, name: str) -> dict[str, Any]:
         configuration = self.deployment.group.blue_green_deployment_configuration or {}
         return dict(configuration.get(name) or {})
+
+
+# The rollback: a deployment of its own that undoes another.
+
+
+class Rollback(Run):
+    """Gives all traffic to blue, then removes green.
+
+    AWS's documentation does not say whether hooks run on it; here none does, so that nothing can
+    be relied on that AWS may not do. No alarm is watched: there is nothing to go back to.
+    """
+
+    def steps(self) -> None:
+        """Both listeners, the primary task set, the removal of green."""
+        deployment = self.deployment
+        blue, green = deployment.blue, deployment.green
+        assert blue is not None
+        assert green is not None
+        self.outcome.started(deployment)
+        routes = traffic.routes(self.world, deployment.group.load_balancer_info)
+        for name in deployment.events:
+            self.skip(name)
+        if routes.test:
+            with self.event("AllowTestTraffic"):
+                self.send(routes.test, blue, green)
+        with self.event("AllowTraffic"):
+            self.shift(0, routes.production)
+        if not self.sets.look(blue):
+            raise EventFailed(
+                "ECS_UPDATE_ERROR", "The original task set is gone: there is no way back."
+            )
+        self.sets.make_primary(blue)
+        self.world.events.say("deployment", "green is being removed", deployment=deployment.id)
+        self.sets.remove(green.task_set)
+        self.poll(lambda: not self.sets.look(green))
+        self.sets.look(blue)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import ast
 import copy
 import functools
 import inspect
 import marshal
+import threading
 import types
 from typing import Any
 
@@ -90,3 +92,25 @@ def _picking(slowly: Any) -> Any:
         return None
 
     return get_value
+
+
+# Has threads take turns at Python's parser.
+#
+# Debian 12's Python 3.11.2 may raise `SystemError` when two threads are in `ast.parse` at once
+# (CPython's issue 106905). moto's routes are parsed at the first call of a service, in the thread
+# of that call, and the alarms parse their metric math in another.
+
+
+TURN = threading.RLock()
+_PARSE = ast.parse
+
+
+@functools.wraps(_PARSE)
+def _parse_in_turn(*values: Any, **named: Any) -> Any:
+    with TURN:
+        return _PARSE(*values, **named)
+
+
+def parse_in_turns() -> None:
+    """From now on, in the whole process."""
+    vars(ast)["parse"] = _parse_in_turn

@@ -1,4 +1,4 @@
-"""ECS's operations on services and task sets, answered from the engine.
+"""ECS's API, answered from the scheduler: tasks, service deployments, services and task sets.
 
 The seam: ``moto.ecs.urls.url_paths`` names the class that answers; it is read when the server gets
 its first request for ECS.
@@ -6,20 +6,319 @@ its first request for ECS.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Sequence
+from datetime import UTC, datetime, timedelta
+from typing import Any, ClassVar
 
 from moto.core.responses import ActionResult
-from moto.ecs import urls
 from moto.ecs.exceptions import ECSException
+from moto.ecs.responses import EC2ContainerServiceResponse
 
 from awsstage.core.loud import NotStaged
-from awsstage.ecs.deployments.api import REVISING, DeploymentResponses
-from awsstage.ecs.task_api import refuse
+from awsstage.core.times import aware
+from awsstage.ecs import capacity
+from awsstage.ecs.deployment_configuration import ROLLING, read, strategy
+from awsstage.ecs.deployments import routes
+from awsstage.ecs.deployments.models import ServiceDeployment, shown
+from awsstage.ecs.deployments.revisions import Revision, revised
+from awsstage.ecs.scheduler import Scheduler
+from awsstage.ecs.services import Service
 from awsstage.ecs.task_sets import PRIMARY
+from awsstage.ecs.tasks import protection
+from awsstage.ecs.tasks.record import RUNNING, USER, TaskRecord
 
-if TYPE_CHECKING:
-    from awsstage.ecs.engine import EcsEngine
-    from awsstage.ecs.services import Service
+# ECS's operations on tasks and their protection, answered from the scheduler.
+
+
+MOST_TAGS = 50
+"""Of one resource (API reference, TagResource)."""
+
+
+def refuse(code: str, message: str) -> ECSException:
+    """An error of ECS's."""
+    return ECSException(code, message)
+
+
+class TaskResponses(EC2ContainerServiceResponse):
+    """moto's, with what it lacks. Errors carry ECS's own codes."""
+
+    scheduler: ClassVar[Scheduler]
+
+    def list_tasks(self) -> ActionResult:
+        """ListTasks: by default those that should run."""
+        cluster = self._cluster()
+        self.ecs_backend._get_cluster(cluster)
+        wanted = self._get_param("desiredStatus") or RUNNING
+        started_by = self._get_param("startedBy")
+        family = self._get_param("family")
+        name = self._get_param("serviceName")
+        services = [self.scheduler.service(cluster, name)] if name else self._services(cluster)
+        arns = [
+            task.arn
+            for service in services
+            for task in service.tasks()
+            if task.desired_status == wanted
+            and started_by in (None, task.task_set)
+            and family in (None, task.task_definition["family"])
+        ]
+        return ActionResult({"taskArns": arns})
+
+    def describe_tasks(self) -> ActionResult:
+        """DescribeTasks."""
+        cluster = self._cluster()
+        self.ecs_backend._get_cluster(cluster)
+        include = self._get_param("include") or []
+        found, failures = [], []
+        for name in self._get_param("tasks", []):
+            task = self.scheduler.find_task(cluster, name)
+            if task is None:
+                failures.append({"arn": name, "reason": "MISSING"})
+            else:
+                tags = {"tags": task.listed_tags()} if "TAGS" in include else {}
+                found.append({**task.describe(), **tags})
+        return ActionResult({"tasks": found, "failures": failures})
+
+    def stop_task(self) -> ActionResult:
+        """StopTask: protection does not hold against it."""
+        name = self._get_param("task")
+        task = self.scheduler.find_task(self._cluster(), name)
+        if task is None:
+            raise refuse("InvalidParameterException", f"The referenced task was not found: {name}")
+        task.end(self._get_param("reason") or "Task stopped by user", USER)
+        return ActionResult({"task": task.describe()})
+
+    def tag_resource(self) -> ActionResult:
+        """TagResource: of a task ours; of anything else moto's."""
+        task = self._tagged()
+        if task is None:
+            return super().tag_resource()
+        given = {tag["key"]: tag.get("value", "") for tag in self._get_param("tags") or []}
+        if len(task.tags | given) > MOST_TAGS:
+            raise refuse("InvalidParameterException", f"A task has at most {MOST_TAGS} tags.")
+        task.tags |= given
+        return ActionResult({})
+
+    def untag_resource(self) -> ActionResult:
+        """UntagResource; a key that is not there is no error."""
+        task = self._tagged()
+        if task is None:
+            return super().untag_resource()
+        for key in self._get_param("tagKeys") or []:
+            task.tags.pop(key, None)
+        return ActionResult({})
+
+    def _tagged(self) -> TaskRecord | None:
+        """The task that is named; ``None``: it is no task."""
+        kind, _, path = str(self._get_param("resourceArn")).split(":", 5)[-1].partition("/")
+        if kind != "task":
+            return None
+        task = self.scheduler.find_task(path.partition("/")[0], self._get_param("resourceArn"))
+        if task is None:
+            raise refuse("InvalidParameterException", "The specified task is not active.")
+        if not task.wanted:
+            said = "The specified task is stopped. Specify a running task and try again."
+            raise refuse("InvalidParameterException", said)
+        return task
+
+    def run_task(self) -> ActionResult:
+        """RunTask is nobody's need here."""
+        raise NotStaged("tasks outside of a service")
+
+    def start_task(self) -> ActionResult:
+        """StartTask neither."""
+        raise NotStaged("tasks outside of a service")
+
+    def update_task_protection(self) -> ActionResult:
+        """UpdateTaskProtection."""
+        names = self._get_param("tasks") or []
+        protection.check_names(names, protection.MOST_TASKS)
+        return ActionResult(
+            protection.update(
+                self.scheduler.world,
+                names,
+                bool(self._get_bool_param("protectionEnabled")),
+                self._get_int_param("expiresInMinutes"),
+                self._find(),
+                self.scheduler.budget,
+            )
+        )
+
+    def get_task_protection(self) -> ActionResult:
+        """GetTaskProtection; without ``tasks``, of all tasks of the cluster."""
+        names: Sequence[str] = self._get_param("tasks") or [
+            task.arn
+            for service in self._services(self._cluster())
+            for task in service.tasks()
+            if task.wanted
+        ]
+        if self._get_param("tasks"):
+            protection.check_names(names, protection.MOST_ASKED)
+        return ActionResult(protection.get(self.scheduler.world, names, self._find()))
+
+    def _find(self) -> protection.Find:
+        cluster = self._cluster()
+        self.ecs_backend._get_cluster(cluster)
+
+        def find(name: str) -> TaskRecord | None:
+            return self.scheduler.find_task(cluster, name)
+
+        return find
+
+    def _cluster(self) -> str:
+        return str(self._get_param("cluster", "default"))
+
+    def _services(self, cluster: str) -> list[Service]:
+        return [s for s in self.scheduler.services() if s.cluster == cluster.rpartition("/")[2]]
+
+
+# ECS's operations on service deployments and service revisions.
+
+
+REVISING = (
+    "capacityProviderStrategy",
+    "deploymentController",
+    "forceNewDeployment",
+    "loadBalancers",
+    "networkConfiguration",
+    "platformVersion",
+    "taskDefinition",
+)
+"""What of UpdateService is for deployments that shift traffic."""
+
+MOST_LISTED = 100
+LISTED = 20
+MOST_DESCRIBED = 20
+KEPT = timedelta(days=90)
+"""How long ago a filter of ListServiceDeployments may begin."""
+
+
+class DeploymentResponses(TaskResponses):
+    """Those on tasks, and these."""
+
+    def list_service_deployments(self) -> ActionResult:
+        """ListServiceDeployments: the newest first."""
+        statuses = self._get_param("status") or []
+        between = self._get_param("createdAt") or {}
+        after, before = aware(between.get("after")), aware(between.get("before"))
+        if any(each and each < datetime.now(UTC) - KEPT for each in (after, before)):
+            raise refuse(
+                "InvalidParameterException",
+                "Before and After time filter must be within the last 3 months.",
+            )
+        service = self.scheduler.service(self._cluster(), self._get_param("service"))
+        if service.has_task_sets and not self.scheduler.deployments.uncertain.revises_task_sets:
+            raise refuse("UnsupportedFeatureException", "The service is not deployed by ECS.")
+        found = [
+            deployment.brief()
+            for deployment in self.scheduler.deployments.of(service)
+            if (not statuses or deployment.status in statuses)
+            and (after is None or deployment.created > after)
+            and (before is None or deployment.created < before)
+        ]
+        size = self._get_int_param("maxResults", LISTED)
+        if not 1 <= size <= MOST_LISTED:
+            raise refuse("InvalidParameterException", f"maxResults is 1 to {MOST_LISTED}.")
+        # A token counts from the oldest, so that a new deployment does not move the pages.
+        left = found[-int(self._get_param("nextToken") or 0) :]
+        more = {"nextToken": str(len(left) - size)} if len(left) > size else {}
+        return ActionResult({"serviceDeployments": left[:size], **more})
+
+    def describe_service_deployments(self) -> ActionResult:
+        """DescribeServiceDeployments."""
+        arns = self._named("serviceDeploymentArns")
+        found = {arn: self.scheduler.deployments.get(arn) for arn in arns}
+        return self._found("serviceDeployments", found)
+
+    def stop_service_deployment(self) -> ActionResult:
+        """StopServiceDeployment."""
+        arn = self._get_param("serviceDeploymentArn")
+        self.scheduler.deployments.stop(
+            self._deployment(), self._get_param("stopType") or "ROLLBACK"
+        )
+        return ActionResult({"serviceDeploymentArn": arn})
+
+    def continue_service_deployment(self) -> ActionResult:
+        """ContinueServiceDeployment."""
+        hook, action = self._get_param("hookId"), self._get_param("action") or "CONTINUE"
+        self.scheduler.deployments.proceed(self._deployment(), hook, action)
+        return ActionResult({"serviceDeploymentArn": self._get_param("serviceDeploymentArn")})
+
+    def describe_service_revisions(self) -> ActionResult:
+        """DescribeServiceRevisions."""
+        arns = self._named("serviceRevisionArns")
+        found = {arn: self.scheduler.deployments.revision(arn) for arn in arns}
+        return self._found("serviceRevisions", found)
+
+    def _check_shifting(self, configuration: Any, balancers: Any = ()) -> bool:
+        """Whether deployments with this configuration shift traffic. Raises what CreateService and
+        UpdateService refuse then. ``balancers``: the service's, where none are given."""
+        if strategy(configuration) == ROLLING:
+            return False
+        read(configuration)
+        routes.check(self._get_param("loadBalancers") or balancers)
+        return True
+
+    def _revise(self, service: Service, current: Revision | None) -> None:
+        """Begin a deployment if UpdateService makes another revision of the service, or if it is
+        told to."""
+        record = service.record
+        if name := self._get_param("taskDefinition"):
+            record.task_definition = self.ecs_backend.describe_task_definition(name).arn
+        record.load_balancers = self._get_param("loadBalancers") or record.load_balancers
+        network = self._get_param("networkConfiguration")
+        record.network_configuration = network or record.network_configuration
+        record.platform_version = self._get_param("platformVersion") or record.platform_version
+        if self._get_param("capacityProviderStrategy"):
+            record.launch = self._launch()
+        changed = current is None or revised(record) != current.made_of
+        if changed or self._get_bool_param("forceNewDeployment"):
+            self.scheduler.deployments.begin(service, current)
+
+    def _launch(self) -> dict[str, Any]:
+        return capacity.launch(
+            self.ecs_backend._get_cluster(self._cluster()),
+            self._get_param("capacityProviderStrategy"),
+            self._get_param("launchType"),
+        )
+
+    def _told(self, service: Service) -> dict[str, Any]:
+        """The service, as its operations answer it."""
+        told = service.describe()
+        if configuration := told.get("deploymentConfiguration"):
+            told["deploymentConfiguration"] = shown(
+                configuration, self.scheduler.deployments.uncertain
+            )
+        if not self.scheduler.deployments.uncertain.revises_task_sets:
+            old = [one for one in service.task_sets if one.of_codedeploy]
+            told["taskSets"] += [one.describe(service.desired) for one in old]
+            ids = {one.id for one in old}
+            told["deployments"] = [one for one in told["deployments"] if one["id"] not in ids]
+        return told
+
+    def _changed(self, service: Service) -> dict[str, Any]:
+        """The same, as the operations that change it answer it."""
+        told = self._told(service)
+        if not self.scheduler.deployments.uncertain.names_deployment:
+            told.pop("currentServiceDeployment", None)
+        return told
+
+    def _deployment(self) -> ServiceDeployment:
+        arn = self._get_param("serviceDeploymentArn")
+        if (found := self.scheduler.deployments.get(arn)) is None:
+            raise refuse("ServiceDeploymentNotFoundException", f"There is no {arn}.")
+        return found
+
+    def _named(self, parameter: str) -> list[str]:
+        arns = self._get_param(parameter) or []
+        if not 1 <= len(arns) <= MOST_DESCRIBED:
+            raise refuse("InvalidParameterException", f"Give 1 to {MOST_DESCRIBED} {parameter}.")
+        return list(arns)
+
+    def _found(self, name: str, found: dict[str, Any]) -> ActionResult:
+        described = [each.describe() for each in found.values() if each is not None]
+        missing = [{"arn": arn, "reason": "MISSING"} for arn, one in found.items() if one is None]
+        return ActionResult({name: described, "failures": missing})
+
 
 MOST_TASK_SETS = 5
 _CONTROLLERS = ("CODE_DEPLOY", "ECS")
@@ -44,12 +343,6 @@ def _rebalancing(kept: dict[str, Any]) -> str:
     return "DISABLED" if most == 100 else "ENABLED"
 
 
-def install(engine: EcsEngine) -> None:
-    """Let ``engine`` answer."""
-    Responses.engine = engine
-    urls.url_paths["{0}/$"] = Responses.dispatch  # ty: ignore[invalid-assignment] # as moto does
-
-
 class Responses(DeploymentResponses):
     """Those on deployments and tasks, and these."""
 
@@ -64,11 +357,11 @@ class Responses(DeploymentResponses):
             self._check_shifting(self._get_param("deploymentConfiguration"))
         for registry in self._get_param("serviceRegistries") or []:
             try:
-                self.engine.cloud_map.check(registry.get("registryArn", ""))
+                self.scheduler.cloud_map.check(registry.get("registryArn", ""))
             except LookupError as error:
                 raise refuse("InvalidParameterException", str(error)) from error
         name, launch = self._get_param("serviceName"), self._launch()
-        with self.engine.not_looking():
+        with self.scheduler.not_looking():
             record: Any = self.ecs_backend.create_service(
                 self._cluster(),
                 name,
@@ -89,9 +382,9 @@ class Responses(DeploymentResponses):
             record.kept = {name: self._get_param(name) for name in _KEPT}
             if record.kept["availabilityZoneRebalancing"] is None:
                 record.kept["availabilityZoneRebalancing"] = _rebalancing(record.kept)
-        service = self.engine.service(self._cluster(), name)
+        service = self.scheduler.service(self._cluster(), name)
         if service.shifts_traffic:
-            self.engine.deployments.begin(service, None)
+            self.scheduler.deployments.begin(service, None)
         return ActionResult({"service": self._changed(service)})
 
     def describe_services(self) -> ActionResult:
@@ -99,7 +392,7 @@ class Responses(DeploymentResponses):
         found, failures = [], []
         for name in self._get_param("services", []):
             try:
-                found.append(self._told(self.engine.service(self._cluster(), name)))
+                found.append(self._told(self.scheduler.service(self._cluster(), name)))
             except ECSException:
                 failures.append({"arn": name, "reason": "MISSING"})
         return ActionResult({"services": found, "failures": failures})
@@ -125,7 +418,7 @@ class Responses(DeploymentResponses):
         known = {"cluster", "service", "desiredCount", *_KEPT, *(REVISING if shifts else ())}
         if others := given - known:
             raise NotStaged(f"UpdateService with {', '.join(sorted(others))}")
-        current = self.engine.deployments.current(service) if shifts else None
+        current = self.scheduler.deployments.current(service) if shifts else None
         if moves:
             service.record.deployment_controller = {"type": "ECS"}
             for task_set in service.task_sets:
@@ -160,7 +453,7 @@ class Responses(DeploymentResponses):
         """DeleteService."""
         service = self._service()
         super().delete_service()
-        self.engine.deployments.forget(service)
+        self.scheduler.deployments.forget(service)
         return ActionResult({"service": self._told(service)})
 
     def create_task_set(self) -> ActionResult:
@@ -218,7 +511,7 @@ class Responses(DeploymentResponses):
                 f"{task_set.id} is {task_set.status} and scaled above 0. Scale it to 0, or"
                 " delete it with force.",
             )
-        spared = self.engine.deployments.uncertain.codedeploy_protects
+        spared = self.scheduler.deployments.uncertain.codedeploy_protects
         task_set.drain(even_protected=not spared and task_set is service.task_sets[-1])
         return ActionResult({"taskSet": task_set.describe(service.desired)})
 
@@ -230,7 +523,7 @@ class Responses(DeploymentResponses):
 
     def _service(self) -> Service:
         self.ecs_backend._get_cluster(self._cluster())
-        return self.engine.service(self._cluster(), self._get_param("service"))
+        return self.scheduler.service(self._cluster(), self._get_param("service"))
 
     def _with_task_sets(self) -> Service:
         """Raises ``InvalidParameterException`` for a service of the ECS controller: it answers 400

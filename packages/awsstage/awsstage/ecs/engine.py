@@ -1,104 +1,40 @@
-"""The ECS engine: services have tasks, and tasks are processes."""
+"""The ECS engine: the scheduler behind ECS's API, and the faults that AWS inflicts on tasks."""
 
 from __future__ import annotations
 
 import contextlib
 import os
 import signal
-import threading
-from collections.abc import Iterator
-from pathlib import Path
+import time
+import uuid
+from datetime import datetime, timedelta
+from email.utils import format_datetime
+from typing import Any
 
-from moto.ecs.exceptions import ECSException
+from moto.ecs import urls
 
-from awsstage.cloudmap.registry import CloudMap
-from awsstage.core.world import ACCOUNT, REGION, World
-from awsstage.ecs import api as ecs_api
-from awsstage.ecs import interruptions
-from awsstage.ecs.deployments.book import Deployments
-from awsstage.ecs.instances import Instances
-from awsstage.ecs.services import Service
-from awsstage.ecs.tasks.agent import Agent
-from awsstage.ecs.tasks.processes import Reaper
-from awsstage.ecs.tasks.record import TaskRecord
-
-TURN = 0.05
-"""Real seconds between two looks at every service."""
-LAST_GRACE = 4.0
-"""Real seconds that all tasks have to end when the stage does."""
+from awsstage.core.world import REGION, World
+from awsstage.ecs.api import Responses
+from awsstage.ecs.capacity import SPOT
+from awsstage.ecs.scheduler import Scheduler
+from awsstage.ecs.tasks.record import (
+    FAILED_TO_START,
+    INFRASTRUCTURE_HEALTH,
+    SPOT_INTERRUPTION,
+    TaskRecord,
+    now,
+)
+from awsstage.eventbridge.events import emit
 
 
-class EcsEngine:
-    """Starts, watches, replaces and stops tasks. Clusters and task definitions are moto's.
-
-    ``lacking``: zones and capacity providers (``us-east-1a``, ``FARGATE_SPOT``) where no task
-    starts, because AWS has no capacity there. Put names in and take them out.
-    ``deployments``: those that ECS itself makes.
-    ``stage_variables``: tasks get ``AWSSTAGE_TASK_ADDRESS`` and the like, which AWS does not give.
-    Set it to ``False``, and tasks that start from then on must do with what Fargate offers.
-    """
-
-    def __init__(self, world: World) -> None:
-        self.world = world
-        self.lacking: set[str] = set()
-        self.deployments = Deployments(world)
-        self.stage_variables = True
-        self.agent = Agent(world)
-        self.cloud_map = CloudMap(world)
-        self.reaper = Reaper()
-        self._services: dict[int, Service] = {}
-        self._instances: dict[str, Instances] = {}
-        self._lock = threading.RLock()
-        self._stop = threading.Event()
-        self._thread: threading.Thread | None = None
-        self._started = 0
-        self._said = ""
+class EcsEngine(Scheduler):
+    """Answers ECS's API from the scheduler, and injects faults."""
 
     def install(self) -> None:
         """Answer ECS's operations from here; before the server starts."""
         (self.world.directory / "tasks").mkdir(exist_ok=True)
-        ecs_api.install(self)
-
-    def start(self) -> None:
-        """Begin to look after the services."""
-        self.agent.start()
-        self._thread = threading.Thread(target=self._run, name="ecs", daemon=True)
-        self._thread.start()
-
-    def stop(self) -> None:
-        """End every task (SIGTERM, then SIGKILL) without draining, and return when all have."""
-        self._stop.set()
-        if self._thread is not None:
-            self._thread.join()
-        self.world.stopping.set()
-        self.deployments.join()
-        lives = [life for service in self.services() for life in service.lives()]
-        for life in lives:
-            life.task.end("The stage ends", "TerminationNotice")
-        for life in lives:
-            life.join(LAST_GRACE)
-        self.reaper.close()
-        self.agent.stop()
-
-    def resolve(self, name: str) -> list[str]:
-        """Resolve ``<service>.<namespace>`` of Cloud Map as a task would: at most eight addresses
-        in random order, and none if the name has no record."""
-        return self.cloud_map.resolve(name)
-
-    def instances_path(self, service: str) -> Path:
-        """The file that tells the service's tasks of each other (see :class:`Instances`)."""
-        return self._instances_of(service).path
-
-    def tasks(self) -> list[TaskRecord]:
-        """All tasks of all services, the stopped ones as long as they are remembered."""
-        return [task for service in self.services() for task in service.tasks()]
-
-    def task_at(self, address: str) -> str:
-        """ARN of the task that runs at this address. Raises ``LookupError``."""
-        for task in self.tasks():
-            if task.address == address and task.pid is not None:
-                return task.arn
-        raise LookupError(f"no task runs at {address}")
+        Responses.scheduler = self
+        urls.url_paths["{0}/$"] = Responses.dispatch  # ty: ignore[invalid-assignment] # as moto does
 
     def kill(self, task_arn: str, how: signal.Signals = signal.SIGKILL) -> None:
         """Send a signal to the task's process, as a crash would. Raises ``LookupError``."""
@@ -110,16 +46,16 @@ class EcsEngine:
     def interrupt(self, task_arn: str) -> None:
         """AWS takes the Spot capacity of a task back. Raises ``LookupError``, and ``ValueError``
         for a task that is not on Fargate Spot."""
-        interruptions.interrupt(self.world, self._running(task_arn))
+        interrupt(self.world, self._running(task_arn))
 
     def retire(self, task_arn: str, notice: float) -> None:
         """AWS Health tells that a task is retired, and after ``notice`` AWS's seconds ECS replaces
         it. Raises ``LookupError``."""
-        interruptions.retire(self.world, self._running(task_arn), notice)
+        retire(self.world, self._running(task_arn), notice)
 
     def impair(self, task_arn: str) -> None:
         """ECS stops a task for the health of its infrastructure. Raises ``LookupError``."""
-        interruptions.impair(self.world, self._running(task_arn))
+        impair(self.world, self._running(task_arn))
 
     def lose_zone(self, zone: str) -> None:
         """All tasks of the zone (``us-east-1a``) end at once, without a signal that they could
@@ -128,61 +64,12 @@ class EcsEngine:
         lost = [task for task in self.tasks() if task.wanted and task.place.zone == zone]
         self.world.events.say("fault", f"{zone} is lost, with {len(lost)} tasks", zone=zone)
         for task in lost:
-            interruptions.lose(task)
+            lose(task)
 
     def restore_zone(self, zone: str) -> None:
         """The zone takes tasks again."""
         self.lacking.discard(zone)
         self.world.events.say("fault", f"{zone} is back", zone=zone)
-
-    def next(self) -> int:
-        """The number of the next task ever started, from 0."""
-        with self._lock:
-            self._started += 1
-            return self._started - 1
-
-    @contextlib.contextmanager
-    def not_looking(self) -> Iterator[None]:
-        """A service that is made inside is not taken up before the end."""
-        with self._lock:
-            yield
-
-    def services(self) -> list[Service]:
-        """The services that moto knows and this engine moves; new ones are taken up here."""
-        from moto.ecs.models import ecs_backends
-
-        with self._lock:
-            for record in list(ecs_backends[ACCOUNT][REGION].services.values()):
-                if id(record) not in self._services and record.status == "ACTIVE":
-                    instances = self._instances_of(record.name)
-                    service = Service(self.world, record, instances, self)
-                    self._services[id(record)] = service
-            return list(self._services.values())
-
-    def service(self, cluster: str, name: str) -> Service:
-        """By name or ARN. Raises ``ServiceNotFoundException``."""
-        for service in self.services():
-            named = service.name == name.rpartition("/")[2]
-            if named and service.cluster == cluster.rpartition("/")[2]:
-                return service
-        raise ECSException("ServiceNotFoundException", "Service not found.")
-
-    def find_task(self, cluster: str, name: str) -> TaskRecord | None:
-        """By id or ARN."""
-        for service in self.services():
-            if service.cluster == cluster.rpartition("/")[2]:
-                for task in service.tasks():
-                    if task.id == name.rpartition("/")[2]:
-                        return task
-        return None
-
-    def budget(self, task: TaskRecord) -> tuple[int, int]:
-        """(protected tasks, desired count) of the task's service."""
-        for service in self.services():
-            tasks = service.tasks()
-            if task in tasks:
-                return sum(1 for t in tasks if t.wanted and t.protected), service.desired
-        return 0, 0
 
     def _running(self, task_arn: str) -> TaskRecord:
         for task in self.tasks():
@@ -190,32 +77,87 @@ class EcsEngine:
                 return task
         raise LookupError(f"{task_arn} does not run")
 
-    def _instances_of(self, service: str) -> Instances:
-        with self._lock:
-            if service not in self._instances:
-                name = f"instances-{service}.json" if self._instances else "instances.json"
-                self._instances[service] = Instances(self.world.directory / name)
-            return self._instances[service]
 
-    def _run(self) -> None:
-        while not self._stop.wait(TURN):
-            for service in self._look():
-                try:
-                    service.reconcile()
-                except Exception as error:  # noqa: BLE001 # one broken look must not end them all
-                    if not self._stop.is_set() and not self.world.stopping.is_set():
-                        self._broke(f"service {service.name}", error)
+# AWS takes tasks away for reasons of its own. Protection holds against none of this: it is for
+# scale-in and deployments.
+#
+# https://docs.aws.amazon.com/AmazonECS/latest/developerguide/fargate-capacity-providers.html
+# https://docs.aws.amazon.com/AmazonECS/latest/developerguide/task-maintenance.html
 
-    def _look(self) -> list[Service]:
-        try:
-            self.cloud_map.publish()  # of namespaces and instances that came by the API
-            return self.services()
-        except Exception as error:  # noqa: BLE001 # as above: said, and tried again at the next look
-            self._broke("services", error)
-            return []
 
-    def _broke(self, what: str, error: Exception) -> None:
-        said = f"ECS, {what}: {type(error).__name__}: {error}"
-        if said != self._said:  # not twenty times a second
-            self._said = said
-            self.world.events.say("error", said)
+INTERRUPTED = "Your Spot Task was interrupted."
+MAINTENANCE = "ECS is performing maintenance on the underlying infrastructure hosting the task"
+_RETIREMENT = "AWS_ECS_TASK_PATCHING_RETIREMENT"
+
+
+def interrupt(world: World, task: TaskRecord) -> None:
+    """AWS needs the capacity back: the task has two minutes at most. Raises ``ValueError`` for one
+    that is not on Fargate Spot, which AWS never interrupts."""
+    if task.provider != SPOT:
+        raise ValueError(
+            f"{task.arn} runs on {task.provider or 'the launch type FARGATE'}, and AWS interrupts"
+            f" {SPOT} alone: give the service a capacity provider strategy with it"
+        )
+    said = f"AWS takes the Spot capacity of task {task.number} ({task.address}) back"
+    world.events.say("fault", said, task=task.arn)
+    task.end(INTERRUPTED, SPOT_INTERRUPTION)
+
+
+def retire(world: World, task: TaskRecord, notice: float) -> None:
+    """AWS Health tells now that the task's platform is retired; ``notice`` AWS's seconds later ECS
+    replaces the task, and its successor runs before it ends."""
+    said = f"AWS retires task {task.number} ({task.address}) in {notice:.0f} s"
+    world.events.say("fault", said, task=task.arn)
+    task.leave(time.monotonic() + world.real(notice), MAINTENANCE, even_protected=True)
+    cluster = task.cluster_arn.rpartition("/")[2]
+    begins = now() + timedelta(seconds=notice)
+    emit(
+        world,
+        "aws.health",
+        "AWS Health Event",
+        _told(task, begins),
+        [f"{cluster}|{task.service}"],
+    )
+
+
+def impair(world: World, task: TaskRecord) -> None:
+    """ECS stops the task, because what it runs on is unhealthy."""
+    said = f"the infrastructure of task {task.number} ({task.address}) is impaired"
+    world.events.say("fault", said, task=task.arn)
+    task.end("The infrastructure of the task is impaired", INFRASTRUCTURE_HEALTH)
+
+
+def lose(task: TaskRecord) -> None:
+    """What it ran on is gone. AWS does not say how ECS describes that: here as a container that was
+    killed."""
+    pid = task.pid
+    if pid is None:
+        task.end("The infrastructure of the task is gone", FAILED_TO_START)
+    else:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+
+
+def _told(task: TaskRecord, begins: datetime) -> dict[str, Any]:
+    """In the words of the guide's sample, its long description shortened."""
+    said = f"Tasks of the service {task.service} will be replaced from {_http(begins)} on."
+    name = f"{_RETIREMENT}_{uuid.uuid4().hex}"
+    return {
+        "eventArn": f"arn:aws:health:{REGION}::event/ECS/{_RETIREMENT}/{name}",
+        "service": "ECS",
+        "eventScopeCode": "ACCOUNT_SPECIFIC",
+        "communicationId": uuid.uuid4().hex,
+        "lastUpdatedTime": _http(now()),
+        "eventRegion": REGION,
+        "eventTypeCode": _RETIREMENT,
+        "eventTypeCategory": "scheduledChange",
+        "startTime": _http(begins),
+        "endTime": _http(begins + timedelta(days=2)),
+        "eventDescription": [{"language": "en_US", "latestDescription": said}],
+        "affectedEntities": [{"entityValue": task.arn}],
+    }
+
+
+def _http(time: datetime) -> str:
+    """``Wed, 16 Aug 2023 23:18:51 GMT``."""
+    return format_datetime(time, usegmt=True)

@@ -6,7 +6,8 @@ from __future__ import annotations
 import threading
 import time
 import uuid
-from collections.abc import Iterator, Mapping
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Protocol
 
 from moto.ecs.exceptions import ECSException
@@ -14,11 +15,9 @@ from moto.ecs.exceptions import ECSException
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.ecs import placement
 from awsstage.ecs.capacity import next_provider
-from awsstage.ecs.deployments.configuration import ROLLING, strategy
+from awsstage.ecs.deployment_configuration import ROLLING, strategy
 from awsstage.ecs.instances import Instances
-from awsstage.ecs.rebalancing import REASON, Rebalancing
 from awsstage.ecs.service_events import ServiceEvents
-from awsstage.ecs.shapes import describe
 from awsstage.ecs.task_sets import ACTIVE, PRIMARY, STEADY, TaskSet, new_id
 from awsstage.ecs.tasks import discovery, notices
 from awsstage.ecs.tasks.environment import Host
@@ -236,7 +235,7 @@ class Service:
 
     def describe(self) -> dict[str, Any]:
         """The service as DescribeServices answers it."""
-        return describe(self, self.events.all())
+        return _describe(self, self.events.all())
 
     def stopped(self, task_set: TaskSet, tasks: list[TaskRecord]) -> None:
         """Tell that the scheduler ends these."""
@@ -351,3 +350,153 @@ def _check_containers(definition: Mapping[str, Any], balancers: list[Mapping[str
 def _is_about_to_deactivate(task: TaskRecord) -> bool:
     """ECS tells nobody of this moment, but of an interrupted Spot task."""
     return task.last_status == RUNNING and not task.wanted and task.stop_code != SPOT_INTERRUPTION
+
+
+# How DescribeServices tells a service.
+
+
+def _describe(service: Service, events: list[dict[str, Any]]) -> dict[str, Any]:
+    """``events``: the newest first."""
+    record = service.record
+    sets = [task_set.describe(service.desired) for task_set in service.task_sets]
+    return {
+        "serviceArn": record.arn,
+        "serviceName": service.name,
+        "clusterArn": record.cluster_arn,
+        "loadBalancers": record.load_balancers,
+        "serviceRegistries": record.service_registries,
+        "status": record.status
+        if not service.task_sets or record.status == "ACTIVE"
+        else "DRAINING",
+        "desiredCount": service.desired,
+        "runningCount": sum(s["runningCount"] for s in sets),
+        "pendingCount": sum(s["pendingCount"] for s in sets),
+        "taskDefinition": record.task_definition,
+        "deploymentController": record.deployment_controller,
+        **({"deployments": []} if service.has_task_sets else _deployments(service, sets)),
+        "taskSets": sets if service.has_task_sets else [],
+        "events": events,
+        **{name: value for name, value in record.kept.items() if value is not None},
+        "networkConfiguration": record.network_configuration,
+        "propagateTags": record.propagate_tags,
+        "schedulingStrategy": record.scheduling_strategy,
+        "tags": record.tags,
+        **service.launch(),
+    }
+
+
+def _deployments(service: Service, sets: list[dict[str, Any]]) -> dict[str, Any]:
+    """What ECS's own controller shows: the newest revision first."""
+    current = service.deployment
+    busy = current is not None and current.active
+    shown = sorted(sets, key=lambda each: each["status"] != PRIMARY)
+    return {
+        "deployments": [_deployment(each, busy) for each in shown],
+        "currentServiceRevisions": [
+            {
+                "arn": task_set.revision_arn,
+                "requestedTaskCount": task_set.desired(service.desired),
+                "runningTaskCount": task_set.running(),
+                "pendingTaskCount": task_set.pending(),
+            }
+            for task_set in service.task_sets
+        ],
+        **({"currentServiceDeployment": current.arn} if current else {}),
+    }
+
+
+def _deployment(task_set: dict[str, Any], busy: bool) -> dict[str, Any]:
+    steady = task_set["stabilityStatus"] == STEADY and not busy
+    same = (
+        "id",
+        "taskDefinition",
+        "pendingCount",
+        "runningCount",
+        "createdAt",
+        "updatedAt",
+        "launchType",
+        "capacityProviderStrategy",
+        "platformVersion",
+        "platformFamily",
+        "networkConfiguration",
+    )
+    return {
+        **{key: task_set[key] for key in same if key in task_set},
+        "status": PRIMARY if task_set["status"] == PRIMARY else ACTIVE,
+        "desiredCount": task_set["computedDesiredCount"],
+        "rolloutState": "COMPLETED" if steady else "IN_PROGRESS",
+    }
+
+
+# Availability Zone rebalancing: a task starts in an empty zone, then one ends in a full one.
+#
+# https://docs.aws.amazon.com/AmazonECS/latest/developerguide/service-rebalancing.html
+
+
+REASON = "Availability-zone rebalancing initiated by"
+_PROTECTED = "TASKSET_SCALE_IN_FAILURE_BY_TASK_PROTECTION"
+
+
+def crowd(places: Sequence[Place], tasks: Sequence[TaskRecord]) -> list[TaskRecord]:
+    """The tasks of the fullest zones, if another zone has at least two fewer; else none. Each
+    capacity provider's tasks are counted by themselves, because each is spread by itself."""
+    for provider in sorted({task.provider for task in tasks}):
+        alike = [task for task in tasks if task.provider == provider]
+        zones = _count(places, alike)
+        most = max(zones.values())
+        if most - min(zones.values()) > 1:
+            return [task for task in alike if zones.get(task.place.zone) == most]
+    return []
+
+
+class Rebalancing:
+    """That of one service. ``busy``: a task is being moved."""
+
+    def __init__(self, service: str, events: ServiceEvents) -> None:
+        self.busy = False
+        self._moved: TaskRecord | None = None
+        self._service = service
+        self._events = events
+
+    def look(self, task_set: TaskSet, places: Sequence[Place]) -> None:
+        """At a service that is steady: let one task leave where there are too many of them. ECS
+        replaces it like any that leaves, and the successor starts where there are fewest.
+        ``places``: those that take tasks."""
+        tasks = task_set.present()
+        if self._moved in tasks:  # it was protected meanwhile, and another one went
+            self._moved.stay()
+        self._moved = None
+        crowded = crowd(places, tasks)
+        free = [task for task in crowded if not task.protected]
+        name = f"(service {self._service})"
+        blocked = (
+            f"{name} was unable to AZ Rebalance because {task_set.id} was unable"
+            f" to scale in due to (reason {len(crowded)} tasks under protection)"
+        )
+        self._events.stands("rebalancing", blocked if crowded and not free else "", _PROTECTED)
+        if free and not self.busy:
+            spread = _spread(places, tasks)
+            told = f"is not AZ balanced with {spread}. AZ Rebalancing in progress."
+            self._events.tell(f"{name} {told}", "SERVICE_REBALANCING_STARTED")
+        if self.busy and not crowded:
+            spread = _spread(places, tasks)
+            self._events.tell(
+                f"{name} is AZ balanced with {spread}.", "SERVICE_REBALANCING_COMPLETED"
+            )
+        if self.busy and crowded and not free:
+            self._events.tell(f"{name} stopped AZ Rebalancing.", "SERVICE_REBALANCING_STOPPED")
+        self.busy = bool(free)
+        for task in placement.first_to_end(free, tasks, 1):
+            reason = f"{REASON} (deployment {task_set.id})"
+            task.leave(time.monotonic(), reason, even_protected=False)
+            self._moved = task
+
+
+def _count(places: Sequence[Place], tasks: Sequence[TaskRecord]) -> dict[str, int]:
+    taken = Counter(task.place.zone for task in tasks)
+    return {place.zone: taken[place.zone] for place in places}
+
+
+def _spread(places: Sequence[Place], tasks: Sequence[TaskRecord]) -> str:
+    zones = _count(places, tasks)
+    return ", ".join(f"{count} tasks in {zone}" for zone, count in zones.items())

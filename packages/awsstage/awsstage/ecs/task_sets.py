@@ -24,7 +24,7 @@ from awsstage.ecs.tasks.record import (
     TaskRecord,
     now,
 )
-from awsstage.elb.balancer.health import REAL_START
+from awsstage.elb.balancer.groups import REAL_START
 
 PRIMARY = "PRIMARY"
 ACTIVE = "ACTIVE"

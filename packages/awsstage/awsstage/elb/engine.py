@@ -9,17 +9,19 @@ from __future__ import annotations
 
 import threading
 import time
+from collections import deque
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, replace
 from typing import Any
 
 from awsstage.core.loud import NotStaged
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.core.wrapping import wrap
+from awsstage.elb.balancer.groups import DRAINING, GONE
+from awsstage.elb.balancer.state import Desired, Listener, Rule
 from awsstage.elb.balancer_process import BalancerProcess
 from awsstage.elb.balancer_state import Reader
-from awsstage.elb.delays import Delays
 from awsstage.elb.metrics import put_balancer_metrics
-from awsstage.elb.target_health import TargetHealth
-from awsstage.elb.traffic import Traffic
 
 _EVERY = 0.025
 
@@ -217,3 +219,172 @@ def _busy(address: str, port: int, error: str) -> str:
         f"the load balancer cannot listen on {address}:{port}: {error}."
         f" Find who does with `ss -ltnp 'sport = :{port}'` and end it, or choose another port."
     )
+
+
+# A real listener follows a change of its rules some time after the API shows it. AWS documents no
+# bound.
+
+
+class Delays:
+    """``seconds``: port of a listener → AWS's seconds by which it lags; others follow at once."""
+
+    def __init__(self) -> None:
+        self.seconds: dict[int, float] = {}
+        self._seen: dict[str, deque[tuple[float, tuple[Rule, ...]]]] = {}
+
+    def in_force(self, desired: Desired, now: float, speed: float) -> Desired:
+        """``desired`` with the rules that each listener follows by ``now``, in real seconds."""
+        groups = {group.arn for group in desired.groups}
+        listeners = (self._lagging(one, groups, now, speed) for one in desired.listeners)
+        return replace(desired, listeners=tuple(listeners))
+
+    def _lagging(self, listener: Listener, groups: set[str], now: float, speed: float) -> Listener:
+        seen = self._seen.setdefault(listener.arn, deque())
+        if not seen or seen[-1][1] != listener.rules:
+            seen.append((now, listener.rules))
+        while len(seen) > 1 and seen[1][0] + self.seconds.get(listener.port, 0) / speed <= now:
+            seen.popleft()
+        rules = seen[0][1]
+        deleted = {share.group for rule in rules for share in rule.action.shares} - groups
+        return listener if deleted else replace(listener, rules=rules)
+
+
+# The load balancer's part of the story: where the traffic goes, and which targets are well.
+
+
+class Traffic:
+    """Speaks when something is in force, not when it was asked for."""
+
+    def __init__(self, world: World) -> None:
+        self._world = world
+        self._shown: dict[str, dict[str, int]] = {}
+        self._names: dict[str, str] = {}
+
+    def applied(self, desired: Desired, refused: Collection[str]) -> None:
+        """Say each listener's weights where they are others than before."""
+        self._names = {group.arn: group.name for group in desired.groups}
+        for listener in desired.listeners:
+            shares = self._percent(listener)
+            if listener.arn not in refused and shares != self._shown.get(listener.arn):
+                self._shown[listener.arn] = shares
+                said = ", ".join(f"{name} {share} %" for name, share in shares.items())
+                text = f"port {listener.port}: {said or 'no target group'}"
+                self._world.events.say("traffic", text, port=listener.port, **shares)
+
+    def health(self, message: Mapping[str, Any]) -> None:
+        """Say a target's new health."""
+        group = self._names.get(message["group"], message["group"])
+        where = f"{group} {message['id']}:{message['port']}"
+        why = f" ({message['description']})" if message["description"] else ""
+        self._world.events.say(
+            "target",
+            f"{where} is {message['state']}{why}",
+            group=group,
+            target=message["id"],
+            state=message["state"],
+            reason=message["reason"],
+        )
+
+    def _percent(self, listener: Listener) -> dict[str, int]:
+        """Colour or group name → per cent, of the default rule."""
+        shares = listener.rules[-1].action.shares
+        total = sum(share.weight for share in shares)
+        names = [self._names.get(share.group, share.group) for share in shares]
+        labels = [_colour(name) for name in names]
+        if len(set(labels)) < len(labels):
+            labels = names
+        return {
+            label: round(100 * share.weight / total) if total else 0
+            for label, share in zip(labels, shares, strict=True)
+        }
+
+
+def _colour(name: str) -> str:
+    return next((colour for colour in ("blue", "green") if colour in name.lower()), name)
+
+
+# What DescribeTargetHealth says, from what the balancer process reports.
+#
+# Registration counts: an address that is registered again after it was taken out starts over, and
+# late reports about its earlier life are not believed.
+
+
+REGISTERING = (
+    "initial",
+    "Elb.RegistrationInProgress",
+    "Target registration is in progress",
+)
+LOST = ("unhealthy", "Elb.InternalError", "Health checks failed due to an internal error")
+
+
+@dataclass(slots=True)
+class _Record:
+    port: int
+    number: int
+    registered: bool = True
+    sent: bool = False
+    health: tuple[str, str, str] = REGISTERING
+
+
+class TargetHealth:
+    """``lock`` is held while the desired state is read and marked as sent, so that a target that
+    is deregistered meanwhile is known to be either in it or not."""
+
+    def __init__(self) -> None:
+        self.lock = threading.RLock()
+        self._records: dict[tuple[str, str], _Record] = {}
+
+    def register(self, group: str, target: str, port: int) -> None:
+        """A target that was not registered is now."""
+        with self.lock:
+            before = self._records.get((group, target))
+            self._records[group, target] = _Record(port, before.number + 1 if before else 1)
+
+    def deregister(self, group: str, target: str, used: bool) -> None:
+        """It drains, unless the balancer never heard of it or no listener uses the group."""
+        with self.lock:
+            if (record := self._records.get((group, target))) is not None:
+                record.registered = False
+                record.health = DRAINING if record.sent and used else GONE
+
+    def number(self, group: str, target: str) -> int:
+        """Which registration of the target is the present one."""
+        record = self._records.get((group, target))
+        return record.number if record else 0
+
+    def mark_sent(self) -> None:
+        """The balancer is being told of all that are registered now."""
+        for record in self._records.values():
+            record.sent = record.sent or record.registered
+
+    def report(self, message: Mapping[str, Any]) -> bool:
+        """Take a ``health`` message; ``False`` when it is about an earlier life."""
+        with self.lock:
+            record = self._records.get((message["group"], message["id"]))
+            health = (message["state"], message["reason"], message["description"])
+            if record is None or record.number != message["registration"]:
+                return False
+            if not record.registered and (record.health == GONE or health not in (DRAINING, GONE)):
+                return False
+            record.health = health
+            return True
+
+    def lose(self) -> None:
+        """The balancer is no more."""
+        with self.lock:
+            for record in self._records.values():
+                record.health = LOST if record.registered else GONE
+
+    def of(self, group: str, target: str) -> tuple[str, str, str]:
+        """State, reason and description; ``GONE`` for an address that is not there."""
+        record = self._records.get((group, target))
+        return record.health if record else GONE
+
+    def draining(self, group: str) -> list[tuple[str, int]]:
+        """Addresses and ports that were taken out and still drain: AWS lists them too."""
+        with self.lock:
+            return [
+                (target, record.port)
+                for (of, target), record in self._records.items()
+                if of == group and not record.registered and record.health == DRAINING
+            ]

@@ -15,16 +15,14 @@ import threading
 import time
 import uuid
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from awsstage.cloudwatch.embedded_metrics import extract_metrics
 from awsstage.core.calls import Calls
 from awsstage.core.patching import replace
-from awsstage.core.world import World
+from awsstage.core.world import ACCOUNT, World
 from awsstage.core.wrapping import wrap
-from awsstage.lambdas import account as lambda_account
-from awsstage.lambdas import trust
 from awsstage.lambdas.code import Unpacked
 from awsstage.lambdas.environment import (
     Answer,
@@ -50,7 +48,7 @@ class LambdaEngine:
     """Runs functions for real. ``calls`` learns which access key id is whose.
 
     ``names_source``: whether a role with a source condition serves a function in a VPC
-    (:mod:`awsstage.lambdas.trust`).
+    (:mod:`awsstage.lambdas.engine`).
     """
 
     def __init__(self, world: World, calls: Calls) -> None:
@@ -95,11 +93,11 @@ class LambdaEngine:
         names = "self function_name message subject qualifier"
         replace(LambdaBackend, "send_sns_message", send_sns_message, names)
         wrap(LambdaBackend, "create_function", "self spec", self._create_function)
-        lambda_account.install()
+        install_account_settings()
 
     def _create_function(self, original: Any, _: Any, spec: dict[str, Any]) -> Any:
         if not self.names_source:
-            trust.check(spec)
+            check_trust(spec)
         return original(spec)
 
     def start(self) -> None:
@@ -327,3 +325,64 @@ def _report(
     logs.put_log_events(environment.group, environment.stream, events)
     extract_metrics(lines)
     return "\n".join(lines)
+
+
+# Lambda's GetAccountSettings, which moto lacks: how much of the account's concurrency is reserved.
+#
+# The seam: `moto.awslambda.urls.url_paths`; it is read when the server gets its first request for
+# Lambda.
+
+
+CONCURRENCY_LIMIT = 1_000
+"""Concurrent executions of an account that asked for no more (AWS Lambda Developer Guide, "Lambda
+quotas")."""
+_CODE_SIZES = {"TotalCodeSize": 75 << 30, "CodeSizeUnzipped": 250 << 20, "CodeSizeZipped": 50 << 20}
+
+
+def install_account_settings() -> None:
+    """Let moto answer it."""
+    from moto.awslambda import urls
+    from moto.awslambda.responses import LambdaResponse
+
+    class Responses(LambdaResponse):
+        def get_account_settings(self) -> str:
+            """GetAccountSettings."""
+            return json.dumps(_settings(list(self.backend.list_functions())))
+
+    path = "{0}/2016-08-19/account-settings/?$"
+    urls.url_paths[path] = Responses.dispatch  # ty: ignore[invalid-assignment] # as moto does
+
+
+def _settings(functions: list[Any]) -> dict[str, Any]:
+    reserved = sum(int(each.reserved_concurrency or 0) for each in functions)
+    left = {
+        "ConcurrentExecutions": CONCURRENCY_LIMIT,
+        "UnreservedConcurrentExecutions": CONCURRENCY_LIMIT - reserved,
+    }
+    size = sum(int(each.code_size) for each in functions)
+    return {
+        "AccountLimit": {**_CODE_SIZES, **left},
+        "AccountUsage": {"TotalCodeSize": size, "FunctionCount": len(functions)},
+    }
+
+
+# Lambda assumes a function's role to put the function into a VPC, and names no source then.
+#
+# AWS does not document this. It was seen with `aws:SourceArn`, for the first function of a VPC
+# (aws/aws-parallelcluster, pull 6926). The stage assumes the worse case: any source condition, and
+# every function in a VPC.
+
+
+def check_trust(function: Mapping[str, Any]) -> None:
+    """Raise ``InvalidParameterValueException`` if this request of CreateFunction would fail."""
+    from moto.awslambda.exceptions import InvalidParameterValueException
+    from moto.iam.models import iam_backends
+
+    if not (function.get("VpcConfig") or {}).get("SubnetIds"):
+        return
+    for role in list(iam_backends[ACCOUNT]["aws"].roles.values()):
+        if role.arn == function["Role"] and "aws:Source" in str(role.assume_role_policy_document):
+            raise InvalidParameterValueException(
+                "The function's execution role doesn't have permission to perform this operation."
+                f" The trust policy of {role.name} has a source condition; remove it"
+            )

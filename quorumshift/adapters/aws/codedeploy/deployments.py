@@ -20,7 +20,7 @@ from quorumshift.domain.rollout.rollout import (
     StageStatus,
     Traffic,
 )
-from quorumshift.ports import OwnDeployment
+from quorumshift.ports.deployments import OwnDeployment
 
 _ENDS = {
     "Succeeded": Progress.SUCCEEDED,

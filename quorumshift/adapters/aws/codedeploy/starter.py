@@ -25,7 +25,7 @@ from quorumshift.domain.rollout.appspec import (
     app_spec,
 )
 from quorumshift.domain.rollout.marks import describe, mark_for
-from quorumshift.ports import StartedDeployment
+from quorumshift.ports.deployments import StartedDeployment
 
 _DEPLOYMENT = re.compile(r"\bd-[A-Z0-9]{9,}\b")
 

@@ -19,7 +19,7 @@ from quorumshift.domain.handover.lock_record import foreign_until, read_lock_rec
 from quorumshift.domain.rollout.appspec import SPOT, Blueprint, TaskNetwork
 from quorumshift.domain.rollout.rollout import TaskFailure
 from quorumshift.domain.tags import tags_named
-from quorumshift.ports import GreenTask, Roster
+from quorumshift.ports.tasks import GreenTask, Roster
 
 _PRIMARY = "PRIMARY"
 _DRAINING = "DRAINING"

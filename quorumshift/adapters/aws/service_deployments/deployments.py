@@ -22,7 +22,7 @@ from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.rollout.marks import mark_for
 from quorumshift.domain.rollout.previous import Deployed
 from quorumshift.domain.rollout.rollout import Rollout
-from quorumshift.ports import OwnDeployment
+from quorumshift.ports.deployments import OwnDeployment
 
 _CONFIGURATION = "deploymentConfiguration"
 _OVER = "ConflictException"

@@ -29,7 +29,8 @@ from quorumshift.domain.rollout.hook_call import AT, FOR
 from quorumshift.domain.rollout.marks import describe, mark_for
 from quorumshift.domain.rollout.service_stages import RECONCILE, stage_of_hook
 from quorumshift.domain.rollout.strategy import parse_strategy
-from quorumshift.ports import Clock, StartedDeployment
+from quorumshift.ports import Clock
+from quorumshift.ports.deployments import StartedDeployment
 
 _FIRST = stage_of_hook("BeforeInstall")
 _NOT_ASKED_YET = ("", RECONCILE, _FIRST)

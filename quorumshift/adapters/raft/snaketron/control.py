@@ -16,7 +16,7 @@ from quorumshift.adapters.raft.snaketron.nodes import SnaketronNodes
 from quorumshift.adapters.raft.snaketron.relay import run
 from quorumshift.domain.cluster.observation import RaftView
 from quorumshift.domain.cluster.policy import Dialect
-from quorumshift.ports import NodeRegistry
+from quorumshift.ports.raft import NodeRegistry
 
 
 class SnaketronRaft:

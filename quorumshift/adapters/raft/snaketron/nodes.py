@@ -13,7 +13,7 @@ from quorumshift.adapters.raft.snaketron.statuses import NodeStatus, read_status
 from quorumshift.adapters.raft.snaketron.table import Table, read_table
 from quorumshift.adapters.raft.snaketron.view import Round, view_of
 from quorumshift.domain.cluster.observation import Membership, RaftView
-from quorumshift.ports import NodeRegistry
+from quorumshift.ports.raft import NodeRegistry
 
 UNIMPLEMENTED = "UNIMPLEMENTED"
 _HINTS = {

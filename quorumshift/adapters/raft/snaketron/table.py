@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from quorumshift.adapters.raft.snaketron.statuses import NodeStatus
 from quorumshift.domain.errors import Transient
-from quorumshift.ports import NodeRegistry, Server
+from quorumshift.ports.raft import NodeRegistry, Server
 
 
 @dataclass(frozen=True, slots=True)

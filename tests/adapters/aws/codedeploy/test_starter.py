@@ -17,7 +17,7 @@ from quorumshift.domain.errors import (
 )
 from quorumshift.domain.rollout.appspec import Blueprint
 from quorumshift.domain.rollout.marks import describe, mark_for
-from quorumshift.ports import StartedDeployment
+from quorumshift.ports.deployments import StartedDeployment
 from tests.adapters.aws.api import Api, refusal
 from tests.adapters.aws.codedeploy.deployment_group import ARN, EXECUTION, SINCE, Group
 from tests.adapters.aws.loopback import DROPPED, Reply, client, serving

@@ -18,7 +18,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.planned import TurnDecision
 from quorumshift.domain.rollout.rollout import Progress
-from quorumshift.ports import Roster
+from quorumshift.ports.tasks import Roster
 from quorumshift.usecases.observer import Observer
 from tests.adapters.raft.bench import persist, until
 from tests.adapters.raft.etcd.cluster import CLIENT, EtcdBench, server_version

@@ -14,7 +14,7 @@ from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecisio
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.handover.turns import next_turn
 from quorumshift.domain.rollout.rollout import Progress, Rollout
-from quorumshift.ports import Roster
+from quorumshift.ports.tasks import Roster
 from quorumshift.usecases import handover as module
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer

@@ -21,7 +21,7 @@ from quorumshift.adapters.raft.snaketron.reasons import (
 )
 from quorumshift.domain.cluster.observation import Membership, RaftView, Report, Standing
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.ports import Registered, Server
+from quorumshift.ports.raft import Registered, Server
 from tests.adapters.raft.memory_raft import MemoryBench
 from tests.adapters.raft.snaketron.nodes import RelayNodes
 

@@ -11,7 +11,7 @@ from grpclib.exceptions import GRPCError
 from awsstage.core.block import take_block
 from quorumshift.adapters.raft.snaketron import game_relay_pb2 as pb
 from quorumshift.adapters.raft.snaketron.control import SnaketronRaft
-from quorumshift.ports import Registered, Server
+from quorumshift.ports.raft import Registered, Server
 from tests.adapters.raft.snaketron.nodes import FIRST, RelayNodes, Script, member
 
 TIMEOUT = 10.0

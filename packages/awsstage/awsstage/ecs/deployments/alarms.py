@@ -13,7 +13,7 @@ from typing import Any
 import botocore.exceptions
 
 from awsstage.core.world import World
-from awsstage.ecs.deployments.configuration import Alarms
+from awsstage.ecs.deployment_configuration import Alarms
 
 EVERY = 0.3
 """Real seconds between two looks."""

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
+import botocore.exceptions
 from moto.ecs.exceptions import ECSException
 
 from awsstage.core.world import World
-from awsstage.ecs.deployments import survivor
+from awsstage.ecs.deployment_configuration import invalid, read
 from awsstage.ecs.deployments.alarms import AlarmWatch
-from awsstage.ecs.deployments.configuration import invalid, read
 from awsstage.ecs.deployments.errors import Deleted, Failed, Stopped
 from awsstage.ecs.deployments.hooks import AWAITING_ACTION, FAILED, SUCCEEDED
 from awsstage.ecs.deployments.lifecycle import Lifecycle
@@ -20,14 +19,15 @@ from awsstage.ecs.deployments.models import (
     IN_PROGRESS,
     PENDING,
     ROLLBACK_REQUESTED,
+    ROLLBACK_SUCCESSFUL,
     STOP_REQUESTED,
+    SUCCESSFUL,
     ServiceDeployment,
 )
 from awsstage.ecs.deployments.revisions import Revision, revised
-from awsstage.ecs.deployments.uncertain import Uncertain
-
-if TYPE_CHECKING:
-    from awsstage.ecs.services import Service
+from awsstage.ecs.deployments.uncertain import Survivor, Uncertain
+from awsstage.ecs.services import Service
+from awsstage.elb import forwarding
 
 
 class Deployments:
@@ -164,7 +164,7 @@ class Deployments:
         standing = self._standing(deployment)
         service = deployment.target.service
         how = self.uncertain.survivor
-        deployment.source = survivor.choose(self._world, standing, self.of(service), how)
+        deployment.source = choose_survivor(self._world, standing, self.of(service), how)
         deployment.others = [one for one in standing if one is not deployment.source]
         Lifecycle(self._world, deployment).run()
 
@@ -180,3 +180,36 @@ class Deployments:
             else:
                 task_set.drain()
         return standing
+
+
+# Which revision stays when a deployment begins during another one.
+
+
+def choose_survivor(
+    world: World, standing: Sequence[Revision], earlier: Sequence[ServiceDeployment], how: Survivor
+) -> Revision | None:
+    """``standing``: the revisions that have tasks. ``earlier``: the service's deployments, the
+    newest first."""
+    if how == "completed":
+        chosen = [one for one in map(_completed, earlier) if one in standing]
+    else:
+        groups = _by_traffic(world, standing)
+        chosen = [one for group in groups for one in standing[::-1] if one.group == group]
+    return next(iter([*chosen, *standing]), None)
+
+
+def _completed(deployment: ServiceDeployment) -> Revision | None:
+    """What the service was when it ended."""
+    ends = {SUCCESSFUL: deployment.target, ROLLBACK_SUCCESSFUL: deployment.source}
+    return ends.get(deployment.status)
+
+
+def _by_traffic(world: World, standing: Sequence[Revision]) -> list[str]:
+    """The target groups, that with most of the production traffic first."""
+    rules = {one.routes.production for one in standing if one.routes is not None}
+    try:
+        weights = [forwarding.weights(world, rule) for rule in rules]
+    except (botocore.exceptions.ClientError, forwarding.ForwardsNothing):
+        return []  # the deployment itself will say what is wrong with the rule
+    shares = {group: share for each in weights for group, share in each.items()}
+    return sorted(shares, key=lambda group: -shares[group])

@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 from typing import Any
 
-from awsstage.ecs.deployments.configuration import Breaker
+from awsstage.ecs.deployment_configuration import Breaker
 from awsstage.ecs.deployments.revisions import Revision
 
 LEAST, MOST = 3, 200

@@ -21,7 +21,7 @@ import botocore.exceptions
 
 from awsstage.core.permissions import denial
 from awsstage.core.world import World
-from awsstage.ecs.deployments.configuration import PAUSE, Hook
+from awsstage.ecs.deployment_configuration import PAUSE, Hook
 from awsstage.ecs.deployments.uncertain import Uncertain
 from awsstage.ecs.tasks.record import now
 

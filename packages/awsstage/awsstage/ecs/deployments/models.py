@@ -12,9 +12,9 @@ from typing import Any
 
 from awsstage.core.acting import Acted
 from awsstage.core.world import ACCOUNT, REGION
+from awsstage.ecs.deployment_configuration import Breaker, Configuration, Hook
 from awsstage.ecs.deployments import breaker
 from awsstage.ecs.deployments.alarms import AlarmWatch
-from awsstage.ecs.deployments.configuration import Breaker, Configuration, Hook
 from awsstage.ecs.deployments.errors import Deleted, Failed, Stopped
 from awsstage.ecs.deployments.hooks import Asked
 from awsstage.ecs.deployments.revisions import Revision

@@ -6,12 +6,11 @@ https://docs.aws.amazon.com/AmazonECS/latest/developerguide/service-revision.htm
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from awsstage.ecs.deployments.routes import Routes
-    from awsstage.ecs.services import Service
-    from awsstage.ecs.task_sets import TaskSet
+from awsstage.ecs.deployments.routes import Routes
+from awsstage.ecs.services import Service
+from awsstage.ecs.task_sets import TaskSet
 
 _REVISED = (
     "task_definition",

@@ -15,7 +15,7 @@ import botocore.exceptions
 from awsstage.core.loud import NotStaged
 from awsstage.core.permissions import denial
 from awsstage.core.world import World
-from awsstage.ecs.deployments.configuration import invalid
+from awsstage.ecs.deployment_configuration import invalid
 from awsstage.ecs.deployments.errors import ROLLED_BACK, Failed
 from awsstage.elb import forwarding
 

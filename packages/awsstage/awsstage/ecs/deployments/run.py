@@ -8,8 +8,8 @@ from typing import Any
 
 from awsstage.core.acting import Actor
 from awsstage.core.world import World
+from awsstage.ecs.deployment_configuration import PAUSE
 from awsstage.ecs.deployments import notices
-from awsstage.ecs.deployments.configuration import PAUSE
 from awsstage.ecs.deployments.errors import ROLLED_BACK, Failed
 from awsstage.ecs.deployments.hooks import FAILED, SUCCEEDED, TIMED_OUT, Asked, ask
 from awsstage.ecs.deployments.models import ServiceDeployment

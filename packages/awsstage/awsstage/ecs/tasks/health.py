@@ -17,7 +17,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from awsstage.core.world import World
-from awsstage.elb.balancer.health import REAL_START
+from awsstage.elb.balancer.groups import REAL_START
 
 _URL = re.compile(r"""(?<=['"])https?://[^'"]+|https?://[^\s'"|;&]+""")
 """Between quotes, or up to what the shell would not pass on."""

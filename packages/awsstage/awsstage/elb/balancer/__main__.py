@@ -9,7 +9,7 @@ import asyncio  # noqa: E402 # as above
 import gc  # noqa: E402 # as above
 import signal  # noqa: E402 # as above
 
-from awsstage.elb.balancer.control import serve  # noqa: E402 # as above
+from awsstage.elb.balancer.core import serve  # noqa: E402 # as above
 
 
 def main() -> None:

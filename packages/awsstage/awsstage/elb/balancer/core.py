@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
+import sys
 import time
 from collections.abc import Callable
 from typing import Any
@@ -12,9 +14,9 @@ from awsstage.core.statistics import AWS_PERIOD, Statistic
 from awsstage.elb.balancer import state
 from awsstage.elb.balancer.clients import Listener
 from awsstage.elb.balancer.counters import BalancerCounters, GroupCounters
-from awsstage.elb.balancer.groups import Group
+from awsstage.elb.balancer.groups import Group, Target
 from awsstage.elb.balancer.routing import Router
-from awsstage.elb.balancer.targets import Target
+from awsstage.elb.balancer.state import read_desired
 
 _SWEEP = 1.0
 _TICK = 0.05
@@ -136,3 +138,41 @@ class Balancer:
                 listener.sweep()
             for group in self._groups.values():
                 group.sweep(idle)
+
+
+# The line between the engine and the process: a JSON object a line, both ways.
+#
+# To the process, on its standard input: `{"version": 3, "desired": <Desired>}`. Its end is the end
+# of the process. From the process, on its standard output:
+#
+# - `{"kind": "ready"}` once it reads;
+# - `{"kind": "applied", "version": 3, "refused": [{"listener", "port", "error"}]}` when the desired
+#   state is in force; a refused listener is tried again with the next state;
+# - `{"kind": "health", "group", "id", "port", "registration", "state", "reason", "description"}`
+#   whenever a target's health changes; `unused` with `Target.NotRegistered` is the last word;
+# - `{"kind": "metrics", "bucket", "groups": {arn: …}, "balancers": {name: …}, "late": {…}}` at the
+#   end of every scaled minute; `bucket` counts such minutes since 1970; `late`: the statistic of
+#   the seconds by which the process came too late to what was due.
+
+
+_LONGEST_LINE = 1 << 24
+
+
+async def serve(address: str, speed: float) -> None:
+    """Be the load balancer until standard input ends."""
+    loop = asyncio.get_running_loop()
+    reader = asyncio.StreamReader(limit=_LONGEST_LINE)
+    await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
+    writer, _ = await loop.connect_write_pipe(asyncio.Protocol, sys.stdout)
+
+    def tell(message: dict[str, Any]) -> None:
+        writer.write(json.dumps(message, separators=(",", ":")).encode() + b"\n")
+
+    balancer = Balancer(address, speed, tell)
+    running = loop.create_task(balancer.run())
+    tell({"kind": "ready"})
+    while line := await reader.readline():
+        order = json.loads(line)
+        refused = await balancer.apply(read_desired(order["desired"]))
+        tell({"kind": "applied", "version": order["version"], "refused": refused})
+    running.cancel()

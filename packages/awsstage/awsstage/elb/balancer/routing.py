@@ -8,15 +8,18 @@ that group is about to be removed.
 
 from __future__ import annotations
 
+import base64
+import email.utils
+import math
 import random
 import re
+import time
 from collections.abc import Mapping
 from itertools import accumulate
 
-from awsstage.elb.balancer import cookies, state
-from awsstage.elb.balancer.groups import Group, name_of
+from awsstage.elb.balancer import state
+from awsstage.elb.balancer.groups import Group, Target, name_of
 from awsstage.elb.balancer.heads import Request
-from awsstage.elb.balancer.targets import Target
 
 
 class Forward:
@@ -38,7 +41,7 @@ class Forward:
         if not shares:
             return None
         if self._sticky and request.cookie:
-            held = cookies.read(request.cookie, cookies.GROUP)
+            held = read_cookie(request.cookie, GROUP_COOKIE)
             for group, _ in shares:
                 if group.spec.arn == held:
                     return group
@@ -53,16 +56,16 @@ class Forward:
         made = []
         spec = target.group.spec
         if spec.sticky:
-            made.append(cookies.make(cookies.TARGET, name_of(target), spec.sticky / speed))
+            made.append(make_cookie(TARGET_COOKIE, name_of(target), spec.sticky / speed))
         if self._sticky:
-            made.append(cookies.make(cookies.GROUP, spec.arn, self.action.sticky / speed))
+            made.append(make_cookie(GROUP_COOKIE, spec.arn, self.action.sticky / speed))
         return made
 
 
 def choose_target(group: Group, request: Request) -> Target | None:
     """The client's own target when a cookie names one that is well, else the next in turn."""
     if group.spec.sticky and request.cookie:
-        name = cookies.read(request.cookie, cookies.TARGET)
+        name = read_cookie(request.cookie, TARGET_COOKIE)
         if name is not None and (held := group.find(name)) is not None:
             return held
     return group.pick()
@@ -100,3 +103,36 @@ def _match(patterns: tuple[str, ...], value: bytes, exact_case: bool = False) ->
 
 def _pattern(wild: str) -> str:
     return "".join({"*": ".*", "?": "."}.get(letter, re.escape(letter)) for letter in wild)
+
+
+# The cookies of sticky sessions: `AWSALB` holds a client on a target, `AWSALBTG` on a group.
+#
+# AWS encrypts theirs and documents only that clients must not read them; these are plain, for
+# nothing here is secret. The value carries its own end, in real seconds of the wall clock.
+
+
+TARGET_COOKIE = b"AWSALB"
+GROUP_COOKIE = b"AWSALBTG"
+
+
+def make_cookie(name: bytes, value: str, seconds: float) -> bytes:
+    """The value of a ``Set-Cookie`` header that lasts ``seconds``."""
+    ends = time.time() + seconds
+    packed = base64.urlsafe_b64encode(f"{ends:.3f}|{value}".encode()).rstrip(b"=")
+    expires = email.utils.formatdate(math.ceil(ends), usegmt=True).encode()
+    return b"".join((name, b"=", packed, b"; Expires=", expires, b"; Path=/"))
+
+
+def read_cookie(header: bytes, name: bytes) -> str | None:
+    """The value given to :func:`make`; ``None`` when it is absent, stale or not ours."""
+    for pair in header.split(b";"):
+        key, _, packed = pair.strip().partition(b"=")
+        if key != name:
+            continue
+        try:
+            text = base64.urlsafe_b64decode(packed + b"=" * (-len(packed) % 4)).decode()
+            ends, _, value = text.partition("|")
+            return value if float(ends) > time.time() else None
+        except ValueError:
+            return None
+    return None

@@ -1,0 +1,171 @@
+"""ECS's scheduler: services have tasks, and tasks are processes."""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+
+from moto.ecs.exceptions import ECSException
+
+from awsstage.cloudmap.registry import CloudMap
+from awsstage.core.world import ACCOUNT, REGION, World
+from awsstage.ecs.deployments.book import Deployments
+from awsstage.ecs.instances import Instances
+from awsstage.ecs.services import Service
+from awsstage.ecs.tasks.agent import Agent
+from awsstage.ecs.tasks.processes import Reaper
+from awsstage.ecs.tasks.record import TaskRecord
+
+TURN = 0.05
+"""Real seconds between two looks at every service."""
+LAST_GRACE = 4.0
+"""Real seconds that all tasks have to end when the stage does."""
+
+
+class Scheduler:
+    """Starts, watches, replaces and stops tasks. Clusters and task definitions are moto's.
+
+    ``lacking``: zones and capacity providers (``us-east-1a``, ``FARGATE_SPOT``) where no task
+    starts, because AWS has no capacity there. Put names in and take them out.
+    ``deployments``: those that ECS itself makes.
+    ``stage_variables``: tasks get ``AWSSTAGE_TASK_ADDRESS`` and the like, which AWS does not give.
+    Set it to ``False``, and tasks that start from then on must do with what Fargate offers.
+    """
+
+    def __init__(self, world: World) -> None:
+        self.world = world
+        self.lacking: set[str] = set()
+        self.deployments = Deployments(world)
+        self.stage_variables = True
+        self.agent = Agent(world)
+        self.cloud_map = CloudMap(world)
+        self.reaper = Reaper()
+        self._services: dict[int, Service] = {}
+        self._instances: dict[str, Instances] = {}
+        self._lock = threading.RLock()
+        self._stop = threading.Event()
+        self._thread: threading.Thread | None = None
+        self._started = 0
+        self._said = ""
+
+    def start(self) -> None:
+        """Begin to look after the services."""
+        self.agent.start()
+        self._thread = threading.Thread(target=self._run, name="ecs", daemon=True)
+        self._thread.start()
+
+    def stop(self) -> None:
+        """End every task (SIGTERM, then SIGKILL) without draining, and return when all have."""
+        self._stop.set()
+        if self._thread is not None:
+            self._thread.join()
+        self.world.stopping.set()
+        self.deployments.join()
+        lives = [life for service in self.services() for life in service.lives()]
+        for life in lives:
+            life.task.end("The stage ends", "TerminationNotice")
+        for life in lives:
+            life.join(LAST_GRACE)
+        self.reaper.close()
+        self.agent.stop()
+
+    def resolve(self, name: str) -> list[str]:
+        """Resolve ``<service>.<namespace>`` of Cloud Map as a task would: at most eight addresses
+        in random order, and none if the name has no record."""
+        return self.cloud_map.resolve(name)
+
+    def instances_path(self, service: str) -> Path:
+        """The file that tells the service's tasks of each other (see :class:`Instances`)."""
+        return self._instances_of(service).path
+
+    def tasks(self) -> list[TaskRecord]:
+        """All tasks of all services, the stopped ones as long as they are remembered."""
+        return [task for service in self.services() for task in service.tasks()]
+
+    def task_at(self, address: str) -> str:
+        """ARN of the task that runs at this address. Raises ``LookupError``."""
+        for task in self.tasks():
+            if task.address == address and task.pid is not None:
+                return task.arn
+        raise LookupError(f"no task runs at {address}")
+
+    def next(self) -> int:
+        """The number of the next task ever started, from 0."""
+        with self._lock:
+            self._started += 1
+            return self._started - 1
+
+    @contextlib.contextmanager
+    def not_looking(self) -> Iterator[None]:
+        """A service that is made inside is not taken up before the end."""
+        with self._lock:
+            yield
+
+    def services(self) -> list[Service]:
+        """The services that moto knows and this engine moves; new ones are taken up here."""
+        from moto.ecs.models import ecs_backends
+
+        with self._lock:
+            for record in list(ecs_backends[ACCOUNT][REGION].services.values()):
+                if id(record) not in self._services and record.status == "ACTIVE":
+                    instances = self._instances_of(record.name)
+                    service = Service(self.world, record, instances, self)
+                    self._services[id(record)] = service
+            return list(self._services.values())
+
+    def service(self, cluster: str, name: str) -> Service:
+        """By name or ARN. Raises ``ServiceNotFoundException``."""
+        for service in self.services():
+            named = service.name == name.rpartition("/")[2]
+            if named and service.cluster == cluster.rpartition("/")[2]:
+                return service
+        raise ECSException("ServiceNotFoundException", "Service not found.")
+
+    def find_task(self, cluster: str, name: str) -> TaskRecord | None:
+        """By id or ARN."""
+        for service in self.services():
+            if service.cluster == cluster.rpartition("/")[2]:
+                for task in service.tasks():
+                    if task.id == name.rpartition("/")[2]:
+                        return task
+        return None
+
+    def budget(self, task: TaskRecord) -> tuple[int, int]:
+        """(protected tasks, desired count) of the task's service."""
+        for service in self.services():
+            tasks = service.tasks()
+            if task in tasks:
+                return sum(1 for t in tasks if t.wanted and t.protected), service.desired
+        return 0, 0
+
+    def _instances_of(self, service: str) -> Instances:
+        with self._lock:
+            if service not in self._instances:
+                name = f"instances-{service}.json" if self._instances else "instances.json"
+                self._instances[service] = Instances(self.world.directory / name)
+            return self._instances[service]
+
+    def _run(self) -> None:
+        while not self._stop.wait(TURN):
+            for service in self._look():
+                try:
+                    service.reconcile()
+                except Exception as error:  # noqa: BLE001 # one broken look must not end them all
+                    if not self._stop.is_set() and not self.world.stopping.is_set():
+                        self._broke(f"service {service.name}", error)
+
+    def _look(self) -> list[Service]:
+        try:
+            self.cloud_map.publish()  # of namespaces and instances that came by the API
+            return self.services()
+        except Exception as error:  # noqa: BLE001 # as above: said, and tried again at the next look
+            self._broke("services", error)
+            return []
+
+    def _broke(self, what: str, error: Exception) -> None:
+        said = f"ECS, {what}: {type(error).__name__}: {error}"
+        if said != self._said:  # not twenty times a second
+            self._said = said
+            self.world.events.say("error", said)
