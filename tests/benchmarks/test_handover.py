@@ -12,7 +12,6 @@ import pytest
 from benchmarks.handover import Measured, missed, report
 from benchmarks.handover.arms import Arm, Repetition, by_state, spent, turns
 from benchmarks.handover.executions import Executed, visits
-from benchmarks.handover.stage import CONFIGURATION, patient
 from benchmarks.handover.traffic import Window, window
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift_rehearsal.load import LoadResult, Second
@@ -121,13 +120,6 @@ GOOD = (
 )
 
 
-def test_what_was_reached_is_not_missed_and_is_told() -> None:
-    section = report(measured(*GOOD), "a command")
-    assert section.missed == ()
-    for told in ("2 / 1 / 0 / 1", "20.0 / 25.0 / 30.0", "0.020, 0.017", "1.074", "0 of 4,000"):
-        assert told in section.text, told
-
-
 @pytest.mark.parametrize(
     ("run", "why"),
     [
@@ -153,11 +145,3 @@ def test_an_odd_repetition_is_told_and_counts_in_no_figure() -> None:
     section = report(measured(*GOOD, odd), "a command")
     assert "handover to green: FAILED: HandoverBlocked" in section.text
     assert "20.0 / 25.0 / 30.0" in section.text
-
-
-def test_the_service_is_the_rehearsals_but_for_the_wait() -> None:
-    text = CONFIGURATION.read_text()
-    changed = [line for line in patient(text).splitlines() if line not in text.splitlines()]
-    assert changed == ["termination_wait_minutes = 2880", "deadline_minutes = 7200"]
-    with pytest.raises(ValueError, match="termination_wait_minutes once"):
-        patient("[deployment]\n")

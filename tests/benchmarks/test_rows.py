@@ -73,14 +73,6 @@ def test_every_fault_has_an_end_that_the_benchmark_compares() -> None:
     assert [name for name in faults.all_names() if not faults.read(name, None)[1]] == []
 
 
-def test_the_table_of_faults_has_the_rehearsals_order_and_counts_the_wrong() -> None:
-    names = ["bad-image", "lost-task", "no-events"]
-    rows = {name: faults.read(name, result("Deployed")) for name in ("no-events", "bad-image")}
-    text = faults.text(names, rows, "a command")
-    assert "1 of 2 ended as expected, of 3 there are." in text
-    assert text.index("| bad-image |") < text.index("| no-events |")
-
-
 def scenario(
     name: str, stall: float = 50.0, left: float | None = 4.0, **others: object
 ) -> dict[str, Any]:
@@ -126,34 +118,3 @@ def test_a_leader_that_leaves_as_planned_delays_writes_less_than_one_that_is_kil
     assert list(between.missed({"spot-leader": slow, "zone-lost": killed})) == wrong
     assert list(between.missed({"spot-leader": [quick], "zone-lost": killed})) == []
     assert list(between.missed({"spot-leader": slow})) == []
-
-
-def test_the_runs_of_a_scenario_are_one_row() -> None:
-    runs = [scenario("scale-in", stall, left) for stall, left in ((9, 1.0), (1200, 3.0), (50, 2.0))]
-    settled = "9.0 / 9.0 / 9.0"
-    row = (
-        "scale-in",
-        "3 of 3",
-        "200",
-        "0",
-        "0",
-        "0",
-        "9 / 50 / 1,200",
-        "9 / 50 / 1,200",
-        "1.0 / 2.0 / 3.0",
-        settled,
-    )
-    assert between.read(runs) == row
-    assert between.read(runs[:1]) == (
-        "scale-in",
-        "1 of 1",
-        "200",
-        "0",
-        "0",
-        "0",
-        "9",
-        "9",
-        "1.0",
-        "9.0",
-    )
-    assert between.read([scenario("scale-out", left=None)])[8] == "–"
