@@ -71,8 +71,6 @@ class Fleet:
 
     module = "quorumshift_rehearsal.service"
     python_path = str(Path(__file__).parents[2])
-    holdable = False
-    """Whether :meth:`hold` works on its tasks."""
 
     def __init__(self, directory: Path, size: int = 3) -> None:
         self.world = World(block=take_block(), speed=60.0, directory=directory)
@@ -118,10 +116,7 @@ class Fleet:
         }
 
     def spawn(self, variables, log, directory):
-        held = ("tests.rehearsal.held_task",) if self.holdable else ()
-        return self.world.processes.python(
-            *held, self.module, env=variables, log=log, cwd=directory
-        )
+        return self.world.processes.python(self.module, env=variables, log=log, cwd=directory)
 
     def record(self, cluster="first"):
         """A bootstrap record that names all tasks, once they listen."""
@@ -132,18 +127,6 @@ class Fleet:
         """Do what the function does."""
         record = self.record()
         assert {control(at, "/bootstrap", **record)[0] for at in self.tasks} == {202}
-
-    @contextlib.contextmanager
-    def hold(self, seconds: float) -> Iterator[Callable[[], bool]]:
-        """Meanwhile no front's pause of so many seconds ends. Gives: whether one has begun."""
-        hold = self.instances.with_name(f"hold-{seconds}")
-        reached = hold.with_name(f"{hold.name}-reached")
-        reached.unlink(missing_ok=True)
-        hold.touch()
-        try:
-            yield reached.exists
-        finally:
-            hold.unlink()
 
     def log(self, address: str) -> Path:
         """Where the task at ``address`` writes."""

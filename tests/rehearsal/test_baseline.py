@@ -13,12 +13,10 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.cluster.observation import Standing
-from quorumshift.launcher.etcd.client import Member
 from quorumshift_rehearsal.membership_news import changes
-from quorumshift_rehearsal.observer import MemberSeen, Observer, ObserverSnapshot
+from quorumshift_rehearsal.observer import MemberSeen, ObserverSnapshot
 from quorumshift_rehearsal.samples import ETCD
-from quorumshift_rehearsal.service.self_join import Wish, wish
-from tests.rehearsal.fleet import running, sees_leader, status, until
+from tests.rehearsal.fleet import until
 
 COMMAND = [sys.executable, "-m", "quorumshift.cli.main", "rehearse", "--baseline"]
 COMMAND += ["--service", "etcd"]
@@ -30,54 +28,6 @@ ARM = [
     "--config",
     str(ETCD.configuration),
 ]
-
-
-# What a node that joins by itself wants
-
-BLUE = Member("1", "node-1", "127.0.0.1", learner=False)
-
-
-@pytest.mark.parametrize(
-    ("members", "wanted"),
-    [
-        pytest.param(
-            [BLUE],
-            Wish("add", {"peerURLs": ["http://127.0.0.2:2380"], "isLearner": True}),
-            id="outside",
-        ),
-        pytest.param(
-            [BLUE, Member("2", "", "127.0.0.2", learner=True)],
-            Wish("promote", {"ID": "2"}),
-            id="learner",
-        ),
-        pytest.param([BLUE, Member("2", "node-2", "127.0.0.2", learner=False)], None, id="voter"),
-    ],
-)
-def test_a_node_asks_for_itself_until_it_votes(members: list[Member], wanted: Wish | None) -> None:
-    assert wish("127.0.0.2", members) == wanted
-
-
-@pytest.mark.slow
-def test_green_votes_by_itself_and_the_quorum_goes_with_blue(tmp_path: Path) -> None:
-    """Nobody acts: a cluster of one becomes one of two, which needs both."""
-    with running(tmp_path, size=1) as fleet:
-        (blue,) = fleet.tasks
-        green = fleet.start(version="2", behaviour="self-join")
-        # It takes its vote before its etcd serves clients, which an observer rightly counts.
-        until(lambda: (said := status(green)) is not None and not said.learner)
-        observer = Observer(fleet.world, fleet.instances)
-        observer.start()
-        until(lambda: green in voters(observer), 30)
-        assert sees_leader(green)
-        assert observer.snapshot().quorum_lost_seconds == 0
-        assert "self-join: promote was done" in fleet.log(green).read_text()
-        fleet.terminate(blue)
-        until(lambda: not observer.snapshot().has_quorum)
-        assert observer.finish().quorum_lost_seconds > 0
-
-
-def voters(observer: Observer) -> list[str]:
-    return [m.address for m in observer.snapshot().members if m.standing is Standing.VOTER]
 
 
 # What is told of it

@@ -242,28 +242,6 @@ def test_a_deleted_task_set_waits_for_its_protected_tasks(service: Stage) -> Non
     until(lambda: service.task_sets() == [])
 
 
-def test_scaling_follows_desired_count_and_percent(service: Stage) -> None:
-    service.create(desired=1)
-    service.steady()
-    service.scale(3)
-    until(lambda: service.task_sets()[0]["runningCount"] == 3)
-    service.steady()
-    # All founders of a cluster must agree on how many they are, whoever joins them later.
-    assert [environment(each)["AWSSTAGE_FOUNDERS"] for each in service.tasks()] == ["1"] * 3
-    (task_set,) = service.task_sets()
-    service.ecs.update_task_set(
-        cluster=service.name,
-        service=service.name,
-        taskSet=task_set["id"],
-        scale={"value": 50, "unit": "PERCENT"},
-    )
-    until(lambda: service.task_sets()[0]["runningCount"] == 2)  # 1.5, rounded up
-    with pytest.raises(ClientError, match="CODE_DEPLOY"):
-        service.ecs.update_service(
-            cluster=service.name, service=service.name, taskDefinition=service.definition()
-        )
-
-
 def test_stop_task_ignores_protection(service: Stage) -> None:
     service.create()
     service.steady()

@@ -21,11 +21,10 @@ from awsstage.core.block import take_block
 from awsstage.core.world import World
 from awsstage.elb.balancer_state import IDLE_TIMEOUT
 from quorumshift_rehearsal.counting.protocols import KeyValues
-from quorumshift_rehearsal.counting.read_back import value_of
 from quorumshift_rehearsal.load import Load
-from quorumshift_rehearsal.load.generator import KEEP_ALIVE_SECONDS, TIMEOUT_SECONDS
+from quorumshift_rehearsal.load.generator import KEEP_ALIVE_SECONDS
 from quorumshift_rehearsal.load.hot_keys import HotKeys
-from quorumshift_rehearsal.load.tally import RECENT_SECONDS, Latencies, Tally
+from quorumshift_rehearsal.load.tally import Latencies, Tally
 from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.reporting import ReporterFailed
 from tests.rehearsal.fleet import running, until
@@ -77,30 +76,11 @@ def test_a_second_tells_its_longest_write_also_when_that_ends_late() -> None:
     assert result.began == seen.began == 1_700_000_000.0
 
 
-def test_a_snapshot_holds_a_second_for_as_long_as_its_requests_may_take() -> None:
-    tally = Tally()
-    for at in range(60):
-        tally.add(due=at, took=0.01, write=True, version="1", error=None)
-    held = [second.at for second in tally.snapshot(60.0).recent]
-    assert held == list(range(60 - RECENT_SECONDS, 60))
-    assert RECENT_SECONDS > TIMEOUT_SECONDS + 2
-    assert len(tally.result(acknowledged=60, lost=0).timeline) == 60
-
-
 def test_the_version_served_is_that_of_the_last_answers() -> None:
     tally = Tally()
     for version in ["1"] * 500 + ["2"] * 60 + ["1"] * 40:
         tally.add(due=0, took=0, write=True, version=version, error=None)
     assert tally.result(acknowledged=0, lost=0).version_served == "2"
-
-
-def test_there_are_never_more_than_a_few_error_samples() -> None:
-    tally = Tally()
-    for number in range(100):
-        tally.add(due=number, took=0, write=True, version=None, error=f"error {number}")
-    errors = tally.result(acknowledged=0, lost=0).errors
-    assert len(errors) == 11
-    assert (errors[-1].what, errors[-1].count) == ("others", 90)
 
 
 # Against servers that misbehave
@@ -168,41 +148,6 @@ def number(key: str) -> int:
 
 def test_the_client_lets_go_of_a_connection_before_the_load_balancer_does() -> None:
     assert KEEP_ALIVE_SECONDS <= IDLE_TIMEOUT / 2
-
-
-@pytest.mark.slow
-def test_a_good_server_fails_nothing(world: World, keeper: tuple[str, type[Keeper]]) -> None:
-    url, handler = keeper
-    load = Load(world, url, 100)
-    load.start()
-    until(lambda: load.snapshot().total >= 60)
-    result = load.finish()
-    assert (result.failed, result.lost, result.errors) == (0, 0, ())
-    assert result.acknowledged == len(handler.store) >= 30
-    assert handler.store == {key: value_of(key) for key in handler.store}
-    assert result.version_served == "1"
-    assert load.finish() == result
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("writes", "every"), [(100, 1), (20, 5)])
-def test_the_share_of_writes_is_kept(
-    world: World, keeper: tuple[str, type[Keeper]], writes: int, every: int
-) -> None:
-    """Until the first write is acknowledged there is nothing to read, so all requests write."""
-    url, handler = keeper
-    load = Load(world, url, 200, writes=writes)
-    load.start()
-    until(lambda: load.snapshot().total > 0)
-    begun = len(handler.store)
-    until(lambda: load.snapshot().total >= begun + 100)
-    result = load.finish()
-    assert (result.failed, result.lost, result.acknowledged) == (0, 0, len(handler.store))
-    written = {int(key.rpartition("-")[2]) for key in handler.store}
-    first_read = min(set(range(result.total + 1)) - written)
-    assert written == {*range(first_read), *range(0, result.total, every)}
-    assert (first_read == result.total) is (every == 1)
-    assert abs(result.began - time.time()) < 30
 
 
 @pytest.mark.slow

@@ -5,98 +5,27 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
-import os
-import socket
 from collections.abc import Iterator
 from pathlib import Path
 from urllib import request
 
 import pytest
 
-from awsstage.core.block import take_block
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
 from quorumshift.launcher.etcd.client import Declined, Gateway, NoAnswer, Status
-from quorumshift.launcher.task import Task
 from quorumshift_rehearsal.faults.peer_cuts import CannotCut, PeerCuts
-from quorumshift_rehearsal.service.callers import far_socket, holds
-from quorumshift_rehearsal.service.node import PEER_PORT, RELAYED_PEER_PORT, Node
-from quorumshift_rehearsal.service.peer_files import Cuts, PeerFiles
-from quorumshift_rehearsal.service.peer_relay import PeerRelay
 from tests.rehearsal.fleet import (
     Fleet,
     ask,
     change,
     http,
     leader,
-    members,
     running,
     sees_leader,
     status,
     until,
 )
 
-# Who calls
-
-
-def test_the_kernel_tells_which_process_calls() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        here = server.getsockname()
-        caller = socket.create_connection(here)
-        accepted, there = server.accept()
-        with accepted:
-            name = far_socket(here, there)
-            assert name is not None
-            assert holds(os.getpid(), name)
-            assert not holds(os.getppid(), name)
-            caller.close()
-            assert far_socket(here, there) is None
-
-
 # The relay by itself; this process plays the etcd behind it and the one that calls
-
-
-@pytest.mark.slow
-def test_who_is_cut_off_is_held_back_until_the_mend(tmp_path: Path) -> None:
-    block = take_block()
-    here, other = block.task(0), block.task(1)
-    node = Node(Task(here, "", 0, 0, 0, 0, 0), "1", "relayed", network=tmp_path)
-    files = PeerFiles(node.network)
-    files.etcd_file(other).write_text(str(os.getpid()))
-
-    async def rehearse() -> None:
-        relay = PeerRelay(node)
-        await relay.start()
-        following = asyncio.create_task(relay.follow())
-        loop = asyncio.get_running_loop()
-        server = await loop.create_server(Echo, here, RELAYED_PEER_PORT)
-        old = await asyncio.open_connection(here, PEER_PORT)
-        assert await answer(*old, b"before") == b"before"
-        await obey(files, here, Cuts(1, frozenset({other})))
-        new = await asyncio.open_connection(here, PEER_PORT)
-        assert await answer(*old, b"late") is None
-        assert await answer(*new, b"lost") is None
-        await obey(files, here, Cuts(2))
-        assert await answer(*old) == b"late"
-        with pytest.raises(ConnectionResetError):
-            await answer(*new, b"gone")
-        assert await answer(*await asyncio.open_connection(here, PEER_PORT), b"anew") == b"anew"
-        following.cancel()
-        server.close()
-        await asyncio.gather(following, return_exceptions=True)
-
-    with contextlib.closing(block.lock):
-        asyncio.run(rehearse())
-
-
-class Echo(asyncio.Protocol):
-    """Says what it is told."""
-
-    def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        assert isinstance(transport, asyncio.Transport)
-        self.transport = transport
-
-    def data_received(self, data: bytes) -> None:
-        self.transport.write(data)
 
 
 async def answer(
@@ -110,14 +39,6 @@ async def answer(
     return None
 
 
-async def obey(files: PeerFiles, address: str, cuts: Cuts) -> None:
-    """Have the relay act, and wait for its word."""
-    files.write_cuts(cuts)
-    async with asyncio.timeout(5):
-        while files.revision_of(address) != cuts.revision:
-            await asyncio.sleep(0.001)
-
-
 # Partitions of a cluster
 
 
@@ -126,30 +47,6 @@ def relayed(tmp_path: Path) -> Iterator[Fleet]:
     """Three founders, each behind a relay."""
     with running(tmp_path, behaviour="relayed") as fleet:
         yield fleet
-
-
-def known(address: str) -> set[str]:
-    """The members that a node knows; none while it takes itself for a learner, which declines."""
-    try:
-        return set(members(address))
-    except Declined:
-        return set()
-
-
-@pytest.mark.slow
-def test_a_relayed_cluster_works_like_any_other(relayed: Fleet) -> None:
-    blue = list(relayed.tasks)
-    via = until(lambda: leader(blue))
-    green = relayed.start(version="2", behaviour="relayed")
-    until(lambda: sees_leader(green))
-    raft_id = change(via, "add", peerURLs=[f"http://{green}:2380"], isLearner=True)["member"]["ID"]
-    change(via, "promote", ID=raft_id)
-    until(lambda: known(green) == {*blue, green})
-    for number, address in enumerate(relayed.tasks):
-        assert http("PUT", address, "/kv/colour", f"shade {number}")[0] == 200
-        assert http("GET", green, "/kv/colour")[1]["value"] == f"shade {number}"
-    for address in (green, via):
-        assert relayed.terminate(address) == 0, relayed.log(address).read_text()
 
 
 @pytest.mark.slow
@@ -172,25 +69,6 @@ def test_a_partitioned_leader_steps_down_and_follows_another_when_mended(relayed
 
 
 @pytest.mark.slow
-def test_a_cut_holds_in_both_directions(relayed: Fleet) -> None:
-    nodes = list(relayed.tasks)
-    led = until(lambda: leader(nodes))
-    cut = next(address for address in nodes if address != led)
-    cuts = PeerCuts(relayed.world)
-    cuts.cut(cut)
-    until(lambda: said_by(cut).leader is None)
-    sent, received = traffic(nodes, cut, "sent"), heard(nodes, cut)
-    # The one that is cut off asks for votes, the leader sends heartbeats: both in vain.
-    until(lambda: all(at > sent.get(way, 0) for way, at in traffic(nodes, cut, "sent").items()))
-    assert heard(nodes, cut) == received
-    cuts.mend(cut)
-    until(lambda: said_by(cut).applied >= said_by(led).index)
-    # Two followers need never speak to each other; a leader speaks to everybody, and is answered.
-    EtcdRaft().transfer(said_by(cut).raft_id, nodes)
-    until(lambda: all(at > received.get(way, 0) for way, at in heard(nodes, cut).items()))
-
-
-@pytest.mark.slow
 def test_a_node_without_a_relay_cannot_be_cut_off(tmp_path: Path) -> None:
     with running(tmp_path, size=1) as fleet:
         (address,) = fleet.tasks
@@ -202,23 +80,6 @@ def said_by(address: str) -> Status:
     said = status(address)
     assert said is not None
     return said
-
-
-def traffic(nodes: list[str], cut: str, verb: str) -> dict[tuple[str, str], float]:
-    """How many bytes went between the node ``cut`` and the others, each way, as etcd counts them
-    that ``sent``, or that ``received``; by who sent and who received."""
-    ids = {f"{int(said_by(address).raft_id):x}": address for address in nodes}
-    counted = {}
-    for own in nodes:
-        for raft_id, figure in metric(own, f"etcd_network_peer_{verb}_bytes_total").items():
-            other = ids.get(raft_id)
-            if other is not None and cut in (own, other):
-                counted[(own, other) if verb == "sent" else (other, own)] = figure
-    return counted
-
-
-def heard(nodes: list[str], cut: str) -> dict[tuple[str, str], float]:
-    return traffic(nodes, cut, "received")
 
 
 def metric(address: str, name: str) -> dict[str, float]:

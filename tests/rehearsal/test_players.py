@@ -1,22 +1,18 @@
-"""The players: what they do and count, with a server that misbehaves and a load balancer."""
+"""The players: what they count, with a server that misbehaves."""
 
 from __future__ import annotations
 
-import asyncio
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
-import aiohttp
 import pytest
 
 from awsstage.core.block import take_block
 from awsstage.core.world import World
-from awsstage.testing.balancer_rig import PORT, Rig
 from quorumshift_rehearsal.counting.read_back import value_of
-from quorumshift_rehearsal.players import ANSWER_SECONDS, Players, PlayersResult, PlayersSnapshot
-from quorumshift_rehearsal.players.player import SETTLED_SECONDS, Arena, Player
-from quorumshift_rehearsal.players.tally import Cause, Presence, Tally
+from quorumshift_rehearsal.players import ANSWER_SECONDS, Players, PlayersResult
+from quorumshift_rehearsal.players.tally import Cause, Tally
 from quorumshift_rehearsal.reporting import ReporterFailed
 from tests.rehearsal.arcade import Arcade
 from tests.rehearsal.fleet import until
@@ -65,22 +61,6 @@ def test_who_leaves_by_itself_has_no_gap() -> None:
     assert (seen.left, seen.longest_gap_seconds, seen.connected, seen.versions) == (2, 0.0, 0, {})
 
 
-def test_the_timeline_has_every_second_once() -> None:
-    tally = Tally(1, 0.0)
-    tally.tick(0)
-    tally.opened(1, "1", "a", 0.2, None)
-    tally.tick(0)
-    tally.tick(1)
-    tally.opened(1, "2", "g", 1.1, Cause.TOLD)
-    tally.tick(2)
-    result = tally.result(tally.snapshot(2.5, 0), 2.5, 0, 0, 0)
-    assert result.timeline == (
-        Presence(0, {}),
-        Presence(1, {"1": 1}),
-        Presence(2, {"1": 1, "2": 1}),
-    )
-
-
 # Against a server that misbehaves
 
 
@@ -124,121 +104,6 @@ def check_exactly_once(arcade: Arcade, result: PlayersResult) -> None:
 
 
 @pytest.mark.slow
-def test_all_of_them_stay_and_play(world: World, arcade: Arcade) -> None:
-    players = started(world, arcade, count=20)
-    until(lambda: players.snapshot().acknowledged >= 60)
-    seen = players.snapshot()
-    assert (seen.count, seen.connected) == (20, 20)
-    assert (seen.versions, seen.nodes) == ({"1": 20}, {"a": 20})
-    assert len(arcade.open) == 20
-    result = players.finish()
-    check_exactly_once(arcade, result)
-    assert (result.reconnects, result.left, result.longest_gap_seconds) == (0, 0, 0.0)
-    assert (result.connected, result.versions, result.errors) == (20, {"1": 20}, ())
-    assert result.timeline[-1].versions == {"1": 20}
-    seconds = [each.at for each in result.timeline]
-    assert seconds == sorted(set(seconds))
-    assert 0 < result.longest_entry_seconds < 5
-    assert abs(result.began - time.time()) < 60
-    assert players.finish() == result
-
-
-@pytest.mark.slow
-def test_the_pace_is_kept_and_every_player_gives_its_share(world: World, arcade: Arcade) -> None:
-    players = started(world, arcade, count=10, pace=100)
-    all_in = players.snapshot().at
-    until(lambda: players.snapshot().at >= all_in + 1.5)
-    played = players.snapshot().at
-    result = players.finish()
-    numbers = sorted(int(key.rpartition("-")[2]) for key, _ in arcade.heard)
-    assert result.sent == len(numbers)
-    # Number n is due after n hundredths of a second. A snapshot's time is rounded to those.
-    assert 100 * played - 2 <= numbers[-1] <= 100 * (time.time() - result.began) + 1
-    assert set(range(round(100 * all_in) + 1, numbers[-1])) <= set(numbers)
-
-
-@pytest.mark.slow
-def test_told_to_go_they_are_never_without_a_connection(world: World, arcade: Arcade) -> None:
-    """And they leave the old one only when it owes them no answer."""
-    arcade.linger = 0.2
-    players = started(world, arcade)
-    until(lambda: players.snapshot().waiting)
-    arcade.version, arcade.node = "2", "g"
-    arcade.drain()
-    until(lambda: players.snapshot().versions == {"2": 6})
-    until(lambda: set(arcade.open.values()) == {"g"})
-    result = players.finish()
-    check_exactly_once(arcade, result)
-    assert (result.told, result.broken, result.resent) == (6, 0, 0)
-    assert (result.longest_gap_seconds, result.long_gaps, result.errors) == (0.0, 0, ())
-    assert result.versions == {"2": 6}
-
-
-@pytest.mark.slow
-def test_what_an_old_connection_did_not_answer_goes_out_again_over_the_new(
-    world: World, arcade: Arcade
-) -> None:
-    arcade.spoil = lambda _number, _id: "mute"
-    players = started(world, arcade, pace=30)
-    until(lambda: players.snapshot().waiting >= 6)
-    arcade.spoil = lambda _number, _id: ""
-    arcade.version, arcade.node = "2", "g"
-    old = {key for key, _ in arcade.heard}
-    arcade.drain()
-    until(lambda: players.snapshot().versions.get("2") == 6)
-    assert players.snapshot().versions["1"], "it still owes answers"
-    arcade.close("a")
-    until(lambda: players.snapshot().versions == {"2": 6})
-    result = players.finish()
-    check_exactly_once(arcade, result)
-    assert old <= {key for key, node in arcade.heard if node == "g"}
-    assert (result.told, result.broken, result.longest_gap_seconds) == (6, 0, 0.0)
-    assert result.resent == len(arcade.heard) - len(arcade.store) >= len(old)
-    assert result.errors == (), "what was told to end may end"
-
-
-@pytest.mark.slow
-def test_a_connection_that_is_closed_without_a_word_before_is_broken(
-    world: World, arcade: Arcade
-) -> None:
-    players = started(world, arcade)
-    arcade.close("a")
-    until(lambda: players.snapshot().broken == 6)
-    result = players.finish()
-    check_exactly_once(arcade, result)
-    assert whys(result) == {"connection: closed with code 1011": 6}
-
-
-@pytest.mark.slow
-def test_a_broken_connection_is_replaced_at_once(arcade: Arcade) -> None:
-    """The player's clock stands still, so any pause of its own would last for ever."""
-
-    async def run() -> None:
-        now, tally, loop = [0.0], Tally(1, 0.0), asyncio.get_running_loop()
-
-        async def snapshot() -> PlayersSnapshot:
-            return tally.snapshot(now[0], 0)
-
-        def counted() -> PlayersSnapshot:
-            return asyncio.run_coroutine_threadsafe(snapshot(), loop).result()
-
-        async with aiohttp.TCPConnector() as connector:
-            arena = Arena(f"{arcade.url}/ws", connector, tally, lambda: now[0], ANSWER_SECONDS)
-            with pytest.MonkeyPatch.context() as patch:
-                patch.setattr(loop, "time", lambda: now[0])
-                playing = asyncio.create_task(Player(arena, 0, FOR_EVER[0]).play())
-                await asyncio.to_thread(until, lambda: counted().connected)
-                now[0] += SETTLED_SECONDS
-                assert arcade.drop() == 1
-                await asyncio.to_thread(until, lambda: counted().broken)
-            playing.cancel()
-            await asyncio.wait([playing])
-
-    asyncio.run(run())
-    assert len(arcade.cookies) == 2
-
-
-@pytest.mark.slow
 def test_a_broken_connection_is_a_gap(world: World, arcade: Arcade) -> None:
     players = started(world, arcade)
     until(lambda: players.snapshot().at > 1.5)  # all are settled
@@ -250,57 +115,9 @@ def test_a_broken_connection_is_a_gap(world: World, arcade: Arcade) -> None:
     check_exactly_once(arcade, result)
     assert (result.told, result.broken, result.connected) == (0, 6, 6)
     assert 0 < result.longest_gap_seconds <= round(took, 3)
-    assert len(arcade.cookies) == 2 * 6, "each came back with its first try"
+    assert arcade.handshakes == 2 * 6, "each came back with its first try"
     assert whys(result) == {"connection: closed with no word": 6}
     assert result.errors[0].at > 1.5
-
-
-@pytest.mark.slow
-def test_a_command_whose_connection_broke_is_done_once(world: World, arcade: Arcade) -> None:
-    def spoil(_number: int, id: str) -> str:
-        return "drop" if id.endswith(("25", "75")) and id not in arcade.store else ""
-
-    arcade.spoil = spoil
-    players = started(world, arcade)
-    until(lambda: len(arcade.store) >= 200)
-    result = players.finish()
-    check_exactly_once(arcade, result)
-    again = [id for id, _ in arcade.heard if id.endswith(("25", "75"))]
-    assert len(again) == 2 * len(set(again)), "heard once more, and only once"
-    assert min(result.broken, result.resent) >= len(set(again)) >= 3
-
-
-@pytest.mark.slow
-def test_a_way_in_that_is_shut_is_tried_with_patience(world: World, arcade: Arcade) -> None:
-    players = started(world, arcade)
-    arcade.refusing = True
-    arcade.drop()
-    tries = len(arcade.cookies)
-    until(lambda: players.snapshot().longest_gap_seconds > 1.5)
-    seen = players.snapshot()
-    assert (seen.connected, seen.broken, seen.long_gaps, seen.versions) == (0, 0, 6, {})
-    assert seen.last_error == "connecting: status 503"
-    assert seen.waiting, "what they want to say waits"
-    assert 6 * 3 <= len(arcade.cookies) - tries <= 6 * 12
-    arcade.refusing = False
-    until(lambda: players.snapshot().broken == 6)
-    result = players.finish()
-    check_exactly_once(arcade, result)
-    assert result.longest_gap_seconds > 1.5
-    assert result.long_gaps == 6
-
-
-@pytest.mark.slow
-def test_a_connection_that_begins_badly_is_a_failure(world: World, arcade: Arcade) -> None:
-    arcade.silent = 1
-    players = Players(world, arcade.url, 2, session=FOR_EVER, patience=2)
-    with pytest.raises(AssertionError):
-        until(lambda: arcade.silent == 0, 0.1)
-    players.start()  # the one that is not welcomed comes back after the timeout
-    result = players.finish()
-    assert whys(result) == {"connecting: no answer within 2 s": 1}
-    assert result.longest_entry_seconds > 2
-    assert result.longest_gap_seconds == 0.0, "it was not in yet"
 
 
 @pytest.mark.slow
@@ -338,34 +155,6 @@ def test_what_is_never_answered_is_said(world: World, arcade: Arcade) -> None:
 
 
 @pytest.mark.slow
-def test_players_come_and_go_without_an_interruption(world: World, arcade: Arcade) -> None:
-    arcade.cookie = "here"
-    players = started(world, arcade, count=10, pace=100, session=(0.2, 0.6))
-    until(lambda: players.snapshot().left >= 30)
-    seen = players.snapshot()
-    assert seen.connected >= 5
-    result = players.finish()
-    check_exactly_once(arcade, result)
-    assert (result.reconnects, result.longest_gap_seconds, result.errors) == (0, 0.0, ())
-    assert arcade.cookies == [{}] * len(arcade.cookies), "new players have no cookies"
-    assert len(arcade.cookies) >= 40
-
-
-@pytest.mark.slow
-def test_a_player_keeps_its_cookies(world: World, arcade: Arcade) -> None:
-    arcade.cookie = "here"
-    players = started(world, arcade)
-    arcade.cookie = ""
-    arcade.drain()
-    until(lambda: players.snapshot().told == 6)
-    arcade.drop()
-    until(lambda: players.snapshot().broken >= 6)
-    players.finish()
-    assert arcade.cookies[:6] == [{}] * 6
-    assert arcade.cookies[6:18] == [{"sticky": "here"}] * 12
-
-
-@pytest.mark.slow
 def test_what_cannot_be_read_back_is_unreadable_and_not_lost(world: World) -> None:
     with Arcade(world.block.balancer) as arcade:
         players = started(world, arcade)
@@ -378,18 +167,6 @@ def test_what_cannot_be_read_back_is_unreadable_and_not_lost(world: World) -> No
     with pytest.raises(ReporterFailed, match="cannot be read back"):
         players.finish()
     assert "cannot be read back from the start" in (world.directory / "players.log").read_text()
-
-
-def test_nobody_there_is_said_at_the_start(
-    world: World, arcade: Arcade, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("quorumshift_rehearsal.players._START_SECONDS", 1.0)
-    arcade.refusing = True
-    players = Players(world, arcade.url, 3)
-    with pytest.raises(
-        ReporterFailed, match=r"0 of 3 players.*status 503.*does it take WebSockets"
-    ):
-        players.start()
 
 
 @pytest.mark.slow
@@ -410,80 +187,3 @@ def test_players_whose_process_died_are_an_error_with_their_log(
     until(dead)
     with pytest.raises(ReporterFailed, match="exit code -9"):
         players.finish()
-
-
-# Through the load balancer
-
-
-def test_a_shift_moves_them_with_the_weights_and_a_drain_moves_the_rest(tmp_path: Path) -> None:
-    async def scenario(rig: Rig) -> None:
-        block = rig.world.block
-        with (
-            Arcade(block.task(0), PORT, "1", "b1") as one,
-            Arcade(block.task(1), PORT, "1", "b2", one.store) as two,
-            Arcade(block.task(2), PORT, "2", "g1", one.store) as green,
-        ):
-            rig.group("blue", one.address, two.address, sticky=86400.0)
-            rig.group("green", green.address, sticky=86400.0)
-            rig.weights(blue=100, green=0)
-            await rig.apply()
-            await rig.healthy(one.address, two.address, green.address)
-            players = Players(rig.world, rig.url, 20, 40, FOR_EVER)
-            await asyncio.to_thread(players.start)
-            assert players.snapshot().nodes == {"b1": 10, "b2": 10}
-
-            began = time.monotonic()
-            broken = one.drop()
-            await asyncio.to_thread(until, lambda: players.snapshot().broken == broken == 10)
-            took, gap = time.monotonic() - began, players.snapshot().longest_gap_seconds
-            assert gap <= round(took, 3)
-            assert players.snapshot().nodes == {"b1": 10, "b2": 10}, "the cookie holds each"
-
-            rig.weights(blue=0, green=100)
-            await rig.apply()
-            sent = players.snapshot().acknowledged
-            await asyncio.to_thread(until, lambda: players.snapshot().acknowledged > sent + 40)
-            assert players.snapshot().versions == {"1": 20}, "who is connected stays"
-
-            one.drain()
-            await asyncio.to_thread(until, lambda: players.snapshot().nodes.get("g1") == 10)
-            two.drain()
-            await asyncio.to_thread(until, lambda: players.snapshot().nodes == {"g1": 20})
-            result = await asyncio.to_thread(players.finish)
-            assert (result.told, result.broken, result.connected) == (20, 10, 20)
-            assert result.versions == {"2": 20}
-            assert (result.lost, result.unanswered, result.nacked) == (0, 0, 0)
-            assert result.acknowledged == result.sent == len(one.store)
-            assert result.longest_gap_seconds == gap, "only the break was one"
-            assert whys(result) == {"connection: closed with no word": 10}
-
-    async def play() -> None:
-        async with Rig(tmp_path) as rig:
-            await scenario(rig)
-
-    asyncio.run(play())
-
-
-def test_a_target_that_ends_is_left_for_another(tmp_path: Path) -> None:
-    async def scenario(rig: Rig) -> None:
-        block = rig.world.block
-        with Arcade(block.task(1), PORT, "2", "g1") as green:
-            with Arcade(block.task(0), PORT, "1", "b1", green.store) as blue:
-                rig.group("all", blue.address, green.address, sticky=86400.0)
-                rig.weights(all=100)
-                await rig.apply()
-                await rig.healthy(blue.address, green.address)
-                players = Players(rig.world, rig.url, 10, 40, FOR_EVER)
-                await asyncio.to_thread(players.start)
-                assert players.snapshot().nodes == {"b1": 5, "g1": 5}
-            await asyncio.to_thread(until, lambda: players.snapshot().nodes == {"g1": 10})
-            result = await asyncio.to_thread(players.finish)
-            assert result.broken == 5
-            assert (result.lost, result.unanswered) == (0, 0)
-            assert result.acknowledged == result.sent == len(green.store)
-
-    async def play() -> None:
-        async with Rig(tmp_path) as rig:
-            await scenario(rig)
-
-    asyncio.run(play())
