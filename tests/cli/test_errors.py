@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import ast
+from collections.abc import Iterator
 from typing import NoReturn
 
 import pytest
@@ -9,6 +11,7 @@ import pytest
 from quorumshift.cli.main import main
 from quorumshift.cli.verbs import plan
 from quorumshift_rehearsal import verb as rehearse
+from tests.config.files import ROOT
 
 
 def fail(_: object) -> NoReturn:
@@ -31,3 +34,42 @@ def test_an_error_nobody_thought_of_is_one_line_unless_debugged(
     assert capsys.readouterr().err == said
     with pytest.raises(RuntimeError):
         main([verb, "--debug"])
+
+
+COMMAND_LINE = (
+    "quorumshift/cli/**/*.py",
+    "quorumshift/report/*.py",
+    "packages/rehearsal/quorumshift_rehearsal/command/verb.py",
+    "packages/rehearsal/quorumshift_rehearsal/command/arms.py",
+    "packages/rehearsal/quorumshift_rehearsal/views/*.py",
+)
+MAY_PRINT = {
+    "quorumshift/cli/output.py:put_out",
+    # A child, whose standard output its parent reads.
+    "packages/rehearsal/quorumshift_rehearsal/command/arms.py:_run_here",
+}
+"""What writes results."""
+
+
+def printing(source: str, where: str) -> Iterator[str]:
+    """The functions in a module that print without saying where to."""
+    for function in ast.walk(ast.parse(source)):
+        if isinstance(function, (ast.FunctionDef, ast.AsyncFunctionDef)):
+            for node in ast.walk(function):
+                if (
+                    isinstance(node, ast.Call)
+                    and getattr(node.func, "id", "") == "print"
+                    and not any(keyword.arg == "file" for keyword in node.keywords)
+                ):
+                    yield f"{where}:{function.name}"
+
+
+def test_nothing_but_results_is_printed_by_the_command_line() -> None:
+    """A script that captures standard output gets no log line with it."""
+    found = {
+        name
+        for part in COMMAND_LINE
+        for path in sorted(ROOT.glob(part))
+        for name in printing(path.read_text(encoding="utf-8"), str(path.relative_to(ROOT)))
+    }
+    assert found == MAY_PRINT

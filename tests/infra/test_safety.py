@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import json
+import re
+from collections import defaultdict
+from itertools import chain
 
 import pytest
 
 from quorumshift.names import HOOKS, WATCHDOG, Names
-from tests.infra.template import Template, as_list, metrics_of
+from tests.infra.template import Template, as_list, merged, metrics_of
+from tests.synthesized import SHIPPED, synthesized
 
 NAMES = Names("sample")
 
@@ -252,3 +256,51 @@ def test_hooks_and_the_watchdog_have_reserved_concurrency(template: Template) ->
     assert wanted <= reserved.keys()
     assert {reserved[name] for name in wanted} == {2}
     assert reserved[NAMES.function("Recover")] == 1
+
+
+SECRET_LIKE = re.compile(r"PASS|PWD|SECRET|TOKEN|CREDENTIAL|JWT|(PRIVATE|API|ACCESS)_?KEY", re.I)
+EVERY_SHIPPED = pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.parent.name)
+
+
+def granted_to_any(template: Template) -> dict[str, set[str]]:
+    found = defaultdict(set)
+    for role in template.of("AWS::IAM::Role"):
+        for action, resources in template.granted(role).items():
+            found[action] |= {*resources}
+    return found
+
+
+def plain_variables(template: Template):
+    """Name and value of every variable that the console shows."""
+    for function in template.of("AWS::Lambda::Function").values():
+        yield from function.get("Environment", {}).get("Variables", {}).items()
+    (task,) = template.of("AWS::ECS::TaskDefinition").values()
+    lists = [each.get("Environment", ()) for each in task["ContainerDefinitions"]]
+    for project in template.of("AWS::CodeBuild::Project").values():
+        lists.append(project["Environment"].get("EnvironmentVariables", ()))
+    for one in chain(*lists):
+        if one.get("Type", "PLAINTEXT") == "PLAINTEXT":
+            yield one["Name"], one["Value"]
+
+
+@EVERY_SHIPPED
+def test_no_secret_can_be_read_in_the_console_and_no_key_lives_long(path) -> None:
+    template = Template(merged(synthesized(path)))
+    assert template.of("AWS::IAM::User") == template.of("AWS::IAM::AccessKey") == {}
+    secrets = template.of("AWS::SecretsManager::Secret")
+    assert not any("SecretString" in secret for secret in secrets.values())
+    arns = granted_to_any(template)["secretsmanager:GetSecretValue"]
+    names = arns | {re.sub(r"-\?+$|-\*$", "", arn.partition(":secret:")[2]) for arn in arns}
+    for name, value in plain_variables(template):
+        assert not any(mark in str(value) for mark in ("{{resolve:", *map(repr, secrets))), name
+        assert not SECRET_LIKE.search(name) or template.text(value) in names, name
+
+
+@EVERY_SHIPPED
+def test_no_role_can_list_the_other_services_of_the_account(path) -> None:
+    actions = granted_to_any(Template(merged(synthesized(path))))
+    lists = re.compile(
+        r":List(Clusters|Services|TaskDefinitionFamilies|Applications|DeploymentGroups)"
+    )
+    assert "ecs:DescribeServices" in actions
+    assert [*filter(lists.search, actions)] == []

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from moto.stepfunctions.parser.asl.parse.asl_parser import AmazonStateLanguageParser
 
 from quorumshift.domain.request.request import KEYS, parse_request
 from tests.workflows.event_costs import following
@@ -72,16 +73,61 @@ def test_check_reports_a_difference_and_does_not_write(
     assert main(["--check"]) == 1
 
 
-@pytest.mark.parametrize("name", NAMES)
-def test_every_state_is_reached_and_leads_to_one_that_exists(name: str) -> None:
-    known = states(name)
-    reached, todo = set(), [machine(name)["StartAt"]]
+def reachable(name: str, start: str = "", without: tuple[str, ...] = ()) -> set[str]:
+    """The states on the paths from ``start`` that avoid ``without``."""
+    known, reached, todo = states(name), set(), [start or machine(name)["StartAt"]]
     while todo:
         here = todo.pop()
-        if here not in reached:
+        if here not in reached and here not in without:
             reached.add(here)
             todo += following(known[here])
-    assert reached == set(known)
+    return reached
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_every_state_is_reached_and_leads_to_one_that_exists(name: str) -> None:
+    assert reachable(name) == set(states(name))
+
+
+@pytest.mark.parametrize(
+    ("start", "through", "goals"),
+    [
+        ("", ("VerifyRaft",), {"CreateDeployment"}),
+        ("", ("VerifyRollback",), {"RolledBack"}),
+        (
+            "WaitForDeployment",
+            ("StopDeployment", "VerifyOutcome"),
+            {"Deployed", "RolledBack", "Failed"},
+        ),
+    ],
+)
+def test_no_path_avoids_a_check_of_the_cluster_or_leaves_a_deployment_running(
+    start, through, goals
+):
+    assert goals <= reachable("deploy", start) - reachable("deploy", start, through)
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_an_interpreter_of_states_language_reads_it(name: str) -> None:
+    arn = "arn:aws:lambda:us-east-1:123456789012:function:sample"
+    AmazonStateLanguageParser.parse(re.sub(r"\$\{\w+\}", arn, json.dumps(machine(name))))
+
+
+@pytest.mark.parametrize("error", sorted(INACTIVE))
+def test_an_inactive_function_is_waited_for_some_minutes(error: str) -> None:
+    """Lambda refuses to run a function that nobody has called for 14 days, until its code and its
+    network are back (Lambda Developer Guide, "Lambda function states"). The history has no room for
+    such tries in two loops, and a deployment would wait for two messages."""
+    few = {"MakeRoom", "PollBuild", "NotifyStarted", "NotifyRollingBack"}
+    for name, state in (states("deploy") | states("handover")).items():
+        if type_of(state) != "Task" or name in few:
+            continue
+        if "Retry" not in state:  # its loop goes on
+            assert error in state["Catch"][0]["ErrorEquals"], name
+            continue
+        retry = next(one for one in state["Retry"] if error in one["ErrorEquals"])
+        pauses = (min(2**tried, retry["MaxDelaySeconds"]) for tried in range(retry["MaxAttempts"]))
+        assert sum(pauses) / 2 > 240, name  # jitter halves them
 
 
 @pytest.mark.parametrize("name", NAMES)
