@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from unittest.mock import Mock
 
 import pytest
@@ -13,29 +12,8 @@ from quorumshift.config import Deployment
 from quorumshift.domain.releases import VERSION, StackRelease, unnumbered
 from quorumshift.domain.request.request import KEYS, Request
 from tasks.wiring import wiring
-from tests.sample import DEFINITION
-from tests.tasks.aws import MemoryAws
-from tests.tasks.conftest import in_memory
-
-
-@pytest.fixture
-def aws(monkeypatch: pytest.MonkeyPatch) -> Iterator[MemoryAws]:
-    yield in_memory(monkeypatch)
-    wiring.cache_clear()
-
-
-@pytest.mark.parametrize(("status", "after"), [("ACTIVE", f"{DEFINITION}11"), ("INACTIVE", None)])
-def test_the_image_that_serves_gets_a_new_revision_only_if_its_own_was_deregistered(
-    aws: MemoryAws, monkeypatch: pytest.MonkeyPatch, status: str, after: str | None
-) -> None:
-    aws.apis["ecs"].answers["describe_task_definition"]["taskDefinition"]["status"] = status
-    monkeypatch.setattr(preview, "_votes", lambda _: ("", [], []))
-    w = wiring()
-    service = Mock(wiring=w, definitions=w.definitions, images=w.images, deployments=w.deployments)
-    service.configuration.deployment = Deployment()
-    shown = preview.gather(service, Request("config", image="v2"))
-    assert shown.after == after
-    assert bool(shown.changes) is (after is None)
+from tests.sample import DEFINITION, DIGEST, REPOSITORY
+from tests.tasks.test_deploy_tasks import revision_is
 
 
 @pytest.mark.parametrize(
@@ -45,3 +23,27 @@ def test_only_stacks_that_copy_revisions_are_asked_for_a_copy(answer, after, ref
     stack = StackRelease(VERSION, KEYS) if answer is None else unnumbered(answer)
     why = why_not_copied(Mock(release=stack), {"taskDefinition": "app:1"}, Mock(after=after))
     assert ("--task-definition FILE.json" in why) is refused
+
+
+def gathered(monkeypatch):
+    monkeypatch.setattr(preview, "_votes", lambda _: ("", [], []))
+    w = wiring()
+    service = Mock(wiring=w, definitions=w.definitions, images=w.images, deployments=w.deployments)
+    service.configuration.deployment = Deployment()
+    service.executions.newest.return_value = iter(())
+    return preview.gather(service, Request("config", image="v2"))
+
+
+@pytest.mark.parametrize(("status", "after"), [("ACTIVE", f"{DEFINITION}11"), ("INACTIVE", None)])
+def test_the_image_that_serves_gets_a_new_revision_only_if_its_own_was_deregistered(
+    world, monkeypatch, status, after
+):
+    revision_is(world, {"name": "app", "image": f"{REPOSITORY}@{DIGEST}"}, status=status)
+    shown = gathered(monkeypatch)
+    assert (shown.after, bool(shown.changes)) == (after, after is None)
+
+
+def test_a_revision_whose_nodes_would_vote_by_themselves_is_refused_beforehand(world, monkeypatch):
+    world.configure(raft_waits_with="JOIN=off")
+    (refusal,) = gathered(monkeypatch).refusals
+    assert "JOIN=off" in refusal

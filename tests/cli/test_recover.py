@@ -6,7 +6,6 @@ import contextlib
 import io
 import json
 import sys
-from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -22,10 +21,9 @@ from tests.adapters.aws.api import Api, refusal
 from tests.config.files import IN_THE_CLEAR
 from tests.crash.bootstrap import KINDS, BootstrapWorld
 from tests.crash.faults import read
+from tests.crash.functions import Clock
+from tests.crash.scripted import B1, B2, B3, G1
 from tests.report.matching import fitting
-from tests.tasks.aws import MemoryAws
-from tests.tasks.conftest import in_memory
-from tests.tasks.test_reconcile import replace_task
 from tests.usecases.test_recovering import MemoryRestart, MemorySnapshots
 
 HANDLERS = {"sample-recover": recover.handler, "sample-save-snapshot": save_snapshot.handler}
@@ -46,25 +44,18 @@ class Lambda:
 
 
 @pytest.fixture
-def lost(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
-) -> Iterator[tuple[MemoryAws, MemoryRestart]]:
-    """Two of three voters are gone."""
+def restart(world, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> MemoryRestart:
+    """Two of three voters are gone, and ECS has started other tasks."""
     file = tmp_path / "quorumshift.toml"
     file.write_text(f'[service]\nname = "sample"\n{IN_THE_CLEAR}')
     monkeypatch.setenv("QUORUMSHIFT_CONFIG", str(file))
-    monkeypatch.setenv("QUORUMSHIFT_RECOVERY_PORT", "2381")
-    aws = in_memory(monkeypatch)
-    for address in [each for each in aws.service.tasks if each.startswith("g")]:
-        del aws.service.tasks[address]
-    restart = MemoryRestart(aws.service)
+    world.configure(recovery_port=2381)
+    restart = MemoryRestart(SimpleNamespace(cluster=world.cluster, clock=Clock(world.functions)))
     monkeypatch.setattr("quorumshift.adapters.raft.recovery_port.RecoveryPort", lambda _: restart)
     monkeypatch.setattr("quorumshift.adapters.aws.account.Account.client", lambda *_: Lambda())
-    for address in ("b2", "b3"):
-        replace_task(aws, address, f"new-{address}")
-    aws.service.clock.sleep(3)
-    yield aws, restart
-    tasks.wiring.wiring.cache_clear()
+    world.lose(B2, B3)
+    world.sleep(20)
+    return restart
 
 
 def on_a_terminal(monkeypatch: pytest.MonkeyPatch, said: str) -> None:
@@ -75,37 +66,38 @@ def on_a_terminal(monkeypatch: pytest.MonkeyPatch, said: str) -> None:
 
 
 def test_it_shows_what_may_be_lost_asks_twice_and_does_it(
-    lost: tuple[MemoryAws, MemoryRestart],
+    world,
+    restart: MemoryRestart,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    aws, restart = lost
     on_a_terminal(monkeypatch, "y\nsample\n")
     assert main(["recover"]) == 0
     said = capsys.readouterr()
     for text in (
         "The quorum is lost: 1 of 3 voters answer",
-        "b2 is gone",
+        f"{B2} is gone",
         "What may be lost:",
-        "Writes that only b2 and b3 had are lost for good.",
-        "start b1 again as a cluster of its own? [y/N]",
+        f"Writes that only {B2} and {B3} had are lost for good.",
+        f"start {B1} again as a cluster of its own? [y/N]",
         "type the name of the service",
     ):
         assert text in said.err
-    assert "b1 leads a cluster of its own" in said.out
-    assert restart.asked == ["b1"]
-    assert list(aws.executions.values()) == ["RUNNING"], "the others join"
+    assert f"{B1} leads a cluster of its own" in said.out
+    assert restart.asked == [B1]
+    assert len(world.handovers) == 1, "the others join"
     assert main(["recover"]) == 0
     assert "they are a quorum" in capsys.readouterr().out
 
 
 def test_if_all_is_lost_it_goes_back_to_the_last_snapshot(
-    lost: tuple[MemoryAws, MemoryRestart],
+    world,
+    restart: MemoryRestart,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    aws, restart = lost
-    replace_task(aws, "b1", "new-b1")
+    world.lose(B1)
+    world.sleep(20)
     assert main(["recover"]) == 4
     assert "only a snapshot can bring" in capsys.readouterr().out
     snapshots = MemorySnapshots({"s3://kept/one.db": b"data"})
@@ -123,7 +115,7 @@ def test_if_all_is_lost_it_goes_back_to_the_last_snapshot(
 
 
 @pytest.fixture
-def kept(lost: tuple[MemoryAws, MemoryRestart], monkeypatch: pytest.MonkeyPatch) -> MemorySnapshots:
+def kept(restart: MemoryRestart, monkeypatch: pytest.MonkeyPatch) -> MemorySnapshots:
     """The service saves snapshots."""
     snapshots = MemorySnapshots()
     monkeypatch.setattr(
@@ -137,19 +129,19 @@ def kept(lost: tuple[MemoryAws, MemoryRestart], monkeypatch: pytest.MonkeyPatch)
 
 
 def test_the_data_of_the_voter_are_saved_before_it_starts_again(
-    lost: tuple[MemoryAws, MemoryRestart],
+    restart: MemoryRestart,
     kept: MemorySnapshots,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     assert main(["recover", "--confirm", "sample"]) == 0
     ((name, data),) = kept.saved.items()
-    assert data == b"of b1"
+    assert data == f"of {B1}".encode()
     assert f"saved: {name}" in capsys.readouterr().err
-    assert lost[1].asked == ["b1"]
+    assert restart.asked == [B1]
 
 
 def test_if_they_cannot_be_saved_nothing_changes(
-    lost: tuple[MemoryAws, MemoryRestart],
+    restart: MemoryRestart,
     kept: MemorySnapshots,
     capsys: pytest.CaptureFixture[str],
     monkeypatch: pytest.MonkeyPatch,
@@ -160,18 +152,18 @@ def test_if_they_cannot_be_saved_nothing_changes(
     monkeypatch.setattr(kept, "save", full)
     assert main(["recover", "--confirm", "sample"]) == 1
     said = capsys.readouterr().err
-    assert "nothing was changed, because the data of b1 could not be saved" in said
+    assert f"nothing was changed, because the data of {B1} could not be saved" in said
     assert "S3 refused it" in said
-    assert lost[1].asked == []
+    assert restart.asked == []
     assert main(["recover", "--confirm", "sample", "--no-snapshot"]) == 0
-    assert lost[1].asked == ["b1"]
+    assert restart.asked == [B1]
 
 
 @pytest.mark.parametrize(
     ("said", "why"), [("n\n", "you said no"), ("y\nsampel\n", "you did not type sample")]
 )
 def test_nothing_is_done_without_both_answers(
-    lost: tuple[MemoryAws, MemoryRestart],
+    restart: MemoryRestart,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
     said: str,
@@ -180,43 +172,42 @@ def test_nothing_is_done_without_both_answers(
     on_a_terminal(monkeypatch, said)
     assert main(["recover"]) == 4
     assert f"nothing was done: {why}" in capsys.readouterr().err
-    assert lost[1].asked == []
+    assert restart.asked == []
 
 
 def test_a_script_confirms_with_the_name_of_the_service(
-    lost: tuple[MemoryAws, MemoryRestart], capsys: pytest.CaptureFixture[str]
+    restart: MemoryRestart, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["recover", "--output", "json"]) == 4
     out, err = capsys.readouterr()
     assert "add --confirm sample" in err
-    assert fitting("recover", out)["plan"]["address"] == "b1"
+    assert fitting("recover", out)["plan"]["address"] == B1
     assert main(["recover", "--confirm", "other"]) == 4
-    assert lost[1].asked == []
+    assert restart.asked == []
     assert main(["recover", "--confirm", "sample"]) == 0
-    assert lost[1].asked == ["b1"]
+    assert restart.asked == [B1]
 
 
 def test_while_a_quorum_may_come_back_nobody_is_asked(
-    lost: tuple[MemoryAws, MemoryRestart], capsys: pytest.CaptureFixture[str]
+    world, restart: MemoryRestart, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    aws, restart = lost
-    aws.service.add("b3")  # ECS had not listed it for a moment
+    world.task(G1).address = B3  # ECS had not listed it for a moment
     assert main(["recover", "--confirm", "sample"]) == 4
     assert "A quorum may still be there" in capsys.readouterr().out
     assert restart.asked == []
 
 
 def test_a_voter_that_does_not_start_is_an_error(
-    lost: tuple[MemoryAws, MemoryRestart], capsys: pytest.CaptureFixture[str]
+    restart: MemoryRestart, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    lost[1].deaf = True
+    restart.deaf = True
     assert main(["recover", "--confirm", "sample"]) == 1
     assert "does not lead one yet" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(("error", "code"), [(KeyboardInterrupt(), 130), (Transient("lost"), 1)])
 def test_whoever_does_not_hear_the_end_is_told_that_it_may_have_been_done(
-    lost: tuple[MemoryAws, MemoryRestart],
+    restart: MemoryRestart,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
     error: BaseException,
@@ -226,14 +217,14 @@ def test_whoever_does_not_hear_the_end_is_told_that_it_may_have_been_done(
 
     def unheard(self: Lambda, FunctionName: str, Payload: bytes) -> dict[str, Any]:
         answer = invoke(self, FunctionName, Payload)
-        if lost[1].asked:
+        if restart.asked:
             raise error
         return answer
 
     monkeypatch.setattr(Lambda, "invoke", unheard)
     assert main(["recover", "--confirm", "sample"]) == code
     said = capsys.readouterr().err
-    assert "b1 may have started a cluster of its own, or may still do so" in said
+    assert f"{B1} may have started a cluster of its own, or may still do so" in said
     assert "Do not stop that task" in said
 
 
@@ -258,7 +249,7 @@ def refusing(monkeypatch: pytest.MonkeyPatch, error: Exception, times: int) -> N
     ],
 )
 def test_functions_that_lambda_has_made_inactive_are_waited_for(
-    lost: tuple[MemoryAws, MemoryRestart],
+    restart: MemoryRestart,
     kept: MemorySnapshots,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
@@ -267,7 +258,7 @@ def test_functions_that_lambda_has_made_inactive_are_waited_for(
 ) -> None:
     refusing(monkeypatch, refusal(code, "Invoke", status), 3)
     assert main(["recover", "--confirm", "sample"]) == 0
-    assert (len(kept.saved), lost[1].asked) == (1, ["b1"])
+    assert (len(kept.saved), restart.asked) == (1, [B1])
     assert capsys.readouterr().err.count("Lambda is waking the function") == 2
 
 
@@ -275,7 +266,7 @@ def test_functions_that_lambda_has_made_inactive_are_waited_for(
     ("code", "times"), [("ResourceNotReadyException", 1000), ("ServiceException", 1)]
 )
 def test_nothing_else_is_waited_for_and_nothing_for_ever(
-    lost: tuple[MemoryAws, MemoryRestart],
+    restart: MemoryRestart,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
     code: str,
@@ -299,7 +290,7 @@ def test_a_long_cause_does_not_cut_off_the_way_on(
 
 @pytest.mark.parametrize(("typed", "code"), [("y\nsample\n", 0), ("y\nother\n", 4)])
 def test_an_empty_cluster_is_confirmed_like_any_other_recovery(
-    lost, monkeypatch, capsys, typed, code
+    restart, monkeypatch, capsys, typed, code
 ):
     world = BootstrapWorld(read("all@100", KINDS))
     on_a_terminal(monkeypatch, typed)

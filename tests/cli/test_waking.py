@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import io
 import json
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -13,36 +12,30 @@ import pytest
 
 import tasks.wiring
 from quorumshift.adapters.aws.account import Account
-from quorumshift.adapters.aws.client import Client
 from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
 from quorumshift.domain.errors import ObservationFailed
 from tasks import observe
-from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.api import refusal
 from tests.config.files import IN_THE_CLEAR
-from tests.tasks.conftest import in_memory
 
 
 @pytest.fixture
-def inactive(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[Path]:
+def inactive(world, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     """The description of a service whose real function answers after three minutes."""
     file = tmp_path / "quorumshift.toml"
     file.write_text(f'[service]\nname = "sample"\n{IN_THE_CLEAR}')
-    aws = in_memory(monkeypatch)
-    for address in [each for each in aws.service.tasks if each.startswith("g")]:
-        del aws.service.tasks[address]
-    awake = aws.service.clock.now() + 180
+    awake = world.hub.now + 180
 
     def invoke(FunctionName: str, Payload: bytes) -> Any:
-        if aws.service.clock.now() < awake:
+        if world.hub.now < awake:
             return refusal("ResourceNotReadyException", "Invoke", 502)
         said = observe.handler(json.loads(Payload), None)
         return {"Payload": io.BytesIO(json.dumps(said).encode())}
 
-    clients = {**aws.apis, "lambda": Client(lambda: Api("lambda", invoke=invoke))}
-    monkeypatch.setattr(Account, "client", lambda _, name, **more: clients[name])
-    yield file
-    tasks.wiring.wiring.cache_clear()
+    world.answer("lambda.invoke", invoke)
+    monkeypatch.setattr(Account, "client", lambda _, name, **more: tasks.wiring.client(name))
+    return file
 
 
 @pytest.mark.parametrize("verb", ["verify", "plan"])

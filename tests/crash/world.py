@@ -61,6 +61,23 @@ class Ran:
     alike: bool = False
 
 
+def status_changed(one: Execution) -> dict[str, Any]:
+    """EventBridge's event about an execution."""
+    return {
+        "source": "aws.states",
+        "detail": {
+            "executionArn": one.arn,
+            "stateMachineArn": SETTINGS.deploy if one.machine == DEPLOY else SETTINGS.handover,
+            "name": one.name,
+            "status": one.status,
+            "startDate": round(one.started * 1000),
+            "stopDate": round((one.stopped or 0) * 1000),
+            "input": one.given,
+            "redriveCount": one.redrives,
+        },
+    }
+
+
 class World:
     """See the modules for its parts."""
 
@@ -198,19 +215,7 @@ class World:
         self.hub.after(1, lambda: self.functions.send("Reconcile", {"source": "aws.ecs"}))
 
     def _execution_changed(self, one: Execution) -> None:
-        event = {
-            "source": "aws.states",
-            "detail": {
-                "executionArn": one.arn,
-                "stateMachineArn": SETTINGS.deploy if one.machine == DEPLOY else SETTINGS.handover,
-                "name": one.name,
-                "status": one.status,
-                "startDate": round(one.started * 1000),
-                "stopDate": round((one.stopped or 0) * 1000),
-                "input": one.given,
-                "redriveCount": one.redrives,
-            },
-        }
+        event = status_changed(one)
         if one.status in ("ABORTED", "TIMED_OUT", "FAILED"):
             self.functions.send("Watchdog", event)
         if one.machine == DEPLOY or one.status == "SUCCEEDED":
@@ -272,6 +277,11 @@ class World:
 
     @contextmanager
     def _wired(self) -> Iterator[None]:
+        with self.patched(), redirect_stdout(io.StringIO()), redirect_stderr(io.StringIO()):
+            yield
+
+    @contextmanager
+    def patched(self) -> Iterator[None]:
         """Handlers called from here on see this world."""
         clients: dict[str, Any] = {}
 
@@ -290,8 +300,6 @@ class World:
         }
         with ExitStack() as stack:
             stack.enter_context(mock.patch.dict(os.environ, self.settings.environment()))
-            stack.enter_context(redirect_stdout(io.StringIO()))
-            stack.enter_context(redirect_stderr(io.StringIO()))
             for place, value in places.items():
                 stack.enter_context(mock.patch(place, value))
             tasks.wiring.wiring.cache_clear()

@@ -1,4 +1,4 @@
-"""The handlers' wiring over AWS in memory."""
+"""The handlers over the crash matrix's world, one call at a time."""
 
 from __future__ import annotations
 
@@ -6,35 +6,51 @@ from collections.abc import Iterator
 
 import pytest
 
-import tasks.wiring
-from tests.sample import SETTINGS
-from tests.tasks.aws import MemoryAws
-from tests.tasks.site import Site, site_of
+from quorumshift.ports.traffic import LoadSeen, Reply, StatusSeen
+from tests.crash.scripted import Stepped
 
-
-def in_memory(monkeypatch: pytest.MonkeyPatch) -> MemoryAws:
-    """Handlers called from here on see this AWS and this cluster, and its clock."""
-    memory = MemoryAws()
-    for name, value in SETTINGS.environment().items():
-        monkeypatch.setenv(name, value)
-    monkeypatch.setattr(tasks.wiring, "client", memory.client)
-    monkeypatch.setattr(
-        "quorumshift.adapters.raft.control.raft_control",
-        lambda *_: memory.service.raft,
-    )
-    monkeypatch.setattr("quorumshift.adapters.clock.SystemClock", lambda: memory.service.clock)
-    tasks.wiring.wiring.cache_clear()
-    return memory
+BY_ECS = pytest.mark.parametrize("world", ["ecs"], indirect=True)
+ENGINES = pytest.mark.parametrize("world", ["codedeploy", "ecs"], indirect=True)
 
 
 @pytest.fixture
-def aws(monkeypatch: pytest.MonkeyPatch) -> Iterator[MemoryAws]:
-    """See :func:`in_memory`."""
-    yield in_memory(monkeypatch)
-    tasks.wiring.wiring.cache_clear()
+def world(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[Stepped]:
+    """Three blue voters, and no deployment yet."""
+    made = Stepped(getattr(request, "param", "codedeploy"))
+    with made.patched():
+        yield made
+        monkeypatch.undo()  # first, or it would put the world's patches back
+    made.hub.close()
+
+
+class Site:
+    """The probe. ``broken``: a part of the URLs that fail."""
+
+    def __init__(self) -> None:
+        self.asked: list[str] = []
+        self.broken = self.host = ""
+        self.bears = LoadSeen(200, (), 84)
+
+    def __call__(self, host: str) -> Site:
+        self.host = host
+        return self
+
+    def load(self, url: str, requests: int, seconds: int) -> LoadSeen:
+        self.asked.append(f"{requests} in {seconds} s: {url}")
+        return self.bears
+
+    def get(self, url: str) -> Reply:
+        self.asked.append(url)
+        return Reply(self.broken not in url or not self.broken, f"GET {url}")
+
+    websocket = get
+
+    def status(self, url: str, seconds: float) -> StatusSeen:
+        self.asked.append(url)
+        return StatusSeen(200, f"GET {url}: 200")
 
 
 @pytest.fixture
-def site(aws: MemoryAws, monkeypatch: pytest.MonkeyPatch) -> Site:
-    """See :func:`site_of`."""
-    return site_of(aws, monkeypatch)
+def site(world: Stepped, monkeypatch: pytest.MonkeyPatch) -> Site:
+    monkeypatch.setattr("quorumshift.adapters.http_probe.HttpProbe", made := Site())
+    return made

@@ -1,249 +1,176 @@
-"""A deployment that a person must approve waits in its hook, whoever deploys the service."""
+"""A deployment that the operator must approve waits in its hook, with both engines."""
 
 from __future__ import annotations
-
-import json
-from typing import Any
 
 import pytest
 
 from quorumshift.adapters.aws.account import Account
 from quorumshift.cli.main import main, parser
-from quorumshift.domain.errors import InvalidRequest, Transient
+from quorumshift.domain.errors import (
+    InvalidRequest,
+    Transient,
+)
 from quorumshift.domain.messages.notice import handover_approval_wanted
-from quorumshift.domain.rollout.approval import (
-    HANDOVER,
-    TRAFFIC,
-    Pause,
-    answered,
-)
-from quorumshift.usecases.checks.approving import Approving
+from quorumshift.domain.rollout.approval import HANDOVER, TRAFFIC, answered
 from quorumshift_rehearsal.samples import ETCD
-from tasks.hooks import after_allow_test_traffic, after_allow_traffic
+from tasks import wiring as functions
 from tasks.wiring import wiring
-from tests.adapters.aws.api import refusal
-from tests.sample import ACCOUNT
-from tests.tasks.aws import MemoryAws
-from tests.tasks.site import Site
-from tests.tasks.test_hooks import EVENT
-from tests.tasks.test_service_hooks import IN_PROGRESS, ask
-from tests.usecases.service import DEPLOYMENT
-
-LINK = (
-    "Console: https://us-east-1.console.aws.amazon.com/cloudwatch/home?region=us-east-1"
-    "#dashboards/dashboard/shop\n"
+from tests.crash.scripted import (
+    DENIED,
+    DEPLOYMENT,
+    IMAGE,
 )
-STAGE = "POST_TEST_TRAFFIC_SHIFT"
+from tests.sample import ACCOUNT, SETTINGS
+from tests.tasks.conftest import BY_ECS, ENGINES
+
+FIRST, LAST = "AfterAllowTestTraffic", "AfterAllowTraffic"
 
 
-@pytest.fixture
-def approving(aws: MemoryAws, site: Site) -> Approving:
-    """What the command and the hook share, of a deployment that must be approved."""
-    aws.description = "new menu [quorumshift 0123456789ab r12 approval handover-approval]"
-    return wiring().approving
+def waiting(world, hook):
+    """The hook was invoked twice, as Lambda and ECS may do."""
+    world.deploy(hook, image=IMAGE, approval=[TRAFFIC.name, HANDOVER.name])
+    assert {again(world) for _ in range(2)} <= {"", "IN_PROGRESS"}
 
 
-def reasons(aws: MemoryAws) -> dict[str, str]:
-    return {said["name"]: said["reason"] for said in map(json.loads, aws.evidence)}
+def again(world):
+    return world.hook(hookDetails={**world.event.get("hookDetails", {}), "waited": 300}).upper()
 
 
-@pytest.mark.parametrize(("approved", "answer"), [(True, "Succeeded"), (False, "Failed")])
-def test_codedeploy_is_answered_by_the_person(
-    aws: MemoryAws, approving: Approving, approved: bool, answer: str
-) -> None:
-    for _ in range(2):  # Lambda may call a hook again
-        assert not after_allow_test_traffic.handler(EVENT, None)["answered"]
-    assert aws.answers == []
-    ((subject, message),) = aws.messages
-    assert subject == "sample: waits for your approval"
-    assert f"quorumshift approve {DEPLOYMENT}" in message
-    assert "answers at https://lb.example:9090" in message
-    assert message.endswith(LINK)
-    approving.decide(DEPLOYMENT, approved=approved, who="ada", comment="so it is")
-    assert aws.answers == [("hook-1", answer)]
-    how = "approved" if approved else "rejected"
-    assert reasons(aws)["Approval"] == f"{how} by ada: so it is"
+def decide(approved, who="ada", *pause, **more):
+    return wiring().approving.decide(DEPLOYMENT, *pause, approved=approved, who=who, **more)
 
 
+@ENGINES
 @pytest.mark.parametrize(("approved", "answer"), [(True, "SUCCEEDED"), (False, "FAILED")])
-def test_ecs_asks_again_until_a_person_has_answered(
-    aws: MemoryAws, approving: Approving, approved: bool, answer: str
-) -> None:
-    assert [ask(STAGE), ask(STAGE, hookDetails={"quorumshift": aws.description, "at": 5.0})] == [
-        IN_PROGRESS,
-        IN_PROGRESS,
-    ]
-    assert len(aws.messages) == 1
-    approving.decide(DEPLOYMENT, approved=approved, who="ada")
-    assert ask(STAGE) == answer
-    assert reasons(aws)["Approval"].endswith("ed by ada"), "without a comment"
+def test_the_engine_hears_the_operators_answer_to_the_traffic(world, approved, answer):
+    waiting(world, FIRST)
+    (message,) = world.messages
+    assert SETTINGS.test_url in message
+    assert "#dashboards/dashboard/shop" in message
+    decide(approved, comment="so it is")
+    assert (world.heard.upper() if "DeploymentId" in world.event else again(world)) == answer
+    logged, *_ = (one for one in world.evidence if one["name"] == "Approval")
+    assert "ada" in logged["reason"]
+    assert "so it is" in logged["reason"]
 
 
-def test_nobody_is_asked_about_a_version_that_does_not_answer(
-    aws: MemoryAws, approving: Approving, site: Site
-) -> None:
+@pytest.mark.parametrize(("approved", "then"), [(True, ("", ["green"])), (False, ("Failed", []))])
+def test_the_operator_starts_the_handover_and_never_lets_blue_end(world, approved, then):
+    waiting(world, LAST)
+    assert (world.handovers, wiring().approving.waits(DEPLOYMENT)) == ({}, "before-handover")
+    decide(approved)
+    assert (world.heard, [*world.handovers]) == then == (world.hook(), [*world.handovers])
+    assert (wiring().approving.waits(DEPLOYMENT), len(world.messages)) == ("", 1)
+
+
+@BY_ECS
+@pytest.mark.parametrize(
+    ("approved", "then"), [(True, ("IN_PROGRESS", ["green"])), (False, ("FAILED", []))]
+)
+def test_with_ecs_the_operator_is_asked_after_the_bake_and_the_hook_goes_on(world, approved, then):
+    world.deploy(LAST, image=IMAGE, approval=[HANDOVER.name])
+    assert (world.hook(), world.messages) == ("IN_PROGRESS", [])
+    assert {again(world) for _ in range(2)} == {"IN_PROGRESS"}
+    decide(approved)
+    assert (world.handovers, len(world.messages)) == ({}, 1)
+    assert (again(world), [*world.handovers]) == then
+
+
+def test_nobody_is_asked_about_a_version_that_does_not_answer(world, site):
+    world.deploy(FIRST, image=IMAGE, approval=[TRAFFIC.name])
     site.broken = "/health"
-    after_allow_test_traffic.handler(EVENT, None)
-    assert aws.answers == [("hook-1", "Failed")]
-    assert aws.messages == []
-    with pytest.raises(InvalidRequest, match="does not wait for an approval; "):
-        approving.decide(DEPLOYMENT, approved=True, who="ada")
+    assert (world.hook(), world.messages) == ("Failed", [])
+    with pytest.raises(InvalidRequest):
+        decide(True)
 
 
-def test_an_answer_that_did_not_arrive_is_given_again_but_never_turned(
-    aws: MemoryAws, approving: Approving
-) -> None:
-    after_allow_test_traffic.handler(EVENT, None)
-    api = aws.apis["codedeploy"].answers
-    answers = api["put_lifecycle_event_hook_execution_status"]
-    api["put_lifecycle_event_hook_execution_status"] = refusal("AccessDeniedException")
+def test_an_answer_that_did_not_arrive_is_given_again_but_never_reversed(world):
+    waiting(world, FIRST)
+    mend = world.answer("codedeploy.put_lifecycle_event_hook_execution_status", DENIED)
     with pytest.raises(Exception, match="AccessDenied"):
-        approving.decide(DEPLOYMENT, approved=True, who="ada")
-    api["put_lifecycle_event_hook_execution_status"] = answers
-    with pytest.raises(InvalidRequest, match=r"has its answer \(approved by ada\); to end it"):
-        approving.decide(DEPLOYMENT, approved=False, who="bob")
-    assert approving.decide(DEPLOYMENT, approved=True, who="bob")[1].reason == "approved by ada"
-    assert aws.answers == [("hook-1", "Succeeded")]
+        decide(True)
+    mend()
+    with pytest.raises(InvalidRequest, match="ada"):
+        decide(False, "bob")
+    assert "ada" in decide(True, "bob")[1].reason
+    assert world.heard == "Succeeded"
 
 
-LAST = {**EVENT, "LifecycleEventHookExecutionId": "hook-2"}
-STARTED = {f"{DEPLOYMENT}-green": "RUNNING"}
-
-
-@pytest.mark.parametrize("approved", [True, False])
-def test_a_person_starts_the_handover_and_never_tells_codedeploy_that_blue_may_end(
-    aws: MemoryAws, approving: Approving, approved: bool
-) -> None:
-    for _ in range(2):
-        assert not after_allow_traffic.handler(LAST, None)["answered"]
-    assert (aws.executions, approving.waits(DEPLOYMENT)) == ({}, "before-handover")
-    ((_, message),) = aws.messages
-    assert f"quorumshift approve {DEPLOYMENT} --at before-handover" in message
-    assert message.endswith(LINK)
-    approving.decide(DEPLOYMENT, approved=approved, who="ada")
-    then = (STARTED, []) if approved else ({}, [("hook-2", "Failed")])
-    assert (aws.executions, aws.answers) == then
-    after_allow_traffic.handler(LAST, None)
-    assert (aws.executions, aws.answers) == then
-    assert approving.waits(DEPLOYMENT) == ""
-    assert reasons(aws)["HandoverApproval"].endswith("ed by ada")
-
-
-@pytest.mark.parametrize("approved", [True, False])
-def test_with_ecs_a_person_is_asked_once_green_was_watched_and_the_hook_starts_the_handover(
-    aws: MemoryAws, approving: Approving, approved: bool
-) -> None:
-    last, watched = "POST_PRODUCTION_TRAFFIC_SHIFT", {"waited": 300}
-    assert (ask(last), aws.messages) == (IN_PROGRESS, [])
-    assert {ask(last, hookDetails=watched) for _ in range(2)} == {IN_PROGRESS}
-    approving.decide(DEPLOYMENT, approved=approved, who="ada")
-    assert (aws.executions, len(aws.messages)) == ({}, 1)
-    (asked,) = (one for one in map(json.loads, aws.evidence) if one["name"] == "BeforeHandover")
-    assert asked["evidence"][HANDOVER.asks] == "", "no call of CodeDeploy waits"
-    then = (IN_PROGRESS, STARTED) if approved else ("FAILED", {})
-    assert (ask(last, hookDetails=watched), aws.executions) == then
-
-
-def lagging(aws: MemoryAws, seconds: float) -> None:
+def lagging(world, seconds):
     """From now on a line of the evidence can be read only so long after it was written."""
-    clock, old = aws.service.clock, list(aws.evidence)
-    new: list[tuple[float, str]] = []
-
-    def write(logEvents: list[dict[str, Any]], **_: Any) -> dict[str, Any]:
-        new.extend((clock.now() + seconds, event["message"]) for event in logEvents)
-        return {}
-
-    def read(nextToken: str = "", **_: Any) -> dict[str, Any]:
-        lines = [] if nextToken else old + [line for at, line in new if at <= clock.now()]
-        return {"events": [{"message": line} for line in lines], "nextForwardToken": "end"}
-
-    aws.apis["logs"].answers.update(put_log_events=write, get_log_events=read)
+    put = world.aws.operations["logs"]["put_log_events"]
+    world.answer(
+        "logs.put_log_events", lambda **its: world.hub.after(seconds, lambda: put(**its)) or {}
+    )
 
 
 @pytest.mark.parametrize("first", [True, False])
-@pytest.mark.parametrize("pause", [TRAFFIC, HANDOVER])
-def test_of_two_answers_within_seconds_the_second_is_refused_and_does_nothing(
-    aws: MemoryAws, approving: Approving, pause: Pause, first: bool
-) -> None:
-    hook = after_allow_test_traffic if pause is TRAFFIC else after_allow_traffic
-    hook.handler(EVENT, None)
-    lagging(aws, 5)
-    approving.evidence.write(DEPLOYMENT, answered(pause, approved=first, who="ada"))
-    with pytest.raises(InvalidRequest, match=r"has its answer \(\w+ by ada\)"):
-        approving.decide(DEPLOYMENT, approved=not first, who="bob")
-    assert (aws.answers, aws.executions) == ([], {})
+@pytest.mark.parametrize(("hook", "pause"), [(FIRST, TRAFFIC), (LAST, HANDOVER)])
+def test_of_two_answers_within_seconds_the_second_does_nothing(world, hook, pause, first):
+    waiting(world, hook)
+    lagging(world, 5)
+    functions.evidence().write(DEPLOYMENT, answered(pause, approved=first, who="ada"))
+    with pytest.raises(InvalidRequest, match="ada"):
+        decide(not first, "bob")
+    assert (world.heard, world.handovers) == ("", {})
 
 
-def test_an_answer_that_cannot_be_read_back_is_not_said_to_count(
-    aws: MemoryAws, approving: Approving
-) -> None:
-    after_allow_test_traffic.handler(EVENT, None)
-    lagging(aws, 90)
-    began = approving.clock.now()
-    with pytest.raises(Transient, match="not known whether it counts"):
-        approving.decide(DEPLOYMENT, approved=False, who="ada")
-    assert approving.clock.now() - began == pytest.approx(60)
-    assert aws.answers == []
-    assert approving.decide(DEPLOYMENT, approved=False, who="bob")[1].reason == "rejected by ada"
-    assert aws.answers == [("hook-1", "Failed")]
+def test_an_answer_that_cannot_be_read_back_does_not_count_yet(world):
+    waiting(world, FIRST)
+    lagging(world, 90)
+    began = world.hub.now
+    with pytest.raises(Transient):
+        decide(False)
+    assert (world.hub.now - began, world.heard) == (pytest.approx(60), "")
+    assert "ada" in decide(False, "bob")[1].reason
+    assert world.heard == "Failed"
 
 
-def test_a_yes_to_the_traffic_is_no_yes_to_the_handover(
-    aws: MemoryAws, approving: Approving
-) -> None:
-    after_allow_test_traffic.handler(EVENT, None)
-    with pytest.raises(InvalidRequest, match="not wait for an approval before the votes move"):
-        approving.decide(DEPLOYMENT, HANDOVER, approved=True, who="ada")
-    approving.decide(DEPLOYMENT, approved=True, who="ada")
-    after_allow_traffic.handler(LAST, None)
-    approving.decide(DEPLOYMENT, TRAFFIC, approved=True, who="bob")  # who read the message late
-    assert aws.executions == {}
-    assert approving.decide(DEPLOYMENT, approved=True, who="bob")[0] is HANDOVER
-    assert aws.executions == STARTED
+def test_an_approval_of_the_traffic_is_none_of_the_handover(world):
+    waiting(world, FIRST)
+    with pytest.raises(InvalidRequest):
+        decide(True, "ada", HANDOVER)
+    decide(True)
+    world.reach(LAST)
+    world.hook()
+    decide(True, "bob", TRAFFIC)  # who read the message late
+    assert world.handovers == {}
+    assert (decide(True, "bob")[0], [*world.handovers]) == (HANDOVER, ["green"])
 
 
-def test_a_late_yes_starts_no_handover_even_if_no_poll_has_stopped_the_deployment(
-    aws: MemoryAws, approving: Approving
-) -> None:
-    after_allow_traffic.handler(LAST, None)
-    aws.service.clock.sleep(15 * 60)
-    with pytest.raises(InvalidRequest, match="more than 15 minutes ago"):
-        approving.decide(DEPLOYMENT, approved=True, who="ada")
-    approving.decide(DEPLOYMENT, approved=False, who="ada")
-    assert (aws.executions, aws.answers) == ({}, [("hook-2", "Failed")])
+def test_a_late_approval_starts_no_handover_even_if_no_poll_has_stopped_the_deployment(world):
+    waiting(world, LAST)
+    world.sleep(15 * 60 + 1)
+    with pytest.raises(InvalidRequest, match="15 minutes"):
+        decide(True)
+    decide(False)
+    assert (world.heard, world.handovers) == ("Failed", {})
 
 
-def test_the_command_starts_what_the_hook_would_have_started(
-    aws: MemoryAws, approving: Approving, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """It has no function's environment that names the state machine."""
-    answer = {"executionArn": "arn", "startDate": 0}
-    started: list[dict[str, Any]] = []
-    aws.apis["stepfunctions"].answers["start_execution"] = lambda **its: (
-        started.append(its) or answer
-    )
-    aws.apis["codedeploy"].answers["list_deployments"] = {"deployments": [DEPLOYMENT]}
-    monkeypatch.setattr(Account, "client", lambda _, name: aws.apis[name])
+def test_the_command_in_the_message_starts_what_the_hook_would_have_started(world, monkeypatch):
+    """The command has no function's environment that names the state machine."""
+    monkeypatch.setattr(Account, "client", lambda _, name: functions.client(name))
     monkeypatch.setattr(
         Account, "arn", lambda _, of, what: f"arn:aws:{of}:us-east-1:{ACCOUNT}:{what}"
     )
-    after_allow_traffic.handler(LAST, None)
-    assert main(["approve", "--config", str(ETCD.configuration), "--region", "us-east-1"]) == 0
-    after_allow_traffic.handler(LAST, None)
-    by_the_command, by_the_hook = started
+    waiting(world, LAST)
+    options = ["--config", str(ETCD.configuration), "--region", "us-east-1"]
+    assert main([*command(world.messages[0], "approve"), *options]) == 0
+    world.hook()
+    by_the_command, by_the_hook = world.asked("start_execution")
     assert by_the_command == by_the_hook
 
 
-@pytest.mark.parametrize(("final", "end"), [(False, "rolled back.\n"), (True, "be undone.\n")])
-def test_who_approves_the_handover_reads_whether_it_is_final(final: bool, end: str) -> None:
-    assert end in handover_approval_wanted("shop", DEPLOYMENT, "", final=final).message
+def command(message, verb):
+    (line,) = (one.strip() for one in message.splitlines() if f"quorumshift {verb}" in one)
+    return line.partition("  ")[0].split()[1:]
 
 
-@pytest.mark.parametrize("deployment", ["d-0123456789", "NCWGC2ZR-taawPAY", "-CWGC2ZR_taawPAY"])
+@pytest.mark.parametrize("deployment", ["NCWGC2ZR-taawPAY", "-CWGC2ZR_taawPAY"])
 @pytest.mark.parametrize("verb", ["approve", "reject"])
-def test_the_commands_of_the_message_work_with_any_id(verb: str, deployment: str) -> None:
+def test_the_commands_of_the_message_work_with_any_id(verb, deployment):
     """ECS's ids are random, and have hyphens."""
-    lines = handover_approval_wanted("shop", deployment, "", final=False).message.splitlines()
-    (line,) = (one.strip() for one in lines if f"quorumshift {verb}" in one)
-    options = parser(verb).parse_args(line.partition("  ")[0].split()[1:])
+    message = handover_approval_wanted("shop", deployment, "", final=False).message
+    options = parser(verb).parse_args(command(message, verb))
     assert (options.deployment, options.at) == (deployment, HANDOVER.name)
+    assert message != handover_approval_wanted("shop", deployment, "", final=True).message

@@ -1,172 +1,171 @@
-"""What each check of a hook says and keeps as evidence, and how long it waits."""
+"""What each hook checks, what it keeps as evidence, and how long it waits."""
 
 from __future__ import annotations
-
-from collections.abc import Callable
-from dataclasses import replace
-from types import SimpleNamespace
-from typing import Any
 
 import pytest
 
 from quorumshift.adapters.grpc_probe import GrpcProbe
-from quorumshift.domain.cluster.observation import Standing
 from quorumshift.domain.description.checks import OwnCheck
-from quorumshift.domain.rollout.rollout import (
-    HookResult,
-)
 from quorumshift.ports.traffic import LoadSeen, Reply
-from quorumshift.usecases.checks.hook_checks import TrialLoad
-from quorumshift.wiring import Wiring
-from tasks.wiring import wiring
-from tests.sample import DIGEST, REPOSITORY, SETTINGS
-from tests.tasks.aws import MemoryAws
-from tests.tasks.site import Site
-from tests.usecases.service import DEPLOYMENT
+from tests.crash.scripted import B1, B2, B3, G1, G2, G3, GREEN
+from tests.sample import DEFINITION, DIGEST, REPOSITORY, SETTINGS
 
-pytestmark = pytest.mark.usefixtures("site")
-GREEN = ["g1", "g2", "g3"]
-DEADLINE = SETTINGS.policy.settle_deadline_seconds
+TRIAL = "AfterAllowTestTraffic"
+LISTENER = SETTINGS.test_url
 
 
-def timed(check: Callable[[str], HookResult]) -> tuple[HookResult, float]:
-    began = wiring().clock.now()
-    return check(DEPLOYMENT), wiring().clock.now() - began
+def timed(world):
+    """The answer, and how many seconds it took."""
+    began = world.hub.now
+    return world.hook(), world.hub.now - began
 
 
-def green_is(aws: MemoryAws, addresses: list[str]) -> None:
-    """These are the green tasks, and the test listener leads to them."""
-    tasks = aws.service.tasks
-    task, *_ = [tasks.pop(address) for address in GREEN]
-    tasks |= {at: replace(task, arn=f"arn:{at}", address=at) for at in addresses}
-    targets = [{"Target": {"Id": at}, "TargetHealth": {"State": "healthy"}} for at in addresses]
-    aws.apis["elbv2"].answers["describe_target_health"] = {"TargetHealthDescriptions": targets}
+def of_each_green(*paths):
+    return [f"http://{task}:8080{path}" for task in GREEN for path in paths]
 
 
-def test_the_locked_votes_are_named() -> None:
-    assert wiring().checks.before_install(DEPLOYMENT).reason.endswith(". Locked: b1, b2.")
+def test_before_install_locks_a_quorum(world):
+    world.deploy("BeforeInstall")
+    assert (world.hook(), world.locked) == ("Succeeded", {B1, B2})
+    evidence = world.evidence[0]["evidence"]
+    assert (evidence["leader"], evidence["locked"]) == (B1, [B1, B2])
 
 
-def test_green_that_is_well_is_not_waited_for() -> None:
-    found, took = timed(wiring().checks.after_install)
-    assert (found.name, found.passed, took) == ("AfterInstall", True, 0)
-    assert found.reason == "3 green tasks run, are steady and healthy, and none of them votes."
-    assert found.evidence["green"] == dict.fromkeys(GREEN, "outside")
+@pytest.mark.parametrize("hook", ["BeforeInstall", "BeforeAllowTraffic"])
+def test_an_unreachable_voter_fails_the_hook(world, hook):
+    world.deploy(hook)
+    world.silence(B3)
+    assert (world.hook(), world.locked) == ("Failed", set())
+    assert B3 in world.evidence[0]["reason"]
 
 
-def test_green_that_votes_is_refused_at_once(aws: MemoryAws) -> None:
-    aws.service.raft.admit("g1", ["b1"])
-    aws.service.cluster.commit(dict.fromkeys("1234", Standing.VOTER))
-    found, took = timed(wiring().checks.after_install)
-    assert (found.passed, found.evidence["green"]["g1"], took) == (False, "voter", 0)
+def test_after_install_asks_every_green_task(world, site):
+    world.deploy("AfterInstall")
+    assert timed(world) == ("Succeeded", 0)
+    assert site.asked == of_each_green("/health")
+    assert world.evidence[0]["evidence"]["green"] == dict.fromkeys(GREEN, "outside")
 
 
-@pytest.mark.parametrize("check", ["after_install", "after_allow_test_traffic"])
-def test_a_missing_task_is_waited_for_until_the_deadline(aws: MemoryAws, check: str) -> None:
-    aws.service.kill("g3")
-    found, took = timed(getattr(wiring().checks, check))
-    assert (found.passed, took) == (False, DEADLINE)
+def test_green_that_votes_by_itself_is_refused_at_once_and_a_quorum_outlives_it(world):
+    """After the failure CodeDeploy stops green, and three of six voters are no quorum."""
+    world.deploy("BeforeInstall")
+    world.hook()
+    world.reach("AfterInstall")
+    world.admit(*GREEN, votes=True)
+    assert timed(world) == ("Failed", 0)
+    assert world.evidence[-1]["evidence"]["green"][G1] == "voter"
+    world.sleep(60)
+    assert (len(world.voters), world.cluster.has_quorum()) == (6, True)
 
 
-@pytest.mark.parametrize(
-    "check", ["after_install", "after_allow_test_traffic", "before_allow_traffic"]
-)
-@pytest.mark.parametrize("tasks", [0, 1])
-def test_green_needs_at_least_one_task(aws: MemoryAws, check: str, tasks: int) -> None:
-    green_is(aws, GREEN[:tasks])
-    aws.service.size = tasks
-    assert getattr(wiring().checks, check)(DEPLOYMENT).passed is bool(tasks)
+@pytest.mark.parametrize("hook", ["AfterInstall", TRIAL])
+def test_an_unhealthy_task_is_waited_for_until_the_deadline(world, hook):
+    world.deploy(hook)
+    world.task(G3).healthy = False
+    assert timed(world) == ("Failed", SETTINGS.policy.settle_deadline_seconds)
 
 
-def test_the_evidence_of_the_test_traffic_is_in_order(aws: MemoryAws, site: Site) -> None:
-    green = [f"g{number}" for number in range(10, 22)]
-    green_is(aws, green)
-    checks, replies = wiring().checks, [f"200 from {at}" for at in green]
-    turns = iter(replies * 3)
-    site.get = lambda url: Reply(True, next(turns) if SETTINGS.test_url in url else "direct")
-    checks = replace(checks, addresses=replace(checks.addresses, websocket_path=""))
-    seen = {"green": green, "targets": green, "replies": replies}
-    reason = "30 requests were answered by 12 green tasks."
-    assert timed(checks.after_allow_test_traffic) == (
-        HookResult("AfterAllowTestTraffic", True, reason, seen),
-        0,
-    )
+@pytest.mark.parametrize("hook", ["AfterInstall", TRIAL, "BeforeAllowTraffic"])
+@pytest.mark.parametrize(("tasks", "answer"), [(0, "Failed"), (1, "Succeeded")])
+def test_green_needs_at_least_one_task(world, hook, tasks, answer):
+    world.deploy(hook)
+    world.service.desired = world.deployment.green.wanted = tasks
+    world.service.sweep()
+    assert world.hook() == answer
 
 
 @pytest.mark.parametrize(
-    ("failed", "p99", "passed", "end"),
-    [((), 500, True, "."), ((), 501, False, ""), (("GET /: 502",), 84, False, ". GET /: 502")],
-)
-def test_how_green_bore_the_load_is_kept(
-    site: Site, failed: tuple[str, ...], p99: int, passed: bool, end: str
-) -> None:
-    site.bears = LoadSeen(200, failed, p99)
-    checks = replace(wiring().checks, trial=TrialLoad(200, 5, 500))
-    found = checks.after_allow_test_traffic(DEPLOYMENT)
-    assert (found.passed, found.evidence["load"]) == (passed, {"failed": len(failed), "p99Ms": p99})
-    assert found.reason.endswith(f"(allowed: 500 ms){end}")
-
-
-@pytest.mark.parametrize("why", ["load", "own check", "grpc", "no direct requests"])
-def test_what_only_the_listener_can_answer_is_asked_when_it_has_followed(
-    aws: MemoryAws, site: Site, why: str
-) -> None:
-    changed: Any = {
-        "load": {"trial_requests": 200},
-        "own check": {"checks": (OwnCheck(name="cart", path="/cart"),)},
-        "grpc": {"trial_grpc": True},
-        "no direct requests": {},
-    }[why]
-    checks = Wiring(replace(SETTINGS, trial_listener_seconds=45, **changed), aws.client).checks
-    began, waited = checks.clock.now(), []
-
-    def get(url: str) -> Reply:
-        if url.startswith(SETTINGS.test_url):
-            waited.append(checks.clock.now() - began)
-            return Reply(True, url)
-        return Reply(why != "no direct requests", url)
-
-    site.get = site.websocket = get
-    assert replace(checks, probe=site).after_allow_test_traffic(DEPLOYMENT).passed
-    assert set(waited) == {45}
-
-
-def test_no_load_is_sent_unless_it_is_asked_for(site: Site) -> None:
-    replace(wiring().checks, trial=TrialLoad()).after_allow_test_traffic(DEPLOYMENT)
-    assert all(asked.startswith((SETTINGS.test_url, "http://g")) for asked in site.asked)
-
-
-@pytest.mark.parametrize(
-    ("digests", "says"),
+    ("hook", "broken"),
     [
-        ([DIGEST], f". Green runs {DIGEST}."),
-        ([""], "g0 runs an image of unknown digest, not "),
-        ([DIGEST, *(f"sha256:{digit * 64}" for digit in "3456789")], "g1 runs sha256:333"),
+        ("AfterInstall", f"http://{G2}:8080/health"),
+        (TRIAL, f"http://{G1}:8080/health"),  # while the listener still leads to blue
+        (TRIAL, f"http://{G3}:8080/ws"),
+        (TRIAL, f"{LISTENER}/ws"),
     ],
 )
-def test_users_only_get_the_image_that_was_asked_for(
-    aws: MemoryAws, digests: list[str], says: str
-) -> None:
-    revision = aws.apis["ecs"].answers["describe_task_definition"]["taskDefinition"]
-    revision["containerDefinitions"][0]["image"] = f"{REPOSITORY}:v2"
-    checks = wiring().checks
-    task = checks.green.running(DEPLOYMENT)[0]
-    tasks = [replace(task, task=f"arn/g{at}", digest=one) for at, one in enumerate(digests)]
-    green: Any = SimpleNamespace(running=lambda _: tasks)
-    found = replace(checks, green=green).before_allow_traffic(DEPLOYMENT)
-    assert (found.name, found.passed) == ("BeforeAllowTraffic", digests == [DIGEST])
-    assert found.evidence["images"] == digests
-    assert says in found.reason
+def test_a_request_that_fails_is_named(world, site, hook, broken):
+    world.deploy(hook)
+    site.broken = broken
+    assert world.hook() == "Failed"
+    assert broken in world.evidence[0]["reason"]
 
 
-def test_grpc_target_groups_are_tried_with_grpc(aws, monkeypatch):
+def test_a_test_listener_that_leads_to_blue_fails_the_hook(world):
+    world.deploy(TRIAL)
+    world.service.test = {"blue": 100}
+    assert world.hook() == "Failed"
+    assert B1 in world.evidence[0]["reason"]
+
+
+@pytest.mark.parametrize(
+    ("path", "asked"),
+    [
+        (
+            "/health",
+            [*of_each_green("/health", "/ws"), *[f"{LISTENER}/health"] * 9, f"{LISTENER}/ws"],
+        ),
+        ("", [*of_each_green("/ws"), *[f"{LISTENER}/ws"] * 9]),
+    ],
+)
+def test_test_traffic_goes_to_each_green_task_and_through_the_listener(world, site, path, asked):
+    world.configure(trial_path=path)
+    world.deploy(TRIAL)
+    assert timed(world) == ("Succeeded", 0)
+    assert (site.asked, site.host) == (asked, SETTINGS.host)
+    evidence = world.evidence[0]["evidence"]
+    assert evidence["green"] == evidence["targets"] == [*GREEN]
+
+
+@pytest.mark.parametrize(
+    ("failed", "p99", "answer"),
+    [((), 500, "Succeeded"), ((), 501, "Failed"), (("502",), 84, "Failed")],
+)
+def test_green_must_bear_the_configured_load(world, site, failed, p99, answer):
+    world.configure(trial_requests=200, trial_seconds=5, trial_p99_ms=500)
+    world.deploy(TRIAL)
+    site.bears = LoadSeen(200, failed, p99)
+    assert (world.hook(), site.asked[-1]) == (answer, f"200 in 5 s: {LISTENER}/health")
+    assert world.evidence[0]["evidence"]["load"] == {"failed": len(failed), "p99Ms": p99}
+
+
+@pytest.mark.parametrize(
+    "settings", [{"trial_requests": 200}, {"checks": (OwnCheck("cart", path="/cart"),)}, {}]
+)
+def test_what_only_the_listener_can_answer_waits_until_it_has_followed(world, site, settings):
+    """Without settings: the tasks cannot be reached directly."""
+    world.configure(trial_listener_seconds=45, **settings)
+    world.deploy(TRIAL)
+    began, waited = world.hub.now, set()
+
+    def get(url):
+        if url.startswith(LISTENER):
+            waited.add(round(world.hub.now - began))
+        return Reply(bool(settings) or url.startswith(LISTENER), url)
+
+    site.get = site.websocket = get
+    assert (world.hook(), waited) == ("Succeeded", {45})
+
+
+def test_grpc_target_groups_are_tried_with_grpc_through_the_listener(world, monkeypatch):
     called = []
+    monkeypatch.setattr(GrpcProbe, "_call", lambda _, where: called.append(where.geturl()) or b"")
+    world.configure(
+        trial_grpc=True, trial_path="/a.B/C", websocket_path="", trial_listener_seconds=45
+    )
+    world.deploy(TRIAL)
+    assert (timed(world), called) == (("Succeeded", 45), [f"{LISTENER}/a.B/C"] * 9)
 
-    def call(_, where):
-        called.append(where.geturl())
-        return b""
 
-    monkeypatch.setattr(GrpcProbe, "_call", call)
-    settings = replace(SETTINGS, trial_grpc=True, trial_path="/a.B/C", websocket_path="")
-    assert Wiring(settings, aws.client).checks.after_allow_test_traffic(DEPLOYMENT).passed
-    assert called == [f"{SETTINGS.test_url}/a.B/C"] * 9
+@pytest.mark.parametrize("digest", [DIGEST, f"sha256:{'4' * 64}", ""])
+def test_users_only_get_the_image_that_was_asked_for(world, digest):
+    world.deploy("BeforeAllowTraffic")
+    world.aws.source.revisions[f"{DEFINITION}12"] = f"{REPOSITORY}:v2"
+    world.aws.source.digest = lambda revision: digest
+    assert world.hook() == ("Succeeded" if digest == DIGEST else "Failed")
+    assert world.evidence[0]["evidence"]["images"] == [digest]
+
+
+def test_users_only_get_the_revision_that_was_asked_for(world):
+    world.deploy("BeforeAllowTraffic")
+    world.deployment.green.revision = f"{DEFINITION}11"
+    assert world.hook() == "Failed"

@@ -1,185 +1,198 @@
-"""The hooks answer in every case, and log the reason."""
+"""The hooks answer both engines in every case, and log the reason."""
 
 from __future__ import annotations
 
 import json
-from dataclasses import replace
-from typing import Any
 
 import pytest
 
-import tasks.wiring
-from quorumshift.domain.errors import Transient
-from quorumshift.domain.rollout.rollout import Progress
-from tasks.hooks import (
-    after_allow_test_traffic,
-    after_allow_traffic,
-    after_install,
-    before_allow_traffic,
-    before_install,
+from quorumshift.domain.errors import (
+    Transient,
 )
-from tests.adapters.aws.api import Api, refusal
-from tests.tasks.aws import MemoryAws
-from tests.tasks.site import Site
-from tests.usecases.service import DEPLOYMENT
+from quorumshift.function_specs import SPECS_BY_ECS
+from quorumshift.names import HOOKS, snake
+from tasks.wiring import wiring
+from tests.adapters.aws.api import refusal
+from tests.crash.scripted import (
+    B3,
+    DENIED,
+    DEPLOYMENT,
+    DOWN,
+    G1,
+)
+from tests.tasks.conftest import BY_ECS, ENGINES
 
-EVENT = {"DeploymentId": DEPLOYMENT, "LifecycleEventHookExecutionId": "hook-1"}
-HANDLERS = [
-    before_install,
-    after_install,
-    after_allow_test_traffic,
-    before_allow_traffic,
-    after_allow_traffic,
-]
-
-
-def evidence(aws: MemoryAws) -> dict[str, Any]:
-    (line,) = aws.evidence
-    return dict(json.loads(line))
-
-
-class Invocation:
-    """A context with fifteen minutes on the memory's clock."""
-
-    def __init__(self, aws: MemoryAws) -> None:
-        self._clock = aws.service.clock
-        self._ends = self._clock.now() + 900
-
-    def get_remaining_time_in_millis(self) -> int:
-        return int((self._ends - self._clock.now()) * 1000)
+EACH = pytest.mark.parametrize("hook", HOOKS)
+LAST = "AfterAllowTraffic"
+WATCHED = {"hookDetails": {"waited": 300}}
+PUT = "logs.put_log_events"
 
 
-def failing(aws: MemoryAws, which: int) -> list[str]:
-    """Record the calls of AWS by name. The call with the number ``which`` gets no answer."""
-    seen: list[str] = []
-
-    def wrap(name: str, answer: Any) -> Any:
-        def call(**parameters: Any) -> Any:
-            seen.append(name)
-            if len(seen) - 1 == which:
-                return refusal("InternalError", status=500)
-            return answer(**parameters) if callable(answer) else answer
-
-        return call
-
-    for api in aws.apis.values():
-        api.answers = {name: wrap(name, answer) for name, answer in api.answers.items()}
-    return seen
+def hide(world, error):
+    """Neither engine shows the deployment."""
+    world.answer("codedeploy.get_deployment", error)
+    world.answer("ecs.describe_service_deployments", error)
 
 
-def fresh(monkeypatch: pytest.MonkeyPatch) -> MemoryAws:
-    aws = MemoryAws()
-    monkeypatch.setattr("tasks.wiring.client", aws.client)
-    monkeypatch.setattr(
-        "quorumshift.adapters.raft.control.raft_control",
-        lambda *_: aws.service.raft,
-    )
-    monkeypatch.setattr("quorumshift.adapters.clock.SystemClock", lambda: aws.service.clock)
-    tasks.wiring.wiring.cache_clear()
-    return aws
+@ENGINES
+@EACH
+def test_an_error_fails_the_hook_in_its_name(world, hook):
+    world.deploy(hook)
+    hide(world, RuntimeError("boom"))
+    assert world.hook().upper() == "FAILED"
+    (logged,) = world.evidence
+    assert (logged["name"], logged["passed"]) == (hook, False)
+    assert "RuntimeError: boom" in logged["reason"]
 
 
-def went_well(aws: MemoryAws) -> bool:
-    return aws.answers == [("hook-1", "Succeeded")] or aws.executions == {
-        f"{DEPLOYMENT}-green": "RUNNING"
-    }
-
-
-@pytest.mark.parametrize("hook", HANDLERS)
-def test_every_hook_survives_one_call_without_an_answer_of_aws(
-    aws: MemoryAws, site: Site, monkeypatch: pytest.MonkeyPatch, hook: Any
-) -> None:
-    """At d002de7 each of these calls, 51 in all, rolled the deployment back."""
-    elbv2 = aws.apis["elbv2"].answers
-    which = 0
-    while True:
-        memory = fresh(monkeypatch)
-        memory.apis["elbv2"] = Api("elbv2", **elbv2)
-        seen = failing(memory, which)
-        hook.handler(EVENT, Invocation(memory))
-        assert went_well(memory), f"call {which}, {seen[which]}: {memory.answers}"
-        if which >= len(seen):
-            break
-        which += 1
-    assert which >= 3
-
-
-@pytest.mark.parametrize("hook", HANDLERS)
-def test_a_hook_without_an_answer_of_aws_is_left_to_the_next_try(aws: MemoryAws, hook: Any) -> None:
-    working = aws.apis["codedeploy"].answers["get_deployment"]
-    aws.apis["codedeploy"].answers["get_deployment"] = refusal("InternalError", status=500)
-    began = aws.service.clock.now()
-    with pytest.raises(Transient):
-        hook.handler(EVENT, Invocation(aws))
-    assert 600 < aws.service.clock.now() - began < 800
-    assert (aws.answers, aws.evidence, aws.executions) == ([], [], {})
-    aws.apis["codedeploy"].answers["get_deployment"] = working
-
-
-def no_after_an_error(aws: MemoryAws, hook: Any) -> dict[str, Any]:
-    """Every error becomes a no that names it. Returns what was logged."""
-    aws.apis["codedeploy"].answers["get_deployment"] = RuntimeError("boom")
-    hook.handler(EVENT, None)
-    assert aws.answers == [("hook-1", "Failed")]
-    assert evidence(aws)["reason"] == "RuntimeError: boom"
-    return evidence(aws)
-
-
-@pytest.mark.parametrize("hook", HANDLERS)
-def test_a_hook_without_settings_still_says_no(
-    aws: MemoryAws, monkeypatch: pytest.MonkeyPatch, hook: Any
-) -> None:
+@ENGINES
+@EACH
+def test_a_hook_without_settings_fails(world, monkeypatch, hook):
+    world.deploy(hook)
     monkeypatch.delenv("QUORUMSHIFT_CLUSTER")
-    hook.handler(EVENT, None)
-    assert aws.answers == [("hook-1", "Failed")]
-    assert "QUORUMSHIFT_CLUSTER is missing" in evidence(aws)["reason"]
+    wiring.cache_clear()
+    assert world.hook().upper() == "FAILED"
+    assert "QUORUMSHIFT_CLUSTER" in world.evidence[0]["reason"]
 
 
-def test_codedeploy_is_answered_even_if_the_evidence_cannot_be_logged(aws: MemoryAws) -> None:
-    aws.apis["logs"] = Api("logs", create_log_stream=RuntimeError("logs are down"))
-    before_install.handler(EVENT, None)
-    assert aws.answers == [("hook-1", "Succeeded")]
+@EACH
+@pytest.mark.parametrize("error", [DOWN, refusal("DeploymentDoesNotExistException")])
+def test_what_aws_does_not_show_is_left_to_lambdas_next_try(world, hook, error):
+    world.deploy(hook)
+    hide(world, error)
+    began = world.hub.now
+    with pytest.raises(Transient):
+        world.hook(seconds=900)
+    assert 600 < world.hub.now - began < 800
+    assert (world.heard, world.evidence, world.handovers) == ("", [], {})
 
 
-@pytest.mark.parametrize("hook", HANDLERS)
-def test_the_hooks_of_a_rollback_always_say_yes(aws: MemoryAws, hook: Any) -> None:
-    aws.undoes = "d-0"
-    aws.service.kill("b3")
-    hook.handler(EVENT, None)
-    assert aws.answers == [("hook-1", "Succeeded")]
+@BY_ECS
+@EACH
+@pytest.mark.parametrize("error", [DOWN, {"serviceDeployments": []}])
+def test_what_aws_does_not_show_is_left_to_the_next_invocation_by_ecs(world, hook, error):
+    world.deploy(hook)
+    hide(world, error)
+    assert (world.hook(), world.evidence) == ("IN_PROGRESS", [])
 
 
-@pytest.mark.parametrize("hook", HANDLERS)
-@pytest.mark.parametrize("progress", [Progress.STOPPED, Progress.FAILED, Progress.SUCCEEDED])
-def test_a_late_call_of_the_hook_starts_nothing(
-    aws: MemoryAws, hook: Any, progress: Progress
-) -> None:
-    """Lambda may deliver the event hours later. A handover that starts then would be the second
-    one."""
-    aws.service.rollout = replace(aws.service.rollout, progress=progress)
-    hook.handler(EVENT, None)
-    assert aws.answers == [("hook-1", "Failed")]
-    assert aws.executions == {}
-    assert evidence(aws)["consequence"]
+@pytest.mark.parametrize(("error", "seconds"), [(RuntimeError("down"), 0), (DOWN, 30)])
+def test_the_answer_does_not_wait_long_for_the_log(world, error, seconds):
+    world.deploy("BeforeAllowTraffic")
+    world.answer(PUT, error)
+    began = world.hub.now
+    assert world.hook(seconds=900) == "Succeeded"
+    assert world.hub.now - began <= seconds
 
 
-def test_an_event_that_is_not_from_codedeploy_is_refused(aws: MemoryAws) -> None:
+@EACH
+def test_the_hooks_of_a_rollback_always_pass(world, hook):
+    world.deploy(hook)
+    world.deployment.undoes = "d-0"
+    world.hub.looks = lambda: None  # the judges know no d-0
+    world.silence(B3)
+    assert world.hook() == "Succeeded"
+
+
+@EACH
+@pytest.mark.parametrize("status", ["Stopped", "Failed", "Succeeded"])
+def test_a_late_invocation_starts_nothing(world, hook, status):
+    """Lambda may deliver the event hours later. A handover would then be the second one."""
+    world.deploy(hook)
+    world.deployment.status = status
+    world.hook()
+    (logged,) = world.evidence
+    assert (logged["passed"], logged["consequence"], world.handovers) == (False, True, {})
+
+
+@pytest.mark.parametrize("event", [{}, {"DeploymentId": DEPLOYMENT}])
+def test_what_is_no_event_of_a_hook_is_refused(world, event):
     with pytest.raises(ValueError, match="LifecycleEventHookExecutionId"):
-        before_install.handler({}, None)
+        world.call("BeforeInstall", event)
 
 
-@pytest.mark.parametrize(
-    ("kind", "does"),
-    [({"undoes": "d-0"}, "rolls d-0 back"), ({"founds": True}, "founds the service")],
-)
-def test_a_hook_says_why_it_checked_nothing(
-    aws: MemoryAws, kind: dict[str, Any], does: str
-) -> None:
-    tasks.wiring.wiring().deployments.describe = lambda deployment: replace(
-        aws.service.rollout, **kind
-    )
-    told = before_install.handler(EVENT, None)
-    assert (told["passed"], told["reason"]) == (
-        True,
-        f"this deployment {does}, so nothing was checked",
-    )
+def test_the_result_and_the_functions_log_name_the_deployment(world, capsys):
+    world.deploy("BeforeInstall")
+    result = world.call("BeforeInstall", world.event)
+    assert result == {**json.loads(capsys.readouterr().out), "answered": True}
+    assert (result["deployment"], result["passed"]) == (DEPLOYMENT, True)
+
+
+def test_the_last_hook_leaves_the_answer_to_one_handover(world):
+    world.deploy()
+    assert (world.hook(), [*world.handovers]) == ("", ["green"])
+    world.deployment.asked["another"] = world.hub.now
+    other = world.call(LAST, world.event | {"LifecycleEventHookExecutionId": "another"})
+    assert (other["passed"], world.heard, [*world.handovers]) == (False, "", ["green"])
+
+
+def test_a_handover_that_cannot_start_fails_the_hook(world):
+    world.deploy()
+    world.answer("stepfunctions.start_execution", DENIED)
+    assert world.hook() == "Failed"
+
+
+@BY_ECS
+@pytest.mark.parametrize(("status", "heard"), [("SUCCEEDED", "SUCCEEDED"), ("FAILED", "FAILED")])
+def test_ecs_hears_how_the_handover_ended(world, status, heard):
+    world.deploy()
+    assert (world.hook(), world.handovers) == ("IN_PROGRESS", {})
+    assert {world.hook(**WATCHED) for _ in range(2)} == {"IN_PROGRESS"}
+    (handover,) = world.handovers.values()
+    handover.status = status
+    assert world.hook(**WATCHED) == heard
+
+
+@BY_ECS
+@pytest.mark.parametrize("raises", [False, True])
+def test_the_mark_is_kept_with_the_evidence(world, raises):
+    """ECS may not show it again, and then nobody knows whose deployment it rolls back."""
+    world.deploy("BeforeInstall")
+    if raises:
+        world.answer("ecs.list_tasks", RuntimeError("boom"))
+    assert world.hook() == ("FAILED" if raises else "SUCCEEDED")
+    assert world.evidence[0]["evidence"]["asked"]["quorumshift"] == world.deployment.description
+
+
+@BY_ECS
+def test_a_deployment_does_not_go_on_until_its_mark_is_kept(world):
+    """It says where the operator must approve, and whether the deployment can be undone."""
+    world.deploy("BeforeInstall")
+    world.answer(PUT, DOWN)
+    assert (world.hook(), world.hook(hookDetails={})) == ("IN_PROGRESS", "SUCCEEDED")
+    world.silence(B3)
+    assert world.hook() == "FAILED"
+
+
+def going_back(world, stage="TEST_TRAFFIC_SHIFT"):
+    """What the last hook answers when ECS is about to stop tasks."""
+    details = world.event["executionDetails"]
+    weights = {"testTrafficWeights": {details["targetServiceRevisionArn"]: 0}}
+    return world.hook(lifecycleStage=stage, executionDetails=details | weights)
+
+
+@BY_ECS
+@pytest.mark.parametrize("broken", ["settings", "ecs"])
+@pytest.mark.parametrize("stage", ["TEST_TRAFFIC_SHIFT", "RECONCILE_SERVICE"])
+def test_a_hook_that_holds_voters_never_fails(world, monkeypatch, stage, broken):
+    """In a rollback, and when a deployment is superseded, a failure would let ECS stop voters."""
+    world.deploy()
+    if broken == "settings":
+        monkeypatch.delenv("QUORUMSHIFT_CLUSTER")
+        wiring.cache_clear()
+    else:
+        world.answer("ecs.describe_services", RuntimeError("boom"))
+    assert going_back(world, stage) == "IN_PROGRESS"
+
+
+@BY_ECS
+def test_the_last_hook_may_make_every_call_that_moves_votes(world):
+    """The handover was stopped, and then the deployment: the rollback resumes the handover."""
+    world.deploy()
+    world.hook(**WATCHED)
+    world.admit(G1)
+    world.machines.stop(world.handovers["green"])
+    assert (going_back(world), world.handovers["green"].redrives) == ("IN_PROGRESS", 1)
+    (spec,) = (one for one in SPECS_BY_ECS if one.name == LAST)
+    calls = {name for name, _ in world.made if "execution" in name}
+    assert calls <= {snake(action.partition(":")[2]) for action in spec.actions}

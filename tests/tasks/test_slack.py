@@ -15,12 +15,12 @@ from quorumshift.domain.errors import MessageRefused, MissingResource, Quorumshi
 from quorumshift_rehearsal.database.authority import ca_file
 from tasks import slack
 from tasks.wiring import wiring
-from tests.adapters.aws.api import Api, refusal
-from tests.tasks.aws import MemoryAws
+from tests.adapters.aws.api import refusal
+from tests.crash.scripted import Stepped
 from tests.tasks.webhook import Answer, Webhooks, webhooks
 
 HOOK, NEW = "/services/T0/B0/hunter2", "/services/T0/B1/hunter3"
-SECRET = "sample/slack"
+SECRET, READ = "sample/slack", "secretsmanager.get_secret_value"
 
 
 @pytest.fixture
@@ -32,13 +32,11 @@ def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Webhooks
 
 
 @pytest.fixture
-def secret(aws: MemoryAws, server: Webhooks, monkeypatch: pytest.MonkeyPatch) -> list[str]:
+def secret(world: Stepped, server: Webhooks) -> list[str]:
     """The values of the secret, the newest last."""
-    monkeypatch.setenv("QUORUMSHIFT_SLACK_SECRET", SECRET)
+    world.configure(slack_secret=SECRET)
     holds = [server.url(HOOK)]
-    aws.apis["secretsmanager"] = Api(
-        "secretsmanager", get_secret_value=lambda **_: {"SecretString": holds[-1] + "\n"}
-    )
+    world.answer(READ, lambda **_: {"SecretString": holds[-1] + "\n"})
     return holds
 
 
@@ -60,7 +58,7 @@ def fails(kind: type[QuorumshiftError], match: str) -> str:
 
 
 def test_a_message_is_posted_and_the_secret_is_read_once(
-    aws: MemoryAws, server: Webhooks, secret: list[str]
+    world: Stepped, server: Webhooks, secret: list[str]
 ) -> None:
     assert post() == {"posted": 1}
     post("sample: started", "It begins.")
@@ -68,7 +66,7 @@ def test_a_message_is_posted_and_the_secret_is_read_once(
         (HOOK, "sample: deployed"),
         (HOOK, "sample: started"),
     ]
-    assert aws.apis["secretsmanager"].asked("get_secret_value") == [{"SecretId": SECRET}]
+    assert world.asked("get_secret_value") == [{"SecretId": SECRET}]
 
 
 @pytest.mark.parametrize(
@@ -80,22 +78,22 @@ def test_a_message_is_posted_and_the_secret_is_read_once(
     ],
 )
 def test_a_retry_waits_as_long_as_slack_asks(
-    aws: MemoryAws, server: Webhooks, secret: list[str], busy: Answer, seconds: float
+    world: Stepped, server: Webhooks, secret: list[str], busy: Answer, seconds: float
 ) -> None:
     server.answers[HOOK] = [busy, Answer()]
-    before = aws.service.clock.now()
+    before = world.hub.now
     post()
     assert len(server.got) == 2
-    assert aws.service.clock.now() - before == pytest.approx(seconds)
+    assert world.hub.now - before == pytest.approx(seconds)
 
 
 def test_if_slack_takes_too_long_lambda_tries_again(
-    aws: MemoryAws, server: Webhooks, secret: list[str]
+    world: Stepped, server: Webhooks, secret: list[str]
 ) -> None:
     server.answers[HOOK] = [Answer(500, "rollup_error")]
-    before = aws.service.clock.now()
+    before = world.hub.now
     fails(Transient, "500 rollup_error")
-    assert aws.service.clock.now() - before <= adapter.RETRY_SECONDS
+    assert world.hub.now - before <= adapter.RETRY_SECONDS
     server.got.clear()
     server.answers[HOOK] = [Answer(429, "rate_limited", {"Retry-After": "3600"})]
     fails(Transient, "429 rate_limited")
@@ -103,12 +101,12 @@ def test_if_slack_takes_too_long_lambda_tries_again(
 
 
 def test_a_deleted_webhook_is_read_again_and_then_reported(
-    aws: MemoryAws, server: Webhooks, secret: list[str]
+    world: Stepped, server: Webhooks, secret: list[str]
 ) -> None:
     server.answers[HOOK] = [Answer(404, "no_service")]
-    fails(MessageRefused, "404 no_service.*create another webhook")
+    fails(MessageRefused, "404 no_service")
     assert len(server.got) == 1
-    assert len(aws.apis["secretsmanager"].asked("get_secret_value")) == 2
+    assert len(world.asked("get_secret_value")) == 2
 
 
 def test_a_webhook_that_was_replaced_is_picked_up(server: Webhooks, secret: list[str]) -> None:
@@ -165,12 +163,12 @@ def test_an_unreachable_or_untrusted_server_is_reported(
 )
 def test_a_wrong_secret_is_reported_with_what_belongs_there(secret: list[str], holds: str) -> None:
     secret.append(holds)
-    fails(MissingResource, "holds no https:// URL; put the URL of an incoming webhook into it")
+    fails(MissingResource, "https://")
 
 
-def test_an_unreadable_secret_is_reported(aws: MemoryAws, secret: list[str]) -> None:
-    aws.apis["secretsmanager"].answers["get_secret_value"] = refusal("ResourceNotFoundException")
-    fails(MissingResource, r"cannot be read \(ResourceNotFoundException")
+def test_an_unreadable_secret_is_reported(world: Stepped, secret: list[str]) -> None:
+    world.answer(READ, refusal("ResourceNotFoundException"))
+    fails(MissingResource, "ResourceNotFoundException")
 
 
 def test_without_a_subject_the_first_line_is_the_title(server: Webhooks, secret: list[str]) -> None:

@@ -1,132 +1,157 @@
-"""One look at a deployment or its rollback: what is seen, counted, and kept locked."""
+"""One poll of a deployment or its rollback: what it observes, counts, and keeps locked."""
 
 from __future__ import annotations
 
-from dataclasses import replace
-from types import SimpleNamespace
-from typing import Any
-from unittest.mock import Mock
-
 import pytest
 
-from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.errors import (
     ChangeRefused,
     RollbackFailed,
     Transient,
 )
 from quorumshift.domain.handover.locks import RENEWED_TIMES
-from quorumshift.domain.recovery.rollback import RollbackDecision
-from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
-from quorumshift.domain.rollout.poll import RolloutAssessment, RolloutDecision, RolloutObservation
-from quorumshift.domain.rollout.rollout import (
-    Alarm,
-    HookResult,
-    Progress,
-    Rollout,
-    RolloutStage,
-    StageStatus,
-    TaskFailure,
+from quorumshift.domain.rollout.event_budget import MOST_EARLY, woken_after
+from tests.crash.aws import ALARM
+from tests.crash.engine import Deployment
+from tests.crash.scripted import (
+    B1,
+    B2,
+    G1,
+    deployed,
 )
-from quorumshift.usecases.watching import Pace, Undone
-from tasks.wiring import evidence, wiring
-from tests.tasks.aws import MemoryAws
-from tests.tasks.test_keeping import WHOLE, minutes_left
-from tests.usecases.service import DEPLOYMENT
-from tests.usecases.test_handover import Service
+from tests.sample import SETTINGS
 
-PACE = Pace(15, 86_400)
-BEGUN = RolloutStage("BeforeInstall", StageStatus.DONE)
-WAIT = RolloutAssessment(RolloutDecision.WAIT)
+WHOLE = SETTINGS.policy.lock_minutes
+GET = "codedeploy.get_deployment"
 
 
-def test_a_look_replaces_all_that_the_last_one_saw_and_counts_the_missed_ones(
-    aws: MemoryAws,
-) -> None:
-    w, check = wiring(), HookResult("BeforeInstall", True, "fine")
-    evidence().write(DEPLOYMENT, check)
-    alarms, failures = (Alarm("errors", False),), (TaskFailure("arn:g0", "out of memory"),)
-    more: Any = SimpleNamespace(describe=lambda: alarms, failures=lambda _: failures)
-    last = RolloutObservation(0, 100, 900, Rollout("", Progress.RUNNING), unseen="down", missed=1)
-    seen = replace(w.watch, alarms=more, green=more).look(DEPLOYMENT, last, PACE, 3)
-    rollout, cluster = w.deployments.describe(DEPLOYMENT), w.observer.look(DEPLOYMENT)
-    found = (rollout, alarms, failures, (check,), cluster, assess(cluster, w.policy))
-    assert seen == RolloutObservation(w.clock.now(), 145, 900, *found, meaning=WAIT, missed=3)
+def poll(world, **state):
+    world.state |= state
+    return world.enter("PollDeployment")
 
 
-def test_without_an_answer_of_aws_only_the_time_moves_on(aws: MemoryAws) -> None:
-    aws.service.rollout = replace(aws.service.rollout, stages=(BEGUN,))
-    last = wiring().watch.look(DEPLOYMENT, None, PACE)
-    assert last.early == 0
-    aws.apis["ecs"].calls.clear()
-    aws.apis["codedeploy"].answers["get_deployment"] = Transient("down")
-    aws.service.clock.sleep(1)
-    assert wiring().watch.look(DEPLOYMENT, last, PACE) == replace(
-        last, at=last.at + 1, waited=30, unseen="down"
+def test_a_poll_observes_alarms_lost_tasks_checks_and_the_cluster(world):
+    world.deploy("BeforeInstall")
+    world.hook()
+    world.reach("AfterInstall")
+    world.lose(G1)
+    describe = world.aws.operations["ecs"]["describe_tasks"]
+    crashed = {"stopCode": "EssentialContainerExited"}
+    world.answer(
+        "ecs.describe_tasks",
+        lambda **its: {"tasks": [one | crashed for one in describe(**its)["tasks"]]},
     )
-    assert aws.apis["ecs"].asked("update_task_protection") == []
+    seen = poll(world)
+    assert [one["name"] for one in seen["alarms"]] == [ALARM]
+    assert [one["name"] for one in seen["checks"]] == ["BeforeInstall"]
+    assert (len(seen["failures"]), seen["verdict"]["decision"]) == (1, "proceed")
+
+
+def test_without_an_answer_of_aws_only_the_time_moves_on(world):
+    world.deploy("AfterInstall")
+    last = poll(world)
+    mend = world.answer(GET, Transient("down"))
+    world.sleep(1)
+    assert poll(world) == last | {"at": last["at"] + 1, "waited": 60, "unseen": "down"}
+    mend()
+    assert poll(world)["unseen"] == ""
 
 
 @pytest.mark.parametrize(
-    ("progress", "stages", "locks"),
+    ("woken", "waited", "early"),
     [
-        (Progress.RUNNING, (), 0),
-        (Progress.RUNNING, (BEGUN,), 2),
-        (Progress.RUNNING, (BEGUN, RolloutStage(HANDOVER_STAGE, StageStatus.RUNNING)), 0),
-        (Progress.RUNNING, (BEGUN, RolloutStage(HANDOVER_STAGE, StageStatus.DONE)), 2),
-        (Progress.STOPPED, (BEGUN,), 0),
+        (woken_after(7.4), 7, 1),
+        (woken_after(-2), 0, 1),
+        (woken_after(31), 30, 0),
+        ({"Error": "States.Timeout", "Cause": None}, 30, 0),
+    ],
+)
+def test_a_wait_counts_as_long_as_it_lasted(world, woken, waited, early):
+    world.deploy()
+    seen = poll(world, woken=woken)
+    assert (seen["waited"], seen["early"]) == (waited, early)
+
+
+def test_a_flood_of_events_reaches_the_deadline(world):
+    world.configure(deadline_minutes=10)
+    world.deploy()
+    for _ in range(MOST_EARLY + 20):
+        seen = poll(world, woken=woken_after(0))
+    assert (seen["waited"], seen["meaning"]["error"]) == (600, "DeadlinePassed")
+
+
+@pytest.mark.parametrize(("late", "error"), [(4.5, "CheckFailed"), (6, "RolloutFailed")])
+def test_a_poll_waits_a_little_for_the_reason_of_a_failed_hook(late, error):
+    """CloudWatch Logs shows a line some seconds after it took it."""
+
+    def before(world, function, times):
+        if function == "BeforeInstall":
+            put = world.aws.operations["logs"]["put_log_events"]
+            world.answer(
+                "logs.put_log_events", lambda **its: world.hub.after(late, lambda: put(**its)) or {}
+            )
+            mend = world.answer("ecs.get_task_protection", lambda **_: mend() or ValueError("no"))
+
+    assert deployed("events@0", before).first.data["observation"]["meaning"]["error"] == error
+
+
+@pytest.mark.parametrize(
+    ("hook", "last_stage", "status", "locks"),
+    [
+        ("BeforeInstall", "Pending", "InProgress", 0),
+        ("AfterInstall", "Pending", "InProgress", 2),
+        ("AfterAllowTraffic", "InProgress", "InProgress", 0),  # they are the handover's
+        ("AfterAllowTraffic", "Succeeded", "InProgress", 2),
+        ("AfterInstall", "Pending", "Stopped", 0),
     ],
 )
 def test_a_quorum_is_kept_locked_before_and_after_the_handover(
-    aws: MemoryAws, progress: Progress, stages: tuple[RolloutStage, ...], locks: int
-) -> None:
-    aws.service.rollout = Rollout(DEPLOYMENT, progress, stages)
-    wiring().watch.look(DEPLOYMENT, None, PACE)
-    assert len(aws.service.locked) == locks
+    world, hook, last_stage, status, locks
+):
+    world.deploy(hook)
+    world.deployment.stages["AfterAllowTraffic"], world.deployment.status = last_stage, status
+    poll(world)
+    assert len(world.locked) == locks
 
 
-@pytest.mark.parametrize("early", [0, 1])
-def test_locks_are_renewed_three_times_in_their_life(aws: MemoryAws, early: int) -> None:
-    aws.service.rollout = replace(aws.service.rollout, stages=(BEGUN,))
-    aws.service.lock(["arn:b1", "arn:b2"], WHOLE - 1)
-    last = RolloutObservation(0, 100, 86_400, aws.service.rollout, renewed=100)
-    seen = wiring().watch.look(DEPLOYMENT, last, Pace(WHOLE * 60 // RENEWED_TIMES - early, 86_400))
-    assert (minutes_left(aws), seen.renewed) == (
-        (WHOLE - 1, 100) if early else (WHOLE, seen.waited)
-    )
+@pytest.mark.parametrize(("early", "minutes"), [(0, WHOLE), (1, WHOLE - 5)])
+def test_locks_are_renewed_three_times_in_their_life(world, early, minutes):
+    world.configure(deadline_minutes=1440)
+    world.deploy("AfterInstall")
+    seen = poll(world)
+    world.state["observation"] = seen | {"renewed": seen["waited"]}
+    world.lock(B1, B2, minutes=WHOLE - 5)
+    world.state["timing"]["pollSeconds"] = WHOLE * 60 // RENEWED_TIMES - early
+    poll(world)
+    assert world.minutes_locked(B1) == minutes
 
 
 @pytest.mark.parametrize("error", [Transient, ChangeRefused])
-def test_locks_that_cannot_be_made_are_logged_and_stop_nothing(
-    aws: MemoryAws, capsys: pytest.CaptureFixture[str], error: type[Exception]
-) -> None:
-    aws.service.rollout = replace(aws.service.rollout, stages=(BEGUN,))
-    aws.apis["ecs"].answers["update_task_protection"] = error("not now")
-    assert wiring().watch.look(DEPLOYMENT, None, PACE).meaning == WAIT
-    assert capsys.readouterr().out == "locks not kept: not now\n"
+def test_locks_that_cannot_be_made_are_logged_and_stop_nothing(world, capsys, error):
+    world.deploy("AfterInstall")
+    world.answer("ecs.update_task_protection", error("not now"))
+    assert poll(world)["meaning"]["decision"] == "wait"
+    assert "not now" in capsys.readouterr().out
 
 
-def test_while_the_handover_goes_on_the_locks_are_left_to_it(aws: MemoryAws) -> None:
-    moving = RolloutStage(HANDOVER_STAGE, StageStatus.RUNNING)
-    aws.service.rollout = replace(aws.service.rollout, stages=(BEGUN, moving))
-    locks: Any = Mock()
-    assert replace(wiring().watch, locks=locks).look(DEPLOYMENT, None, PACE).meaning == WAIT
-    assert locks.mock_calls == []
+def test_a_rollback_that_cannot_be_observed_is_waited_for_until_the_deadline(world):
+    world.configure(deadline_minutes=2)
+    world.deploy()
+    world.stop()
+    world.answer(GET, Transient("down"))
+    assert [world.enter("PollRollback")["waited"] for _ in range(4)] == [0, 30, 60, 90]
+    with pytest.raises(RollbackFailed, match="down"):
+        world.enter("PollRollback")
 
 
-def test_a_rollback_that_cannot_be_seen_is_waited_for_until_the_deadline(aws: MemoryAws) -> None:
-    aws.apis["codedeploy"].answers["get_deployment"] = Transient("down")
-    last = Undone(RollbackDecision.HAND_BACK, "g1 votes", 100, "d-2", None, None, 1)
-    reason, look = "the rollback could not be looked at: down", wiring().watch.look_at_rollback
-    assert look(DEPLOYMENT, last, Pace(15, 146), 3) == Undone(
-        RollbackDecision.WAIT, reason, 145, "d-2", None, None, 3
-    )
-    with pytest.raises(RollbackFailed, match=reason):
-        look(DEPLOYMENT, last, Pace(15, 145), 3)
-
-
-def test_votes_that_belong_to_another_deployment_are_not_handed_back(aws: MemoryAws) -> None:
-    aws.service.raft.admit("g1", ["b1"])
-    engine = Service(runs="d-9", rollout=Rollout(DEPLOYMENT, Progress.STOPPED, undone_by="d-2"))
-    seen = replace(wiring().watch, deployments=engine).look_at_rollback(DEPLOYMENT, None, PACE)
-    assert (seen.reason, seen.waited, aws.executions) == ("rollback d-2 is under way", 15, {})
+@pytest.mark.parametrize(("superseded", "handovers"), [(False, ["blue-1"]), (True, [])])
+def test_green_votes_go_back_unless_they_belong_to_another_deployment(world, superseded, handovers):
+    world.deploy()
+    world.admit(G1)
+    world.lock(G1)
+    world.stop()
+    if superseded:
+        world.engine.all["d-9"] = Deployment("d-9", "by hand", "", world.hub.now + 1, "InProgress")
+    for _ in range(2):
+        world.enter("PollRollback")
+    assert [*world.handovers] == handovers

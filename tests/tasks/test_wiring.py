@@ -23,7 +23,7 @@ from quorumshift.settings import Settings, evidence_group
 from quorumshift.wiring import Wiring
 from tests.adapters.aws.api import Api
 from tests.sample import SETTINGS, SNAKETRON
-from tests.tasks.aws import MemoryAws
+from tests.tasks.conftest import BY_ECS
 
 ROOT = Path(__file__).parents[2]
 # Lambda's runtime has none of these.
@@ -132,19 +132,15 @@ def test_a_client_that_waits_long_asks_once(
     assert (config.read_timeout, config.retries["total_max_attempts"]) == limits
 
 
-def test_with_ecs_codedeploy_is_not_answered(
-    aws: MemoryAws, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("QUORUMSHIFT_ENGINE", "ecs")
+@BY_ECS
+def test_with_ecs_codedeploy_is_not_answered(world):
     tasks.wiring.hook_answers().answer("d-1", "returned", False)
-    assert aws.answers == []
+    assert world.made == []
 
 
-def test_the_evidence_is_in_the_log_of_the_service(
-    aws: MemoryAws, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_evidence_is_in_the_log_of_the_service(world, monkeypatch):
     tasks.wiring.evidence().read("d-1")
     monkeypatch.delenv("QUORUMSHIFT_SERVICE")
     tasks.wiring.evidence().read("d-1")
-    groups = {call["logGroupName"] for _, call in aws.apis["logs"].calls}
+    groups = {call["logGroupName"] for _, call in world.made}
     assert groups == {evidence_group("sample"), evidence_group("unknown")}

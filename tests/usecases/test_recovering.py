@@ -68,8 +68,8 @@ class MemoryRestart:
         self.asked.append(address)
         cluster = self.service.cluster
         raft_id = str(len(cluster.nodes) + 1)
-        cluster.nodes[raft_id] = MemoryNode(address, raft_id, up=True, applied=1)
-        cluster.log[:] = [{raft_id: Standing.VOTER}]
+        cluster.log.append({raft_id: Standing.VOTER})
+        cluster.nodes[raft_id] = MemoryNode(address, raft_id, up=True, applied=len(cluster.log))
 
 
 @dataclass

@@ -1,265 +1,355 @@
-"""Whole executions of ``deploy``, over AWS in memory."""
+"""Whole deployments in the crash matrix's world, on paths that its faults do not take, or whose
+end its judges leave open."""
 
 from __future__ import annotations
 
-import json
-import re
+import sys
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
-from moto.stepfunctions.parser.asl.parse.asl_parser import AmazonStateLanguageParser
 
 from quorumshift.cli.main import parser
 from quorumshift.cli.verbs.rollback import _request as rollback_request
-from quorumshift.domain.errors import ClusterUnsettled, SnapshotFailed, Transient
-from quorumshift.domain.rollout.rollout import EndedBy, Progress
-from tasks import save_snapshot
-from tasks.wiring import wiring
-from tests.adapters.aws.api import Api, refusal
-from tests.tasks.aws import MemoryAws
-from tests.tasks.conftest import aws as aws
-from tests.usecases.service import DEPLOYMENT
-from tests.workflows.executed import (
-    end_rollout,
-    execute,
-    stop_green,
+from quorumshift.domain.errors import (
+    ClusterUnsettled,
+    SnapshotFailed,
+    Transient,
 )
-from workflows.rendered import NAMES, machine
+from quorumshift.domain.rollout.failed_polls import MOST_FAILED
+from quorumshift.function_specs import SPECS
+from tasks.wiring import wiring
+from tests.adapters.aws.api import refusal
+from tests.crash.functions import FunctionError, handler
+from tests.crash.scripted import (
+    DENIED,
+    DEPLOYMENT,
+    IMAGE,
+    Dead,
+    deployed,
+)
+from tests.crash.source import SOURCE
+from tests.crash.world import FIRST
+from tests.sample import DEFINITION, DIGEST, REPOSITORY
+from tests.workflows.interpreter import through_json
+
+DEPLOYED, STOPPED = ("Deployed", ""), ("RolledBack", "StoppedByRequest")
+STOP = "stop:deployment@40"
 
 
-@pytest.mark.parametrize("name", NAMES)
-def test_an_interpreter_of_states_language_reads_it(name: str) -> None:
-    arn = "arn:aws:lambda:us-east-1:123456789012:function:sample"
-    AmazonStateLanguageParser.parse(re.sub(r"\$\{\w+\}", arn, json.dumps(machine(name))))
+def at(function, act):
+    """Do something just before the first invocation of a function."""
+    return lambda world, name, times: act(world) if (name, times) == (function, 1) else None
 
 
-def test_a_deployment_that_succeeds(aws: MemoryAws) -> None:
-    def meddle(state: str, times: int) -> None:
-        if state == "PollDeployment" and times == 3:
-            end_rollout(aws, Progress.SUCCEEDED)
+def failing(times, error, *functions):
+    """The first invocations of these functions fail."""
 
-    ended = execute("deploy", {"description": "new menu"}, meddle)
-    assert ended.at == "Deployed"
-    assert ended.states[:8] == [
-        "Receive",
-        "ValidateRequest",
-        "ReplaceOrNot",
-        "BuildOrNot",
-        "RegisterTaskDefinition",
-        "VerifyRaft",
-        "SnapshotOrNot",
-        "CreateDeployment",
-    ]
-    assert ended.states.count("PollDeployment") == 3
-    assert ended.states[-4:] == ["HowIsItGoing", "VerifyOutcome", "NotifySucceeded", "Deployed"]
-    assert [subject for subject, _ in aws.messages] == ["sample: started", "sample: deployed"]
+    def before(world, name, count):
+        if name in functions and count <= times:
+            raise error
+
+    return before
 
 
-def test_a_hook_that_says_no_is_rolled_back_and_named(aws: MemoryAws) -> None:
-    def meddle(state: str, times: int) -> None:
-        if state == "PollDeployment" and times == 2:
-            said = {"name": "AfterInstall", "passed": False, "reason": "ValueError: boom"}
-            aws.evidence.append(json.dumps(said))
-            end_rollout(aws, Progress.FAILED, EndedBy.CHECK)
-        if state == "PollRollback" and times == 2:
-            stop_green(aws)
-
-    ended = execute("deploy", {}, meddle)
-    assert (ended.at, ended.error) == ("RolledBack", "CheckFailed")
-    assert "AfterInstall said no: ValueError: boom" in ended.cause
-    assert ended.states.count("PollRollback") == 2
-    assert aws.service.deeds == []  # it had ended: there was nothing to stop
-    assert aws.service.locked == aws.service.voters()
-
-
-def test_a_cluster_in_danger_stops_the_deployment(aws: MemoryAws) -> None:
-    def meddle(state: str, times: int) -> None:
-        if state == "PollDeployment":
-            aws.service.clock.sleep(3)
-            if times == 2:
-                aws.service.cluster.nodes["3"].up = False
-        if state == "StopDeployment":
-            aws.service.cluster.nodes["3"].up = True
-            aws.service.clock.sleep(3)
-            stop_green(aws)
-
-    ended = execute("deploy", {}, meddle)
-    assert (ended.at, ended.error) == ("RolledBack", "ClusterInDanger")
-    assert aws.service.deeds == ["stop"]
-
-
-def test_a_deployment_that_takes_too_long_is_stopped(
-    aws: MemoryAws, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setenv("QUORUMSHIFT_DEADLINE_MINUTES", "1")
-
-    def meddle(state: str, times: int) -> None:
-        if state == "StopDeployment":
-            stop_green(aws)
-
-    ended = execute("deploy", {}, meddle)
-    assert (ended.at, ended.error) == ("RolledBack", "DeadlinePassed")
-    assert ended.states.count("PollDeployment") == 4
-
-
-def test_a_poll_that_fails_stops_the_deployment(aws: MemoryAws) -> None:
-    def meddle(state: str, times: int) -> None:
-        aws.apis["cloudwatch"].answers["describe_alarms"] = refusal("AccessDenied", status=403)
-        group = {"alarmConfiguration": {"alarms": [{"name": "slow"}]}}
-        answers = aws.apis["codedeploy"].answers
-        answers["get_deployment_group"] = {"deploymentGroupInfo": group}
-        if state == "StopDeployment":
-            stop_green(aws)
-
-    ended = execute("deploy", {}, meddle)
-    assert (ended.at, ended.error) == ("RolledBack", "ClientError")
-    assert "AccessDenied" in ended.cause
-
-
-@pytest.mark.parametrize("progress", [Progress.SUCCEEDED, Progress.FAILED])
-@pytest.mark.parametrize("unsettled", [15, 1000])
-def test_the_end_waits_for_the_cluster_to_settle_but_not_for_ever(
-    aws: MemoryAws, progress: Progress, unsettled: int
-) -> None:
-    def meddle(at: str, times: int) -> None:
-        if at == "PollDeployment":
-            end_rollout(aws, progress)
-            if progress is Progress.FAILED:
-                stop_green(aws)
-        if at in ("VerifyOutcome", "VerifyRollback") and times <= unsettled:
-            raise ClusterUnsettled("an election runs")
-
-    ended = execute("deploy", {}, meddle)
-    if unsettled == 1000:
-        assert (ended.at, ended.error) == ("Failed", "ClusterUnsettled")
-    else:
-        assert ended.at == ("Deployed" if progress is Progress.SUCCEEDED else "RolledBack")
-
-
-def test_a_rollback_that_leaves_an_unhealthy_cluster_fails(aws: MemoryAws) -> None:
-    def meddle(state: str, times: int) -> None:
-        if state == "PollDeployment":
-            end_rollout(aws, Progress.FAILED)
-        if state == "PollRollback":
-            stop_green(aws)
-        if state == "VerifyRollback":
-            aws.service.cluster.nodes["3"].up = False
-
-    ended = execute("deploy", {}, meddle)
-    assert (ended.at, ended.error) == ("Failed", "ClusterUnsafe")
-    assert "was rolled back, but its cluster is not well" in ended.cause
-    assert f"Deployment {DEPLOYMENT} has ended (failed)" in ended.cause
-    assert ended.state["outcome"]["touched"] is True
-
-
-def test_a_message_that_cannot_be_sent_changes_nothing(aws: MemoryAws) -> None:
-    aws.apis["sns"] = Api("sns", publish=refusal("NotFoundException", status=404))
-
-    def meddle(state: str, times: int) -> None:
-        if state == "PollDeployment":
-            end_rollout(aws, Progress.SUCCEEDED)
-
-    ended = execute("deploy", {}, meddle)
-    assert ended.at == "Deployed"
-    assert ended.state["unheard"]["Error"] == "ClientError"
-
-
-def test_when_even_the_last_task_fails_the_first_failure_is_the_cause(aws: MemoryAws) -> None:
-    def meddle(state: str, times: int) -> None:
-        if state == "NotifyFailed":
-            raise MemoryError("out of memory")
-
-    ended = execute("deploy", {"imgae": "v2"}, meddle)
-    assert (ended.at, ended.error) == ("FailedUnheard", "InvalidRequest")
-    assert "did you mean image" in ended.cause
-
-
-@pytest.mark.parametrize("progress", [Progress.SUCCEEDED, Progress.FAILED])
-def test_no_message_claims_that_a_revision_serves_if_users_reach_another(
-    aws: MemoryAws, progress: Progress
-) -> None:
-    aws.leads = "empty"
-
-    def meddle(state: str, times: int) -> None:
-        if state == "PollDeployment":
-            end_rollout(aws, progress)
-        if state == "PollRollback":
-            stop_green(aws)
-
-    ended = execute("deploy", {}, meddle)
-    assert (ended.at, ended.error) == ("Failed", "TrafficAstray")
-    nobody = "obody serves: the production listener forwards to sample-empty"
-    assert ended.cause.count(nobody) == 2  # when it was looked for, and as things are left
-    assert not any("serves all traffic" in text for _, text in aws.messages)
-
-
-def test_the_last_message_names_the_revision_that_was_measured(aws: MemoryAws) -> None:
-    def meddle(state: str, times: int) -> None:
-        if state == "PollDeployment":
-            end_rollout(aws, Progress.SUCCEEDED)
-
-    ended = execute("deploy", {}, meddle)
-    assert ended.at == "Deployed"
-    assert "sample:11 serves all traffic: 3 healthy targets." in aws.messages[-1][1]
-
-
-@pytest.mark.parametrize("fails", [True, False])
-def test_nothing_is_deployed_without_the_snapshot_that_the_team_wants(
-    aws: MemoryAws, monkeypatch: pytest.MonkeyPatch, fails: bool
-) -> None:
-    monkeypatch.setenv("QUORUMSHIFT_SNAPSHOTS", "sample-snapshots")
-    wiring.cache_clear()
-    saved = SimpleNamespace(save=lambda name, *_: (f"s3://sample-snapshots/{name}", 7))
-    monkeypatch.setattr(save_snapshot, "wiring", lambda: SimpleNamespace(snapshots=saved))
-    handler, minute = (
-        save_snapshot.handler,
-        SimpleNamespace(get_remaining_time_in_millis=lambda: 60_000),
+@pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
+@pytest.mark.parametrize(
+    ("faults", "end", "serves", "messages"), [("", DEPLOYED, 12, 2), (STOP, STOPPED, 11, 3)]
+)
+def test_each_message_names_the_deployment_and_the_last_one_who_serves(
+    engine, faults, end, serves, messages
+):
+    world = deployed(faults, request={"image": IMAGE, "initiator": "ada"}, engine=engine)
+    assert (world.end, len(world.messages)) == (end, messages)
+    assert all(DEPLOYMENT in text and " ada" in text for text in world.messages)
+    outcome = world.first.data["outcome"]
+    assert (outcome["cluster"]["decision"], outcome["checks"][0]["name"]) == (
+        "proceed",
+        "BeforeInstall",
     )
-    monkeypatch.setattr(save_snapshot, "handler", lambda event, _: handler(event, minute))
+    assert f"sample:{serves}" in outcome["serving"]
+    assert outcome["serving"] in outcome["message"] == world.messages[-1]
 
-    def meddle(state: str, times: int) -> None:
-        if state == "SaveSnapshot" and fails:
-            raise SnapshotFailed("no snapshot was saved: S3 refused it")
-        if state == "PollDeployment":
-            end_rollout(aws, Progress.SUCCEEDED)
 
-    ended = execute("deploy", {}, meddle)
-    assert "SaveSnapshot" in ended.states
-    _, message = aws.messages[0]
-    if fails:
-        assert (ended.at, ended.error) == ("Failed", "SnapshotFailed")
-        assert "S3 refused it. Nothing was touched" in ended.cause
-        assert aws.description is None
-    else:
-        assert ended.at == "Deployed"
-        assert "snapshot:    s3://sample-snapshots/2026-11-22/one.db" in message
+def newer(value):
+    if isinstance(value, dict):
+        return {key: newer(one) for key, one in value.items()} | {
+            "ofALaterRelease": [{"deep": None}]
+        }
+    return [*map(newer, value)] if isinstance(value, list) else value
+
+
+@pytest.mark.parametrize(("faults", "end"), [("", DEPLOYED), ("stop:deployment@66", STOPPED)])
+def test_each_state_reads_what_a_later_release_has_written_before_it(monkeypatch, faults, end):
+    def later(function):
+        return lambda event, context: newer(through_json(handler(function)(event, context)))
+
+    monkeypatch.setattr("tests.crash.scripted.handler", later)
+    assert deployed(faults).end == end
+
+
+@pytest.mark.parametrize("given", [[], "deploy", None, {"imgae": "v2"}, 7])
+def test_an_invalid_request_touches_nothing(given):
+    world = deployed(request=given)
+    assert (world.end, world.engine.all) == (("Failed", "InvalidRequest"), {})
+    assert world.first.data["outcome"]["touched"] is False
+
+
+def test_when_even_the_last_state_fails_the_first_failure_is_the_cause():
+    before = failing(sys.maxsize, MemoryError(), "NotifyFailed")
+    world = deployed("", before, request={"imgae": "v2"}, fails=("told one",))
+    assert (world.end, "imgae" in world.cause) == (("FailedUnheard", "InvalidRequest"), True)
+
+
+def another_begins(world):
+    world.engine.create("by hand", f"{DEFINITION}11", ignores_alarms=False)
+
+
+def just_before_ours(world):
+    limit = refusal("DeploymentLimitExceededException")
+    world.answer("codedeploy.create_deployment", lambda **_: another_begins(world) or limit)
+
+
+@pytest.mark.parametrize(
+    ("busy", "end"), [("skip", ("Skipped", "")), ("fail", ("Failed", "DeploymentActive"))]
+)
+@pytest.mark.parametrize(
+    ("state", "act"),
+    [
+        *(
+            (state, another_begins)
+            for state in ("ValidateRequest", "VerifyRaft", "CreateDeployment")
+        ),
+        ("CreateDeployment", just_before_ours),
+    ],
+)
+def test_a_deployment_that_starts_at_the_same_time_goes_on(state, act, busy, end):
+    world = deployed("", at(state, act), request={"whenBusy": busy})
+    assert (world.end, len(world.messages)) == (end, int(busy == "fail"))
+    assert [one.status for one in world.engine.all.values()] == ["Succeeded"]
+
+
+@pytest.mark.parametrize(
+    ("faults", "settings", "end"),
+    [
+        ("freeze@0+100", {}, ("Failed", "ClusterUnsafe")),
+        ("alarm@40+10", {}, ("RolledBack", "AlarmRang")),
+        ("", {"deadline_minutes": 1}, ("RolledBack", "DeadlinePassed")),
+        ("misled@110+3000", {}, ("Failed", "TrafficAstray")),
+        (f"{STOP} misled@50+3000", {}, ("Failed", "TrafficAstray")),
+        (f"{STOP} freeze@50+3000", {}, ("Failed", "ClusterUnsafe")),
+    ],
+)
+def test_the_error_says_what_ended_it(faults, settings, end):
+    assert deployed(faults, **settings).end == end
+
+
+def test_a_poll_that_is_denied_stops_the_deployment():
+    world = deployed(
+        "", at("PollDeployment", lambda w: w.answer("cloudwatch.describe_alarms", DENIED))
+    )
+    assert (world.end, "AccessDenied" in world.cause) == (("RolledBack", "ClientError"), True)
+
+
+def test_a_message_that_cannot_be_sent_changes_nothing():
+    gone = refusal("NotFoundException", status=404)
+    world = deployed(
+        "", at("NotifyStarted", lambda w: w.answer("sns.publish", gone)), fails=("told one",)
+    )
+    assert (world.end, world.first.data["unheard"]["Error"]) == (DEPLOYED, "ClientError")
+
+
+UNSETTLED, OUTAGE = ClusterUnsettled("an election runs"), Transient("no reply")
+INACTIVE = FunctionError("Lambda.CodeArtifactUserPendingException", "being restored")
+IN_THE_VPC = [
+    spec.name for spec in SPECS if spec.reaches_nodes and spec.name.startswith(("Verify", "Poll"))
+]
+
+
+@pytest.mark.parametrize(
+    ("faults", "before", "end"),
+    [
+        ("", failing(1, UNSETTLED, "VerifyRaft"), ("Failed", "ClusterUnsettled")),
+        ("", failing(15, UNSETTLED, "VerifyOutcome"), DEPLOYED),
+        ("", failing(1000, UNSETTLED, "VerifyOutcome"), ("Failed", "ClusterUnsettled")),
+        (STOP, failing(15, UNSETTLED, "VerifyRollback"), STOPPED),
+        (STOP, failing(1000, UNSETTLED, "VerifyRollback"), ("Failed", "ClusterUnsettled")),
+        (STOP, failing(100, OUTAGE, "StopDeployment", "VerifyRollback"), STOPPED),
+        ("stop:deployment@0.1", failing(10, INACTIVE, *IN_THE_VPC), DEPLOYED),
+    ],
+)
+def test_a_state_is_retried_as_long_as_it_is_worth(faults, before, end):
+    assert deployed(faults, before).end == end
+
+
+def held(world):
+    """Green never becomes healthy."""
+    vars(world.service)["_is_healthy"] = lambda task: None
+
+
+def test_a_cluster_that_stays_unhealthy_stops_the_deployment():
+    world = deployed("freeze@20+70#2", at("BeforeInstall", held))
+    assert world.end == ("RolledBack", "ClusterInDanger")
+
+
+@pytest.mark.parametrize("how", ["dead", "unanswered"])
+def test_failed_polls_count_towards_the_deadline(how):
+    def before(world, function, times):
+        held(world)
+        if function == "PollDeployment" and how == "dead" and times % 4:
+            raise Dead("exit status 137")
+
+    faults = "outage:codedeploy@60+900" if how == "unanswered" else ""
+    world = deployed(faults, before, deadline_minutes=10)
+    assert (world.end, world.first.states.count("PollDeployment")) == (
+        ("RolledBack", "DeadlinePassed"),
+        20,
+    )
+    assert ("AWS" in world.cause) is (how == "unanswered")
+
+
+@pytest.mark.parametrize(
+    ("dead", "end", "cause"),
+    [(20, "RolledBack", "PollDeployment"), (MOST_FAILED, "Failed", "PollRollback")],
+)
+def test_each_loop_gives_up_a_function_that_never_runs_by_its_own_count(dead, end, cause):
+    def before(world, function, times):
+        held(world)
+        if function == "PollDeployment" or (function == "PollRollback" and times <= dead):
+            raise Dead(function)
+
+    world = deployed("", before, poll_seconds=10)
+    assert (world.end, cause in world.cause) == ((end, "Runtime.ExitError"), True)
+    polls = [world.first.states.count(state) for state in ("PollDeployment", "PollRollback")]
+    assert polls == [MOST_FAILED, min(dead + 1, MOST_FAILED)]
+
+
+def test_a_commit_is_built_and_its_image_deployed():
+    world = deployed(request={"source": SOURCE})
+    assert (world.end, world.first.states.count("PollBuild") > 1) == (DEPLOYED, True)
+    built = world.first.data["build"]["image"]
+    assert (
+        world.aws.source.revisions[world.service.primary.revision]
+        == built
+        != f"{REPOSITORY}@{DIGEST}"
+    )
+
+
+FAILED_PHASE = {"phaseType": "BUILD", "phaseStatus": "FAILED", "contexts": [{"message": "exit 2"}]}
+LOG = {"streamName": "1", "deepLink": "https://log"}
+
+
+@pytest.mark.parametrize(
+    ("build", "named"),
+    [
+        (
+            {"buildStatus": "FAILED", "phases": [FAILED_PHASE], "logs": LOG},
+            ["exit 2", "https://log"],
+        ),
+        ({"buildStatus": "IN_PROGRESS"}, ["60 minutes"]),
+        ({"resolvedSourceVersion": "f" * 40}, ["fffffff", "0a1b2c3"]),
+    ],
+)
+def test_a_build_that_fails_hangs_or_has_another_commit_is_not_deployed(build, named):
+    def spoil(world):
+        describe = world.aws.source._told
+        vars(world.aws.source)["_told"] = lambda id: describe(id) | build
+
+    fails = ("build",) if "phases" in build else ()  # to the judge it still runs
+    world = deployed("", at("PollBuild", spoil), request={"source": SOURCE}, fails=fails)
+    assert (world.end, world.engine.all) == (("Failed", "BuildFailed"), {})
+    assert all(part in world.cause for part in named)
+
+
+def test_the_snapshot_is_saved_first_and_named_in_the_message():
+    saved = SimpleNamespace(save=lambda name, *_: (f"s3://kept/{name}", 7))
+    world = deployed(
+        "", at("SaveSnapshot", lambda _: vars(wiring()).update(snapshots=saved)), snapshots="kept"
+    )
+    assert (world.end, "s3://kept/2027-01-15/one.db" in world.messages[0]) == (DEPLOYED, True)
 
 
 @pytest.mark.parametrize("error", [SnapshotFailed, Transient])
-def test_a_snapshot_that_fails_does_not_block_the_way_back(
-    aws: MemoryAws, monkeypatch: pytest.MonkeyPatch, error: type[Exception]
-) -> None:
-    monkeypatch.setenv("QUORUMSHIFT_SNAPSHOTS", "sample-snapshots")
-    wiring.cache_clear()
-
-    def meddle(state: str, times: int) -> None:
-        if state == "SaveSnapshot":
-            raise error("no snapshot was saved")
-        if state == "PollDeployment":
-            end_rollout(aws, Progress.SUCCEEDED)
-
-    def rollback(*more: str) -> Any:
-        """Executes the request that the command makes."""
-        options = parser("rollback").parse_args(["rollback", "--to", "sample:12", *more])
-        service: Any = SimpleNamespace(
-            wiring=SimpleNamespace(alarms=SimpleNamespace(describe=list))
+def test_a_snapshot_that_fails_blocks_a_deployment_but_need_not_block_a_rollback(error):
+    def run(request):
+        before = failing(sys.maxsize, error("S3 refused it"), "SaveSnapshot")
+        return deployed(
+            "", before, request={key: one for key, one in request.items() if one}, snapshots="kept"
         )
-        asked = rollback_request(options, service, None)
-        return execute("deploy", {key: one for key, one in asked.items() if one}, meddle)
 
-    assert "--no-snapshot" not in execute("deploy", {}, meddle).cause, "this is no way back"
-    assert "repeat `quorumshift rollback` with --no-snapshot" in rollback().cause
-    ended = rollback("--no-snapshot")
-    assert ended.at == "Deployed"
-    assert "SaveSnapshot" not in ended.states
+    def rollback(*more):
+        options = parser("rollback").parse_args(["rollback", "--to", "sample:11", *more])
+        service = SimpleNamespace(wiring=SimpleNamespace(alarms=SimpleNamespace(describe=list)))
+        return run(rollback_request(options, service, None))
+
+    world = run({})
+    assert (world.end, world.engine.all) == (("Failed", error.__name__), {})
+    assert "--no-snapshot" not in world.cause
+    assert "--no-snapshot" in rollback().cause
+    assert rollback("--no-snapshot").end == DEPLOYED
+
+
+def ends(world):
+    return {
+        one.name: one.ended.at for one in world.machines.all.values() if one.machine == "deploy"
+    }
+
+
+@pytest.mark.parametrize(
+    ("second", "first"),
+    [(10, "RolledBack"), (40, "RolledBack"), (66, "RolledBack"), (115, "Deployed")],
+)
+def test_a_deployment_takes_the_place_of_another(second, first):
+    """The first one is rolled back. What cannot be stopped any more ends first."""
+    world = deployed(f"replace@{second}")
+    assert ends(world) == {FIRST: first, "replace": "Deployed"}
+    if first == "RolledBack":
+        assert (world.end[1], DEPLOYMENT in world.messages[-1]) == ("StoppedForAnother", True)
+
+
+def test_of_two_that_want_the_place_one_gets_it():
+    def before(world, function, times):
+        if (function, times) == ("AfterInstall", 1):
+            for name in ("two", "three"):
+                world.begin(name, {"whenBusy": "replace"})
+
+    world = deployed("", before)
+    assert sorted(ends(world).values()) == ["Deployed", "Failed", "RolledBack"]
+
+
+@pytest.mark.parametrize("later", [0, 1, 4])
+def test_a_success_whose_poll_fails_is_not_undone_beside_the_next_deployment(later):
+    def before(world, function, times):
+        unseen = function == "PollDeployment" and world.first.state == function
+        if unseen and world.deployment.status == "Succeeded" and world.first.status == "RUNNING":
+            world.hub.after(later, lambda: world.begin("two", {}))
+            raise ValueError("nobody answered")
+
+    assert ends(deployed("", before)) == {FIRST: "Deployed", "two": "Deployed"}
+
+
+@pytest.mark.parametrize("state", ["Observe", "Plan", "Act", "AnswerSucceeded"])
+@pytest.mark.parametrize("error", [OUTAGE, Dead("exit status 137")], ids=["outage", "dead"])
+def test_a_handover_goes_on_after_twenty_failures_of_a_state(state, error):
+    world = deployed("", failing(20, error, state))
+    assert (world.end, world.handovers["green"].state) == (DEPLOYED, "HandedOver")
+
+
+def test_a_step_without_an_answer_is_not_repeated_before_the_next_observation():
+    states = deployed("", failing(1, Dead("exit status 137"), "Act")).handovers["green"].states
+    assert states[states.index("Act") :][:4] == ["Act", "Settle", "Observe", "Plan"]
+
+
+def test_a_handover_whose_function_is_broken_fails_the_hook_with_that_error():
+    world = deployed("", failing(1, ValueError("broken"), "Plan"))
+    ended = world.handovers["green"].ended
+    assert (ended.at, ended.error, world.end) == (
+        "NotHandedOver",
+        "ValueError",
+        ("RolledBack", "CheckFailed"),
+    )
+    assert "broken" in world.cause
+
+
+def test_a_handover_that_cannot_answer_fails_so_that_the_watchdog_does():
+    world = deployed("", failing(1, DENIED, "AnswerSucceeded", "Conclude"))
+    assert (world.handovers["green"].state, world.end[0]) == ("Unanswered", "RolledBack")
