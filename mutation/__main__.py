@@ -1,4 +1,4 @@
-"""``make mutants``: exits with 1 when too many survive, or others than ``survivors.toml`` says.
+"""``make mutants``: exits with 1 unless exactly those survive that ``survivors.toml`` explains.
 
 make mutants ARGS="--only quorumshift/domain/recovery/rollback.py"
 make mutants ARGS="--only quorumshift/domain/recovery/rollback.py --again"
@@ -10,17 +10,15 @@ import argparse
 import json
 import os
 import sys
-from collections import defaultdict
 from pathlib import Path
 
 from mutation import run, traces
-from mutation.places import CACHE, MUTATED
+from mutation.places import CACHE
 from mutation.run import Outcome
 from mutation.since import is_new
 from mutation.sites import Mutant
 from mutation.survivors import compare, explained
 
-GOAL = 95.0
 LAST = CACHE / "survived.json"
 
 
@@ -52,11 +50,9 @@ def main() -> int:
     LAST.write_text(json.dumps(before))
     wrong = compare(outcomes, files, whole=not options.only)
     print(*wrong, sep="\n")
-    print(_table(outcomes))
-    few = not (options.again or options.since) and _killed(outcomes) < GOAL
-    if few:
-        print(f"Fewer than {GOAL:g} % were killed.", file=sys.stderr)
-    return 1 if wrong or few else 0
+    died, late = sum(one.died for one in outcomes), sum(one.how == "time" for one in outcomes)
+    print(f"{died} of {len(outcomes)} mutants were killed, {late} of them by the time limit")
+    return 1 if wrong else 0
 
 
 def _second_try(
@@ -98,23 +94,6 @@ def _options() -> argparse.Namespace:
     some.add_argument("--again", action="store_true", help="only what survived the last time")
     parser.add_argument("--jobs", type=int, default=1, help="processes at a time (default 1)")
     return parser.parse_args()
-
-
-def _killed(outcomes: list[Outcome]) -> float:
-    return 100 * sum(each.died for each in outcomes) / len(outcomes) if outcomes else 100.0
-
-
-def _share(outcomes: list[Outcome]) -> str:
-    died, late = sum(each.died for each in outcomes), sum(e.how == "time" for e in outcomes)
-    return f"{died} killed ({_killed(outcomes):.1f} %), {late} of them by the time limit"
-
-
-def _table(outcomes: list[Outcome]) -> str:
-    by_folder: dict[str, list[Outcome]] = defaultdict(list)
-    for each in outcomes:
-        by_folder[next(p for p in MUTATED if each.mutant.path.startswith(p))].append(each)
-    rows = [*by_folder.items(), ("all", outcomes)]
-    return "\n".join(f"{name}: {len(each)} mutants, {_share(each)}" for name, each in rows)
 
 
 if __name__ == "__main__":

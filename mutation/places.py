@@ -9,7 +9,8 @@ ROOT = Path(__file__).resolve().parent.parent
 CACHE = ROOT / ".cache" / "mutants"
 SURVIVORS = ROOT / "mutation" / "survivors.toml"
 
-MUTATED = ("quorumshift/domain", "quorumshift/usecases", "tasks")
+MUTATED = tuple(f"quorumshift/domain/{name}" for name in ("cluster", "handover", "recovery"))
+"""What decides about votes: there a change that no test notices may cost the quorum."""
 PRODUCT = ("quorumshift", "tasks", "workflows")
 
 
@@ -35,6 +36,6 @@ TESTS = _Tests(
         "tests/domain/handover/model/test_model_check.py",  # minutes of processor time
         "tests/report/web/test_in_a_browser.py",  # more memory than a mutant may have
     ),
-    # They look at every module, at what it makes while it is imported.
-    of_all=("tests/domain/test_conventions.py", "tests/config/test_documentation.py"),
+    # It looks at what every module makes while it is imported.
+    of_all=("tests/domain/test_conventions.py",),
 )

@@ -28,7 +28,7 @@ from mutation.live import (
     import_changed,
     keep_closures,
 )
-from mutation.places import PRODUCT, ROOT, TESTS
+from mutation.places import MUTATED, PRODUCT, ROOT, TESTS
 from mutation.sites import Mutant, mutants
 from mutation.traces import LOG, Traces, arguments
 
@@ -36,7 +36,7 @@ BUDGET = 6.0
 """Seconds of processor time, while traced, that one mutant gets of the tests of its own module,
 and as many of all others."""
 
-IMPORTS = len(TESTS.of_all) + 3
+IMPORTS = len(TESTS.of_all) + 4
 """Test files that are imported anew for a mutant that acts at import."""
 
 KILLED, SURVIVED, BROKEN = 0, 1, 3
@@ -71,12 +71,11 @@ Act = Callable[[Mutant, ast.Module, list[str]], int]
 
 
 def _distance(test: str, path: str) -> int:
-    """The tests of its own module come first, then those of its layer."""
+    """The tests of its own module come first, then those of the domain."""
     file = _file(test)
     if file in TESTS.of_all or Path(path).stem in file:
         return 0
-    layer = path.removeprefix("quorumshift/").split("/")[0]
-    return 1 if file.startswith(f"tests/{layer}/") else 2
+    return 1 if file.startswith("tests/domain/") else 2
 
 
 def _file(test: str) -> str:
@@ -369,8 +368,6 @@ def prepare() -> None:
 
 def of_files(only: list[str]) -> Iterator[str]:
     """The modules to mutate: all, or those that ``only`` names or holds."""
-    from mutation.places import MUTATED
-
     for place in MUTATED:
         for file in sorted((ROOT / place).rglob("*.py")):
             path = str(file.relative_to(ROOT))
