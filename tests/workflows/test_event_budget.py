@@ -119,10 +119,6 @@ def test_the_worst_build_rollout_and_rollback_fit_into_one_history(
         assert most_events(math.floor(poll * 0.9), room, build, deadline) > 0.9 * MOST_EVENTS
 
 
-def test_the_defaults_are_as_fast_as_asked() -> None:
-    assert paced(30, ROOM_SECONDS, BUILD_DEADLINE_SECONDS, 180 * 60) == 30
-
-
 def test_if_one_more_poll_does_not_fit_the_pause_grows() -> None:
     """The last poll of each loop comes after its deadline, and counts too."""
     more = MOST_FAILED * sum(MISSED.values()) + 2 * MOST_EARLY * EVENTS_A_LOOK

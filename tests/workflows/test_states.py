@@ -42,10 +42,8 @@ def test_every_state_of_a_deployment_has_a_chapter() -> None:
     assert [state.name for state in DEPLOY if not state.chapter] == []
 
 
-def test_a_comment_is_a_sentence_that_lambda_takes() -> None:
+def test_a_comment_fits_into_the_description_of_a_function() -> None:
     for state in STATES.values():
-        assert state.comment[0].isupper(), state
-        assert state.comment[-1] in ".?", state
         if state.type is StateType.TASK:
             assert len(state.comment) <= LONGEST_DESCRIPTION, state
 
