@@ -96,6 +96,11 @@ def test_the_image_that_serves_deploys_the_live_revision(world, asked):
     assert register(world, **asked) == {"from": OLD, "to": OLD, "image": image, "registered": False}
 
 
+def test_another_image_is_registered_once(world):
+    found = [register(world, image=IMAGE) for _ in range(2)]
+    assert [(one["to"], one["registered"]) for one in found] == [(NEW, True), (NEW, False)]
+
+
 @pytest.mark.parametrize("image", ["nginx", "nginx:1.27", f"ghcr.io/o/r@{DIGEST}"])
 def test_a_serving_image_from_elsewhere_is_refused(world, image):
     revision_is(world, {"name": "app", "image": image})
@@ -189,6 +194,13 @@ def test_a_deployment_is_created_once_and_as_it_was_asked_for(world, ignore):
     assert asked["description"].startswith("new menu")
     assert read_mark(asked["description"]) == mark_for(EXECUTION["id"], to, OLD)
     assert world.deployment.ignores_alarms is ignore
+
+
+def test_no_deployment_is_created_while_an_earlier_one_moves_votes(world):
+    register(world)
+    world.machines.start("handover", "d-0-blue-1", "{}")
+    with pytest.raises(DeploymentActive):
+        world.enter("CreateDeployment")
 
 
 def test_the_mark_has_what_the_service_requires(world):

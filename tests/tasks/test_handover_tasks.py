@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from unittest.mock import Mock
 
 import pytest
 
@@ -10,6 +11,7 @@ from benchmarks.handover import executions
 from quorumshift.domain.cluster.look import look_from
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.data import to_json
+from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.domain.rollout.rollout import WAS_STOPPED
 from tasks.wiring import evidence
@@ -147,6 +149,14 @@ def test_a_handover_changes_nothing_once_its_deployment_has_succeeded(world, goa
     world.succeed()
     assert world.hand_over().ended.at == "Overtaken"
     assert (world.voters, world.locked, world.heard) == ({*BLUE}, set(), "")
+
+
+def test_a_step_that_raft_refuses_is_returned_and_not_raised(world):
+    started(world)
+    world.raft.admit = Mock(side_effect=Transient("too young"))
+    assert world.hand_over().ended.at == "NotHandedOver"
+    assert (world.heard, world.voters) == ("Failed", {*BLUE})
+    assert "too young" in world.evidence[0]["reason"]
 
 
 def test_a_step_is_refused_if_the_deployment_has_changed_and_only_a_refusal_is_remembered(world):

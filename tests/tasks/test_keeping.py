@@ -211,6 +211,13 @@ def test_a_foreign_deployment_is_stopped_unless_it_has_our_hooks(world, hooked):
     assert (world.deployment.stopped, len(world.messages)) == (not hooked, int(not hooked))
 
 
+def test_our_deployment_is_not_foreign_while_its_execution_is_not_listed(world):
+    world.deploy("AfterInstall")
+    world.answer("stepfunctions.list_executions", {"executions": []})
+    keep(world)
+    assert (world.deployment.stopped, world.messages) == (False, [])
+
+
 def test_a_quorum_that_is_lost_during_a_foreign_deployment_is_reported_once(world):
     foreign(world, hooked=True)
     world.lose(B2, B3)

@@ -94,6 +94,13 @@ def test_what_succeeds_in_the_moment_of_the_stop_was_not_stopped_and_its_handove
     assert poll(world) == ("free", DEPLOYMENT, False)
 
 
+def test_the_reason_is_logged_once_while_the_stop_is_pending(world):
+    preempting(world)
+    world.answer(STOP, {"status": "Pending"})
+    assert poll(world) == poll(world) == ("wait", DEPLOYMENT, True)
+    assert len(world.evidence) == 1
+
+
 def test_it_stops_even_if_the_reason_cannot_be_logged(world):
     preempting(world)
     world.answer("logs.put_log_events", DENIED)

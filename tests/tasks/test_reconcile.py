@@ -42,6 +42,15 @@ def test_the_vote_of_a_lost_task_goes_to_its_replacement(world, lost):
     assert (world.messages, reconcile(world)) == ([], "")
 
 
+def test_the_end_of_the_handover_leaves_every_vote_locked(world):
+    replace_tasks(world, B2)
+    reconcile(world)
+    state = world.hand_over(until="Conclude").data
+    world.service.lock(world.task(B3), None)
+    world.call("Conclude", state)
+    assert world.locked == world.voters
+
+
 def test_the_same_situation_starts_one_handover(world):
     replace_tasks(world, B2)
     world.answer("stepfunctions.list_executions", {"executions": []})  # when two come at once

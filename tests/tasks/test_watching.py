@@ -134,13 +134,15 @@ def test_locks_that_cannot_be_made_are_logged_and_stop_nothing(world, capsys, er
     assert "not now" in capsys.readouterr().out
 
 
-def test_a_rollback_that_cannot_be_observed_is_waited_for_until_the_deadline(world):
+@pytest.mark.parametrize("observed", [True, False])
+def test_a_rollback_that_does_not_end_is_waited_for_until_the_deadline(world, observed):
     world.configure(deadline_minutes=2)
     world.deploy()
     world.stop()
-    world.answer(GET, Transient("down"))
+    if not observed:
+        world.answer(GET, Transient("down"))
     assert [world.enter("PollRollback")["waited"] for _ in range(4)] == [0, 30, 60, 90]
-    with pytest.raises(RollbackFailed, match="down"):
+    with pytest.raises(RollbackFailed, match="UNDO" if observed else "down"):
         world.enter("PollRollback")
 
 
