@@ -80,8 +80,8 @@ dist:
 	scripts/uv.sh build --quiet --wheel --all-packages --out-dir dist
 
 # After a change of a .proto file.
-proto: RELAY := quorumshift/adapters/raft/snaketron
-proto: ETCD := quorumshift/adapters/raft/etcd
+proto: RELAY := quorumshift/servers/snaketron
+proto: ETCD := quorumshift/servers/etcd
 proto:
 	@scripts/setup.sh dev
 	$(RUN)/python -m grpc_tools.protoc -I $(RELAY) --python_out=$(RELAY) --pyi_out=$(RELAY) game_relay.proto

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from awsstage.core.world import Event
 from benchmarks import page
-from quorumshift.domain.description.choices import ENGINES
+from quorumshift.config.keys import ENGINES
 from quorumshift.names import HOOKS, WAKE
 from quorumshift.states import HANDOVER, POLL_DEPLOYMENT, tasks
 from quorumshift_rehearsal.options import Options

@@ -13,7 +13,6 @@ from dataclasses import dataclass, replace
 from multiprocessing.pool import Pool
 
 from benchmarks import page
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -23,6 +22,7 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import Plan, PlanDecision, Step, StepKind
+from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift_rehearsal.faults.matrix import before_the_handover
 
 VOTERS = 9

@@ -18,9 +18,9 @@ from grpclib.server import Server, Stream
 from awsstage.core.block import take_block
 from awsstage.core.processes import die_with_parent
 from benchmarks import page
-from quorumshift.adapters.raft.snaketron import game_relay_pb2 as pb
-from quorumshift.adapters.raft.snaketron.control import SnaketronRaft
 from quorumshift.domain.cluster.observation import Membership
+from quorumshift.servers.snaketron import game_relay_pb2 as pb
+from quorumshift.servers.snaketron.control import SnaketronRaft
 
 TIMES = 20
 DEADLINE = 1.0

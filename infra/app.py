@@ -6,14 +6,13 @@ import argparse
 import json
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from infra.bundled_node import use_bundled_node
-from infra.conflicts import refuse_conflicts
 from infra.packaging import libraries
 from quorumshift import bundle
-from quorumshift.config import load
+from quorumshift.config import Configuration, load
 from quorumshift.domain.errors import InvalidConfiguration
 
 
@@ -50,7 +49,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         print(error, file=sys.stderr)
         raise SystemExit(2) from None
     use_bundled_node()
-    from infra.assembly import synthesize  # takes seconds, so the arguments are checked first
+    from infra.stacks import synthesize  # takes seconds, so the arguments are checked first
 
     try:
         configurations = [configuration for _, configuration in described]
@@ -65,3 +64,51 @@ def _folder(text: str) -> Path:
     if not (folder / "python").is_dir():
         raise argparse.ArgumentTypeError(f"there is no folder {folder / 'python'}")
     return folder
+
+
+# Finds services of one account that would create, or use, the same AWS resource.
+
+
+def refuse_conflicts(described: Sequence[tuple[Path, Configuration]]) -> None:
+    """Raise ``InvalidConfiguration`` if two configurations name the same resource."""
+    owners: dict[tuple[str, str], Path] = {}
+    for path, configuration in described:
+        for key, name, remedy in _taken(configuration):
+            other = owners.setdefault((key, name), path)
+            if other is not path:
+                raise InvalidConfiguration(f'{path}: {key} is "{name}", as in {other}; {remedy}')
+
+
+def _taken(configuration: Configuration) -> Iterator[tuple[str, str, str]]:
+    """(key, name, what to do) of each resource that only one service may have. All other names in
+    AWS are made from ``service.name``."""
+    names, adopt = configuration.names, configuration.adopt
+    another = "give one of them another name"
+    yield "service.name", configuration.service.name, another
+    # Even in two clusters: the log of the hooks and the metrics use this name.
+    yield "names.service", names.service, another
+    yield "names.family", names.family, another
+    yield "names.application", names.application, another
+    yield "names.topic", names.topic, another
+    if not adopt.cluster:
+        remedy = "only one stack can create it: rename one, or set adopt.cluster = true"
+        yield "names.cluster", names.cluster, remedy
+    if adopt.vpc and (namespace := configuration.discovery.cloud_map):
+        yield "discovery.cloud_map", f"{namespace} in {adopt.vpc}", another
+    for key in ("blue_target_group", "green_target_group"):
+        if group := getattr(adopt, key):
+            yield "a target group", group, "each service needs two target groups of its own"
+    if not adopt.load_balancer:
+        return
+    ports = configuration.load_balancer
+    for port, listener in (
+        (ports.listener_port, adopt.production_listener),
+        (ports.test_listener_port, adopt.test_listener),
+    ):
+        if listener and configuration.created_for_ecs:
+            rule = f"{listener} with priority {ports.rule_priority}"
+            yield "a rule", rule, "give one of them another load_balancer.rule_priority"
+            continue
+        yield "a listener", f"{adopt.load_balancer}:{port}", "give one of them another port"
+        if listener:
+            yield "a listener", listener, "each service needs two listeners of its own"

@@ -5,17 +5,21 @@ A stack is left out if everything in it is adopted.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import tempfile
+from collections.abc import Callable, Iterable, Sequence
+from pathlib import Path
 
-from aws_cdk import CfnOutput, Stack
+from aws_cdk import App, CfnOutput, Stack
 from aws_cdk import aws_iam as iam
 from constructs import Construct
 
 from infra.deployment.stack import DeploymentStack
-from infra.network.stack import NetworkStack, is_needed
+from infra.network import NetworkStack, is_needed
+from infra.packaging import libraries, packages
 from infra.packaging.artifacts import Artifacts
+from infra.resources import NetworkResources, ServiceResources, TrafficResources
 from infra.service.stack import ServiceStack
-from infra.shared_resources import NetworkResources, ServiceResources, TrafficResources
+from quorumshift import bundle
 from quorumshift.config import Configuration
 from quorumshift.domain.releases import VERSION
 
@@ -57,3 +61,70 @@ def _after(stack: Stack, others: Iterable[Stack]) -> None:
     rules of the security groups, and finds the service by its name."""
     for other in others:
         stack.add_stack_dependency(other)
+
+
+# Turns the configurations of services into a cloud assembly.
+#
+# Importing this module imports the CDK, which takes seconds and starts Node. So `infra/app.py`
+# imports it only after the configurations were checked.
+
+
+ROOT = bundle.root()
+WORKFLOWS = ROOT / "workflows" / "golden"
+
+
+def synthesize(
+    configurations: Sequence[Configuration],
+    output: Path,
+    workflows: Path = WORKFLOWS,
+    layer: Path | None = None,
+    prepare: Callable[[App], None] = lambda _: None,
+) -> Path:
+    """Write the cloud assembly to ``output`` and return that folder.
+
+    ``workflows``: the folder of the rendered state machines. ``layer``: a folder with the
+    third-party libraries, if they exist already. ``prepare`` gets the app first and may add checks.
+    Raises ``CannotBuild``.
+    """
+    with tempfile.TemporaryDirectory(prefix="quorumshift-code-") as folder:
+        built = LambdaPackages(Path(folder), layer)
+        app = App(outdir=str(output), analytics_reporting=False)
+        prepare(app)
+        for configuration in configurations:
+            code = built.code(configuration)
+            artifacts = Artifacts(code, workflows, built.layer(configuration))
+            add_stacks(app, configuration, artifacts)
+        app.synth()
+    return output
+
+
+class LambdaPackages:
+    """The packages for Lambda. Services that need the same packages share them. ``given``: a folder
+    to use for the layer."""
+
+    def __init__(self, folder: Path, given: Path | None = None) -> None:
+        self._folder, self._given = folder, given
+        self._code: dict[str, Path] = {}
+        self._layers: dict[str, Path] = {}
+
+    def code(self, configuration: Configuration) -> Path:
+        """The folder of the functions' packages."""
+        certificates = configuration.database.certificates
+        if certificates not in self._code:
+            target = self._folder / f"code-{len(self._code)}"
+            packages.package(ROOT, target, certificates)
+            self._code[certificates] = target
+        return self._code[certificates]
+
+    def layer(self, configuration: Configuration) -> Path | None:
+        """The layer's zip file, for a service that needs one. Raises ``CannotBuild``."""
+        if not libraries.needs_libraries(configuration):
+            return None
+        architecture = configuration.functions.architecture
+        if architecture not in self._layers:
+            folder = self._given
+            if folder is None:
+                folder = libraries.build(ROOT, self._folder / architecture, architecture)
+            target = self._folder / f"libraries-{architecture}.zip"
+            self._layers[architecture] = packages.zip_folder(folder, target)
+        return self._layers[architecture]

@@ -106,7 +106,7 @@ NOTIFY_SECONDS = 10
 """For a message that the deployment waits for."""
 LONGEST_SECONDS = 900
 """The longest that Lambda allows: for functions that wait for AWS while AWS does not answer
-(``quorumshift/usecases/patience.py``)."""
+(``quorumshift/usecases/retries.py``)."""
 _SNAPSHOT_MEMORY = 1769
 """MB for what saves or restores a snapshot. With this much a function has a whole processor (Lambda
 Developer Guide, "Configure Lambda function memory")."""

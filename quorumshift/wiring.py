@@ -13,53 +13,46 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.domain.description.choices import ECS, VERIFY_FULL
+from quorumshift.config.keys import ECS, VERIFY_FULL
+from quorumshift.config.settings import Settings, bootstrap_table, evidence_group
 from quorumshift.names import HOOKS, kebab
-from quorumshift.settings import Settings, bootstrap_table, evidence_group
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.adapters.aws.codebuild import CodeBuilds
-    from quorumshift.adapters.aws.codedeploy.alarms import GroupAlarms
-    from quorumshift.adapters.aws.codedeploy.deployments import CodeDeployDeployments
-    from quorumshift.adapters.aws.codedeploy.starter import CodeDeployStarter
     from quorumshift.adapters.aws.ecr import EcrImages
     from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
     from quorumshift.adapters.aws.ecs.service import EcsService
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
-    from quorumshift.adapters.aws.service_deployments.alarms import ServiceAlarms
-    from quorumshift.adapters.aws.service_deployments.deployments import ServiceDeployments
-    from quorumshift.adapters.aws.service_deployments.routes import ServiceRules
-    from quorumshift.adapters.aws.service_deployments.starter import ServiceStarter
-    from quorumshift.adapters.aws.service_deployments.takeover import ServiceTakeover
     from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
     from quorumshift.adapters.aws.sns import SnsNotifier
-    from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
-    from quorumshift.adapters.aws.stepfunctions.waits import Waits
-    from quorumshift.adapters.raft.security import Access
+    from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers, Waits
+    from quorumshift.adapters.nodes.security import Access
     from quorumshift.adapters.slack import SlackNotifier
+    from quorumshift.config.tables.checks import OwnCheck
     from quorumshift.domain.cluster.policy import Dialect, Policy
-    from quorumshift.domain.description.checks import OwnCheck
-    from quorumshift.domain.rollout.existing_service import ExistingService
-    from quorumshift.domain.rollout.rollout import Rollout
-    from quorumshift.ports import Clock, SentMessages
+    from quorumshift.domain.deployment.existing_service import ExistingService
+    from quorumshift.domain.deployment.progress import Rollout
+    from quorumshift.engines.codedeploy.deployments import CodeDeployDeployments
+    from quorumshift.engines.codedeploy.groups import GroupAlarms
+    from quorumshift.engines.codedeploy.starter import CodeDeployStarter
+    from quorumshift.engines.ecs.deployments import ServiceAlarms, ServiceDeployments
+    from quorumshift.engines.ecs.starter import ServiceStarter, ServiceTakeover
+    from quorumshift.engines.ecs.traffic import ServiceRules
     from quorumshift.ports.deployments import Evidence, HookAnswers
     from quorumshift.ports.raft import NodeRegistry, RaftControl
-    from quorumshift.usecases.beginning import Beginning
+    from quorumshift.ports.system import Clock, SentMessages
+    from quorumshift.usecases.approvals import Approving, Asking
     from quorumshift.usecases.bootstrap import Bootstrapper
-    from quorumshift.usecases.checks.analysing import Analysing
-    from quorumshift.usecases.checks.approving import Approving, Asking
-    from quorumshift.usecases.checks.hook_checks import HookChecks
-    from quorumshift.usecases.checks.own_checks import OwnChecks
-    from quorumshift.usecases.ending import Ending
+    from quorumshift.usecases.ending import Ending, Measure
     from quorumshift.usecases.handover import Handover
-    from quorumshift.usecases.keeping import Keeping
+    from quorumshift.usecases.hook_checks import HookChecks
     from quorumshift.usecases.observer import Observer
-    from quorumshift.usecases.recovering import Recovering
-    from quorumshift.usecases.replacing import Replacing
-    from quorumshift.usecases.serving import Measure
-    from quorumshift.usecases.snapshots import Snapshots
-    from quorumshift.usecases.telling import Telling
+    from quorumshift.usecases.own_checks import Analysing, OwnChecks
+    from quorumshift.usecases.periodic import Keeping, Telling
+    from quorumshift.usecases.reconciling import Replacing
+    from quorumshift.usecases.recovering import Recovering, Snapshots
+    from quorumshift.usecases.starting import Beginning
     from quorumshift.usecases.vote_locks import VoteLocks
     from quorumshift.usecases.votes_first import VotesFirst
     from quorumshift.usecases.watching import Watch
@@ -71,17 +64,17 @@ _PACKAGE = Path(__file__).resolve().parents[1]
 def hook_answers(client: Callable[[str], Client], engine: str) -> HookAnswers:
     """Answers the hooks' questions. Needs no settings, so that a hook can say no without them."""
     if engine == ECS:
-        from quorumshift.adapters.aws.service_deployments.answers import ReturnedAnswers
+        from quorumshift.engines.ecs.deployments import ReturnedAnswers
 
         return ReturnedAnswers()
-    from quorumshift.adapters.aws.codedeploy.hook_answers import CodeDeployAnswers
+    from quorumshift.engines.codedeploy.deployments import CodeDeployAnswers
 
     return CodeDeployAnswers(client("codedeploy"))
 
 
 def evidence(client: Callable[[str], Client], service: str) -> Evidence:
     """The log in which the hooks of a service keep what they saw."""
-    from quorumshift.adapters.aws.logs.evidence import EvidenceLog
+    from quorumshift.adapters.aws.logs import EvidenceLog
     from quorumshift.adapters.clock import SystemClock
 
     return EvidenceLog(client("logs"), evidence_group(service), SystemClock())
@@ -121,22 +114,22 @@ class Wiring:
         settings = self.settings
         if settings.engine != ECS:
             return EcsService(*self._which, settings.container)
-        from quorumshift.adapters.aws.service_deployments.revisions import ServiceRevisions
+        from quorumshift.engines.ecs.listed import ServiceRevisions
 
         return EcsService(*self._which, settings.container, ServiceRevisions(*self._which))
 
     @functools.cached_property
     def raft(self) -> RaftControl:
         """Reads and changes the Raft cluster."""
-        from quorumshift.adapters.raft.control import raft_control
+        from quorumshift.servers.control import raft_control
 
         return raft_control(self.settings, self.registry, self.access)
 
     @functools.cached_property
     def access(self) -> Access:
         """How the nodes let us in: with TLS, a user or a token if the settings say so."""
-        from quorumshift.adapters.aws.secretsmanager.nodes import NodeSecret
-        from quorumshift.adapters.raft.security import Access, NodeCredentials
+        from quorumshift.adapters.aws.secrets import NodeSecret
+        from quorumshift.adapters.nodes.security import Access, NodeCredentials
 
         settings = self.settings
         secret = settings.raft_secret
@@ -149,7 +142,7 @@ class Wiring:
     @property
     def dialect(self) -> Dialect:
         """What the service's kind of Raft can do."""
-        from quorumshift.adapters.raft.dialects import dialect
+        from quorumshift.servers.dialects import dialect
 
         return dialect(self.settings.dialect, self.settings.raft_without)
 
@@ -159,8 +152,8 @@ class Wiring:
         settings = self.settings
         if settings.discovery != "postgres":
             return None
-        from quorumshift.adapters.aws.secretsmanager.database import DatabaseSecret
-        from quorumshift.adapters.postgres.registry import PostgresRegistry
+        from quorumshift.servers.snaketron.registry import PostgresRegistry
+        from quorumshift.servers.snaketron.secret import DatabaseSecret
 
         return PostgresRegistry(
             DatabaseSecret(self._client("secretsmanager"), settings.database_secret),
@@ -191,11 +184,11 @@ class Wiring:
         """Reads and stops deployments."""
         settings = self.settings
         if settings.engine == ECS:
-            from quorumshift.adapters.aws.service_deployments.deployments import ServiceDeployments
+            from quorumshift.engines.ecs.deployments import ServiceDeployments
 
             moved = settings.moved_from_codedeploy
             return ServiceDeployments(*self._which, self._asked, moved=moved)
-        from quorumshift.adapters.aws.codedeploy.deployments import CodeDeployDeployments
+        from quorumshift.engines.codedeploy.deployments import CodeDeployDeployments
 
         return CodeDeployDeployments(
             self._client("codedeploy"),
@@ -209,7 +202,7 @@ class Wiring:
         """Starts deployments."""
         settings = self.settings
         if settings.engine == ECS:
-            from quorumshift.adapters.aws.service_deployments.starter import ServiceStarter
+            from quorumshift.engines.ecs.starter import ServiceStarter
 
             return ServiceStarter(
                 *self._which,
@@ -218,7 +211,7 @@ class Wiring:
                 bake_minutes=settings.bake_minutes,
                 takeover=self._takeover(settings.existing) if settings.existing else None,
             )
-        from quorumshift.adapters.aws.codedeploy.starter import CodeDeployStarter
+        from quorumshift.engines.codedeploy.starter import CodeDeployStarter
 
         return CodeDeployStarter(
             self._client("codedeploy"),
@@ -230,7 +223,7 @@ class Wiring:
         )
 
     def _takeover(self, existing: ExistingService) -> ServiceTakeover:
-        from quorumshift.adapters.aws.service_deployments.takeover import ServiceTakeover
+        from quorumshift.engines.ecs.starter import ServiceTakeover
 
         return ServiceTakeover(
             self._client("elbv2"),
@@ -243,7 +236,7 @@ class Wiring:
     def definitions(self) -> EcsTaskDefinitions:
         """The revisions of the task definition."""
         from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
-        from quorumshift.adapters.raft.dialects import environment
+        from quorumshift.servers.dialects import environment
 
         return EcsTaskDefinitions(
             self._client("ecs"),
@@ -281,14 +274,14 @@ class Wiring:
     @functools.cached_property
     def sent(self) -> SentMessages:
         """Remembers what people were told."""
-        from quorumshift.adapters.aws.logs.sent_messages import SentMessageLog
+        from quorumshift.adapters.aws.logs import SentMessageLog
 
         return SentMessageLog(self._client("logs"), evidence_group(self.settings.service))
 
     @functools.cached_property
     def telling(self) -> Telling:
         """Notifies the operator of what quorumshift cannot repair."""
-        from quorumshift.usecases.telling import Telling
+        from quorumshift.usecases.periodic import Telling
 
         return Telling(self.settings.service, self.notifier, self.sent)
 
@@ -296,7 +289,7 @@ class Wiring:
         return evidence(self._client, self.settings.service)
 
     def _asked(self, deployment: str) -> Mapping[str, Any]:
-        from quorumshift.domain.rollout.hook_call import ASKED
+        from quorumshift.domain.deployment.hook_call import ASKED
 
         kept = (check.evidence.get(ASKED) for check in self._evidence().read(deployment))
         return next(filter(None, kept), {})
@@ -304,7 +297,7 @@ class Wiring:
     @functools.cached_property
     def slack(self) -> SlackNotifier:
         """Sends messages to Slack."""
-        from quorumshift.adapters.aws.secretsmanager.webhook import WebhookSecret
+        from quorumshift.adapters.aws.secrets import WebhookSecret
         from quorumshift.adapters.slack import SlackNotifier
 
         secret = self.settings.slack_secret
@@ -321,7 +314,7 @@ class Wiring:
     @functools.cached_property
     def waits(self) -> Waits:
         """Wakes the execution that waits for its next look."""
-        from quorumshift.adapters.aws.stepfunctions.waits import Waits
+        from quorumshift.adapters.aws.stepfunctions.handovers import Waits
 
         clients = self._client("sqs"), self._client("stepfunctions")
         return Waits(*clients, self.settings.waits, self.clock)
@@ -339,22 +332,22 @@ class Wiring:
     @functools.cached_property
     def replacing(self) -> Replacing:
         """Replaces a node that a person names."""
-        from quorumshift.adapters.aws.ecs.service_size import EcsServiceSize
-        from quorumshift.usecases.replacing import Replacing
+        from quorumshift.adapters.aws.ecs.service import EcsServiceSize
+        from quorumshift.usecases.reconciling import Replacing
 
         return Replacing(EcsServiceSize(*self._which), self.scaling)
 
     @functools.cached_property
     def beginning(self) -> Beginning:
         """Checks that a deployment may begin."""
-        from quorumshift.usecases.beginning import Beginning
+        from quorumshift.usecases.starting import Beginning
 
         return Beginning(self.deployments, self.handovers, self.clock)
 
     @functools.cached_property
     def handover(self) -> Handover:
         """The turns of the handover."""
-        from quorumshift.adapters.aws.ecs.service_size import EcsServiceSize
+        from quorumshift.adapters.aws.ecs.service import EcsServiceSize
         from quorumshift.usecases.handover import Handover
 
         return Handover(
@@ -372,11 +365,11 @@ class Wiring:
         """The alarms that watch the deployments."""
         settings = self.settings
         if settings.engine == ECS:
-            from quorumshift.adapters.aws.service_deployments.alarms import ServiceAlarms
+            from quorumshift.engines.ecs.deployments import ServiceAlarms
 
             clients = self._client("ecs"), self._client("cloudwatch")
             return ServiceAlarms(*clients, settings.cluster, settings.service)
-        from quorumshift.adapters.aws.codedeploy.alarms import GroupAlarms
+        from quorumshift.engines.codedeploy.groups import GroupAlarms
 
         return GroupAlarms(
             self._client("codedeploy"),
@@ -412,8 +405,8 @@ class Wiring:
         return tuple(check for check in self.settings.checks if check.holds)
 
     def _analysing(self) -> Analysing:
-        from quorumshift.adapters.aws.metrics import CloudWatchMetrics
-        from quorumshift.usecases.checks.analysing import Analysing
+        from quorumshift.adapters.aws.checks import CloudWatchMetrics
+        from quorumshift.usecases.own_checks import Analysing
 
         return Analysing(
             checks=self.metric_checks,
@@ -429,7 +422,7 @@ class Wiring:
         """Whether the metrics that the team compares were good. Raises ``Transient``."""
         if not self.metric_checks:
             return True
-        from quorumshift.usecases.checks.analysing import votes_may_move
+        from quorumshift.usecases.own_checks import votes_may_move
 
         return votes_may_move(rollout, self._evidence())
 
@@ -440,9 +433,9 @@ class Wiring:
         asked = tuple(check for check in settings.checks if not check.holds)
         if not asked:
             return None
-        from quorumshift.adapters.aws.check_functions import LambdaCheckFunctions
+        from quorumshift.adapters.aws.checks import LambdaCheckFunctions
         from quorumshift.adapters.http_probe import HttpProbe
-        from quorumshift.usecases.checks.own_checks import OwnChecks
+        from quorumshift.usecases.own_checks import OwnChecks
 
         return OwnChecks(
             checks=asked,
@@ -457,9 +450,8 @@ class Wiring:
     @functools.cached_property
     def snapshots(self) -> Snapshots:
         """Saves the data of the Raft cluster, which is etcd's."""
-        from quorumshift.adapters.raft.etcd.client import EtcdClient
-        from quorumshift.adapters.raft.etcd.snapshot import EtcdSnapshots
-        from quorumshift.usecases.snapshots import Snapshots
+        from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
+        from quorumshift.usecases.recovering import Snapshots
 
         settings = self.settings
         source = EtcdSnapshots(EtcdClient(settings.raft_port, self.access, grpc=settings.raft_grpc))
@@ -489,7 +481,7 @@ class Wiring:
     def measure(self) -> Measure:
         """Measures which tasks serve users."""
         from quorumshift.adapters.aws.listeners import ProductionListener
-        from quorumshift.usecases.serving import Measure
+        from quorumshift.usecases.ending import Measure
 
         listener = self.rules.production if self.settings.engine == ECS else self._listener
         route = ProductionListener(self._client("elbv2"), listener)
@@ -501,7 +493,7 @@ class Wiring:
     @functools.cached_property
     def rules(self) -> ServiceRules:
         """Where ECS itself moves the traffic."""
-        from quorumshift.adapters.aws.service_deployments.routes import ServiceRules
+        from quorumshift.engines.ecs.traffic import ServiceRules
 
         return ServiceRules(*self._which, listener=self.settings.listener)
 
@@ -528,7 +520,7 @@ class Wiring:
         if not settings.bootstrap_port:
             return None
         from quorumshift.adapters.aws.bootstrap_table import BootstrapTable
-        from quorumshift.adapters.raft.bootstrap_port import BootstrapPort
+        from quorumshift.adapters.nodes.launcher import BootstrapPort
         from quorumshift.usecases.bootstrap import Bootstrapper
 
         return Bootstrapper(
@@ -544,8 +536,8 @@ class Wiring:
     @functools.cached_property
     def keeping(self) -> Keeping:
         """The keeper, which looks every ten minutes and never gives up."""
-        from quorumshift.adapters.aws.stepfunctions.followers import StepFunctionsFollowers
-        from quorumshift.usecases.keeping import Keeping
+        from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsFollowers
+        from quorumshift.usecases.periodic import Keeping
         from quorumshift.usecases.reconciling import Reconciling
 
         steps, settings = self._client("stepfunctions"), self.settings
@@ -572,7 +564,7 @@ class Wiring:
     @functools.cached_property
     def recovering(self) -> Recovering:
         """Brings a cluster back that has lost its quorum."""
-        from quorumshift.adapters.raft.recovery_port import RecoveryPort
+        from quorumshift.adapters.nodes.launcher import RecoveryPort
         from quorumshift.usecases.reconciling import Reconciling
         from quorumshift.usecases.recovering import Recovering
 
@@ -590,8 +582,8 @@ class Wiring:
     @functools.cached_property
     def asking(self) -> Asking:
         """Has a deployment wait for a person."""
-        from quorumshift.domain.messages.console import dashboard_page
-        from quorumshift.usecases.checks.approving import Asking
+        from quorumshift.domain.messages.execution import dashboard_page
+        from quorumshift.usecases.approvals import Asking
 
         settings = self.settings
         link = dashboard_page(settings.dashboard, settings.deploy)
@@ -602,7 +594,7 @@ class Wiring:
     @functools.cached_property
     def approving(self) -> Approving:
         """Gives a deployment that person's answer."""
-        from quorumshift.usecases.checks.approving import Approving
+        from quorumshift.usecases.approvals import Approving
 
         answers = hook_answers(self._client, self.settings.engine)
         return Approving(self._evidence(), answers, self.handovers, self.clock)
@@ -612,7 +604,7 @@ class Wiring:
         """What the hooks check."""
         from quorumshift.adapters.aws.listeners import ListenerRoute, RuleRoute
         from quorumshift.adapters.http_probe import HttpProbe
-        from quorumshift.usecases.checks.hook_checks import Addresses, HookChecks, TrialLoad
+        from quorumshift.usecases.hook_checks import Addresses, HookChecks, TrialLoad
 
         settings, elbv2 = self.settings, self._client("elbv2")
         route = (
@@ -622,7 +614,7 @@ class Wiring:
         )
         probe = HttpProbe(host=settings.host)
         if settings.trial_grpc:  # only then do the functions have its library
-            from quorumshift.adapters.grpc_probe import GrpcProbe
+            from quorumshift.adapters.grpc import GrpcProbe
 
             probe = GrpcProbe(settings.test_url, host=settings.host)
         return HookChecks(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.cluster.look import Look
+from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.domain.handover.planned import Planned

@@ -6,9 +6,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from quorumshift.domain.deployment.progress import UNSENT
 from quorumshift.domain.handover.execution_input import HandoverInput
-from quorumshift.domain.rollout.answers import UNSENT
-from quorumshift.usecases.checks.questions import Question, log
+from quorumshift.usecases.hooks import Question, log
 from quorumshift.usecases.votes_first import RETURNED
 from tasks.wiring import answers_ping, evidence, hook_answers, patience, wiring
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.data import from_json
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult
 from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.domain.messages.outcome import read_failure
-from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
-from quorumshift.domain.rollout.rollout import WAS_STOPPED, HookResult
-from quorumshift.domain.shown import one_line
-from quorumshift.usecases.checks.questions import Question, answer
+from quorumshift.domain.text import one_line
+from quorumshift.usecases.hooks import Question, answer
 from quorumshift.usecases.votes_first import awaits_answer
 from tasks.wiring import answers_ping, evidence, hook_answers, patience, wiring
 

@@ -6,8 +6,8 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.deployment.approval import is_irreversible
 from quorumshift.domain.request.request import Request
-from quorumshift.domain.rollout.way_back import is_irreversible
 from tasks.wiring import answers_ping, wiring
 
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.poll import embedded
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.messages.notice import kept
 from quorumshift.domain.recovery.gaps import METRIC, cannot_observe
-from quorumshift.domain.rollout.poll_metrics import embedded
-from quorumshift.domain.shown import as_json, page
+from quorumshift.domain.text import as_json, page
 from tasks.wiring import patience, wiring
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.deployment.marks import make_room
 from quorumshift.domain.request.request import Request
-from quorumshift.domain.rollout.room import make_room
-from quorumshift.usecases.making_room import MakingRoom, Room
+from quorumshift.usecases.starting import MakingRoom, Room
 from tasks.wiring import answers_ping, wiring
 
 

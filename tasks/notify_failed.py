@@ -9,8 +9,7 @@ from typing import Any
 
 from quorumshift.domain.data import to_json
 from quorumshift.domain.messages.outcome import failed, may_still_come
-from quorumshift.usecases.arriving import find_deployment
-from quorumshift.usecases.patience import Patience
+from quorumshift.usecases.retries import Patience, find_deployment
 from tasks.wiring import answers_ping, wiring
 
 _RETRY_SECONDS = 45.0

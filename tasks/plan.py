@@ -18,7 +18,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     step got no answer, ``$.act`` holds the error that a Catch put there. The look shows whether the
     step was done."""
     # The planner takes most of the time that this function needs to load.
-    from quorumshift.domain.cluster.look import Look
+    from quorumshift.domain.cluster.state import Look
     from quorumshift.domain.handover.planned import Planned, StepResult
     from quorumshift.domain.handover.turns import next_turn
 

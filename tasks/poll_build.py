@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.request.build import judge
+from quorumshift.domain.request.images import judge
 from tasks.wiring import answers_ping, wiring
 
 

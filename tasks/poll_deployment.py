@@ -5,10 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.rollout.failed_polls import OF_ROLLOUT, failed_polls
-from quorumshift.domain.rollout.poll import RolloutObservation
-from quorumshift.domain.rollout.poll_metrics import poll_metrics
-from quorumshift.domain.shown import as_json, one_line
+from quorumshift.domain.deployment.budgets import OF_ROLLOUT, failed_polls
+from quorumshift.domain.deployment.poll import RolloutObservation, poll_metrics
+from quorumshift.domain.text import as_json, one_line
 from quorumshift.usecases.watching import Pace
 from tasks.wiring import answers_ping, wiring
 

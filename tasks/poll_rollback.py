@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.rollout.failed_polls import OF_ROLLBACK, failed_polls
+from quorumshift.domain.deployment.budgets import OF_ROLLBACK, failed_polls
 from quorumshift.usecases.watching import Pace, Undone
 from tasks.wiring import answers_ping, wiring
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.messages.notice import unreconciled
-from quorumshift.domain.shown import one_line
+from quorumshift.domain.text import one_line
 from quorumshift.usecases.reconciling import Reconciling
 from tasks.wiring import answers_ping, patience, wiring
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from quorumshift.domain.data import to_json
 from quorumshift.domain.recovery.lone_restart import Recovered
-from quorumshift.domain.shown import one_line
+from quorumshift.domain.text import one_line
 from tasks.wiring import answers_ping, wiring
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.data import from_json
+from quorumshift.domain.deployment.marks import build_mark
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import Request
-from quorumshift.domain.rollout.marks import build_mark
 from tasks.wiring import answers_ping, wiring
 
 

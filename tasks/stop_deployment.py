@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.data import from_json
-from quorumshift.domain.rollout.poll import RolloutObservation
+from quorumshift.domain.deployment.poll import RolloutObservation
 from tasks.wiring import answers_ping, wiring
 
 

@@ -4,8 +4,15 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorumshift.config.tables.checks import analysis_minutes
 from quorumshift.domain.data import to_json
-from quorumshift.domain.description.checks import analysis_minutes
+from quorumshift.domain.deployment.budgets import (
+    EVENTS_A_LOOK,
+    EVENTS_A_RETRIED_LOOK,
+    no_failed_polls,
+    pace,
+)
+from quorumshift.domain.deployment.marks import ROOM_SECONDS
 from quorumshift.domain.errors import DeploymentsFrozen
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.request import (
@@ -14,9 +21,6 @@ from quorumshift.domain.request.request import (
     SKIP,
     parse_request,
 )
-from quorumshift.domain.rollout.event_budget import EVENTS_A_LOOK, EVENTS_A_RETRIED_LOOK, pace
-from quorumshift.domain.rollout.failed_polls import no_failed_polls
-from quorumshift.domain.rollout.room import ROOM_SECONDS
 from tasks.wiring import answers_ping, wiring
 
 

@@ -11,20 +11,20 @@ import math
 from datetime import UTC, datetime
 from typing import Any
 
+from quorumshift.config.settings import Settings
 from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.progress import HookResult, Progress
 from quorumshift.domain.errors import InvalidRequest, Transient
 from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.domain.messages.notice import cleaned_up, resumed
 from quorumshift.domain.messages.outcome import failed, read_failure
-from quorumshift.domain.recovery.resume import EndedHandover, Recovery
+from quorumshift.domain.recovery.rollback import EndedHandover, Recovery
 from quorumshift.domain.request.request import parse_request
-from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
-from quorumshift.domain.rollout.rollout import HookResult, Progress
 from quorumshift.names import HOOKS, kebab
-from quorumshift.settings import Settings
-from quorumshift.usecases.arriving import find_deployment
-from quorumshift.usecases.checks.questions import Question, answer
-from quorumshift.usecases.resuming import Resuming
+from quorumshift.usecases.hooks import Question, answer
+from quorumshift.usecases.reconciling import Resuming
+from quorumshift.usecases.retries import find_deployment
 from quorumshift.usecases.votes_first import awaits_answer
 from tasks.wiring import answers_ping, evidence, hook_answers, patience, wiring
 

@@ -11,9 +11,9 @@ import os
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.domain.description.choices import CODEDEPLOY
+from quorumshift.config.keys import CODEDEPLOY
+from quorumshift.config.settings import PREFIX, Settings
 from quorumshift.names import PING
-from quorumshift.settings import PREFIX, Settings
 from quorumshift.wiring import Wiring
 from quorumshift.wiring import evidence as evidence_of
 from quorumshift.wiring import hook_answers as hook_answers_of
@@ -21,7 +21,7 @@ from quorumshift.wiring import hook_answers as hook_answers_of
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.ports.deployments import Evidence, HookAnswers
-    from quorumshift.usecases.patience import Patience
+    from quorumshift.usecases.retries import Patience
 
 Handler = Callable[[dict[str, Any], object], dict[str, Any]]
 
@@ -75,6 +75,6 @@ def evidence() -> Evidence:
 def patience(context: object) -> Patience:
     """How long this invocation may wait for AWS. Needs no settings."""
     from quorumshift.adapters.clock import SystemClock
-    from quorumshift.usecases.patience import Patience
+    from quorumshift.usecases.retries import Patience
 
     return Patience.of(context, SystemClock())

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.settings import Settings
 
 ACCOUNT = "123456789012"
 

@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 from awsstage.testing.isolation import NO_ACCOUNT
-from quorumshift.domain.description.choices import DIALECTS, ENGINES
+from quorumshift.config.keys import DIALECTS, ENGINES
 from tests.config.files import ROOT
 
 SEAMS = {"command", *DIALECTS, *ENGINES, "postgres", "action", "wheel", "browser"}

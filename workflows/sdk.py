@@ -57,7 +57,7 @@ These get fewer tries than ``TRANSIENT``, because each try may take as long as t
 run."""
 
 _WOKEN = "$.woken"
-"""How a wait for an event has ended (``quorumshift/domain/rollout/event_budget.py``)."""
+"""How a wait for an event has ended (``quorumshift/domain/deployment/budgets.py``)."""
 
 UNSETTLED = "ClusterUnsettled"
 """An election, or a member that catches up. It passes, but may take longer than one try."""
@@ -137,7 +137,7 @@ def poll(name: str, result: str, *, seconds: int) -> Any:
 
 def poll_with_retries(name: str, result: str, *, seconds: int = 60) -> Any:
     """A :func:`task` in a loop that counts no failed polls. It is tried three times at most,
-    because each try adds events to the history (``quorumshift/domain/rollout/event_budget.py``)."""
+    because each try adds events to the history (``quorumshift/domain/deployment/budgets.py``)."""
     return _task(name, result, seconds, [Retry((*TRANSIENT, *DIED), most=2, longest=20)])
 
 

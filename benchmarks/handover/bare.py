@@ -11,12 +11,12 @@ from collections.abc import Mapping
 from typing import Any
 
 from benchmarks.handover.stage import Stage, Stuck
-from quorumshift.adapters.raft.calls import NoReply, NotSent
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
-from quorumshift.adapters.raft.json_http import post
+from quorumshift.adapters.nodes.calls import NoReply, NotSent
+from quorumshift.adapters.nodes.http import post
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import PlanDecision, Step, StepKind
+from quorumshift.servers.etcd.control import EtcdRaft
 
 _PATHS = {
     StepKind.ADMIT: "/v3/cluster/member/add",

@@ -22,10 +22,10 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.service import EcsService
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.adapters.clock import SystemClock
-from quorumshift.adapters.raft.etcd.client import EtcdClient
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
-from quorumshift.domain.rollout.appspec import app_spec
+from quorumshift.domain.deployment.appspec import app_spec
+from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.usecases.observer import Observer as Looker
 from quorumshift_rehearsal.load import Load
 from quorumshift_rehearsal.observer import Observer

@@ -12,8 +12,8 @@ from pathlib import Path
 
 from awsstage.core.world import ACCOUNT, REGION
 from quorumshift.config import Configuration
-from quorumshift.domain.description.choices import ECS
-from quorumshift.domain.rollout.appspec import Blueprint, app_spec
+from quorumshift.config.keys import ECS
+from quorumshift.domain.deployment.appspec import Blueprint, app_spec
 
 OURS = "`quorumshift watch`"
 PUBLIC_ACTION = "amazon-ecs-deploy-task-definition 2.6.3"

@@ -10,10 +10,10 @@ from constructs import Construct
 
 from infra.permissions.grants import Arns, allow
 from infra.permissions.roles import exact_role
-from infra.shared_resources import ServiceResources, TrafficResources
+from infra.resources import ServiceResources, TrafficResources
 from quorumshift.config import Configuration
-from quorumshift.domain.description.adopt import Adopt
-from quorumshift.domain.rollout.appspec import ROLLBACK_EVENTS
+from quorumshift.config.tables.adopt import Adopt
+from quorumshift.domain.deployment.appspec import ROLLBACK_EVENTS
 from quorumshift.names import HOOKS, Names
 
 

@@ -18,13 +18,11 @@ from constructs import Construct
 
 from infra.permissions.grants import Arns, allow
 from infra.permissions.roles import exact_role
-from infra.service.ecs_service import rebalancing
-from infra.service.scaling import track
-from infra.shared_resources import NetworkResources, TargetGroupNames, TrafficResources
+from infra.resources import NetworkResources, TargetGroupNames, TrafficResources
+from infra.service.ecs_service import rebalancing, track
 from quorumshift.config import Configuration
-from quorumshift.domain.description.adopt import Adopt
-from quorumshift.domain.rollout.service_stages import stages_of_hooks
-from quorumshift.domain.rollout.strategy import BLUE_GREEN
+from quorumshift.config.tables.adopt import Adopt
+from quorumshift.domain.deployment.strategy import BLUE_GREEN, stages_of_hooks
 from quorumshift.names import HOOKS
 
 _SERVICE_ROLE = (

@@ -16,17 +16,15 @@ from aws_cdk import aws_logs as logs
 from aws_cdk import aws_sqs as sqs
 from constructs import Construct
 
-from infra import imported_resources
-from infra.accepted_findings import accept
+from infra import resources as imported_resources
 from infra.packaging import packages
-from infra.permissions.actions import NETWORK_INTERFACES, TRACING
-from infra.permissions.grants import Grants, allow, not_by_its_code
-from infra.permissions.roles import exact_role
-from infra.shared_resources import NetworkResources
+from infra.permissions.grants import NETWORK_INTERFACES, TRACING, Grants, allow, not_by_its_code
+from infra.permissions.roles import accept, exact_role
+from infra.resources import NetworkResources
 from quorumshift import bundle
 from quorumshift.config import Configuration
-from quorumshift.domain.description.choices import CODEDEPLOY, TRANSFER
-from quorumshift.domain.recovery.keeper import EVERY_SECONDS
+from quorumshift.config.keys import CODEDEPLOY, TRANSFER
+from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from quorumshift.function_specs import (
     ASK_OWN_CHECKS,
     ASK_OWN_CHECKS_BY_ECS,

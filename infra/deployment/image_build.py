@@ -10,11 +10,10 @@ from aws_cdk import aws_iam as iam
 from aws_cdk import aws_logs as logs
 from constructs import Construct
 
-from infra.accepted_findings import accept
 from infra.permissions.grants import Arns, allow
-from infra.permissions.roles import exact_role
+from infra.permissions.roles import accept, exact_role
 from quorumshift.config import Configuration
-from quorumshift.domain.description.choices import ARM64, X86_64
+from quorumshift.config.keys import ARM64, X86_64
 from quorumshift.names import Names
 
 # The tag is the commit that was checked out. If its image exists already, nothing is built or

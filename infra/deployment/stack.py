@@ -8,35 +8,36 @@ from aws_cdk import CfnOutput, RemovalPolicy, Stack
 from aws_cdk import aws_logs as logs
 from constructs import Construct
 
-from infra.deployment.bootstrap_table import BootstrapTable
 from infra.deployment.codedeploy import CodeDeploy
 from infra.deployment.ecs_controller import EcsController, EcsRoles, target_group
+from infra.deployment.events import (
+    CanarySchedule,
+    KeeperSchedule,
+    PingSchedules,
+    ReconcileRules,
+    UndeliveredEvents,
+    Waking,
+    WatchdogRules,
+)
 from infra.deployment.functions import Functions
-from infra.deployment.github import GitHubRole
 from infra.deployment.image_build import ImageBuild, registry
-from infra.deployment.snapshots import SnapshotBucket
-from infra.deployment.state_machines import StateMachines
-from infra.events.canary_schedule import CanarySchedule
-from infra.events.keeper_schedule import KeeperSchedule
-from infra.events.ping_schedules import PingSchedules
-from infra.events.reconcile_rules import ReconcileRules
-from infra.events.undelivered import UndeliveredEvents
-from infra.events.waking import Waking
-from infra.events.watchdog_rules import WatchdogRules
-from infra.monitoring.dashboard import Dashboard
-from infra.monitoring.deployment_alarms import DeploymentAlarms
-from infra.monitoring.notifications import NotificationTopic
-from infra.monitoring.operating_alarms import OperatingAlarms
+from infra.deployment.monitoring import (
+    Dashboard,
+    DeploymentAlarms,
+    NotificationTopic,
+    OperatingAlarms,
+)
+from infra.deployment.state_machines import GitHubRole, StateMachines
+from infra.deployment.storage import BootstrapTable, SnapshotBucket
 from infra.packaging.artifacts import Artifacts
 from infra.packaging.packages import DATABASE_CA
 from infra.permissions.grants import Arns, Grants
-from infra.shared_resources import NetworkResources, ServiceResources, TrafficResources
-from infra.stack_properties import stack_properties
+from infra.resources import NetworkResources, ServiceResources, TrafficResources, stack_properties
 from quorumshift.config import Configuration
-from quorumshift.domain.description.choices import CODEDEPLOY
-from quorumshift.domain.rollout.existing_service import ExistingService
+from quorumshift.config.keys import CODEDEPLOY
+from quorumshift.config.settings import Settings, evidence_group
+from quorumshift.domain.deployment.existing_service import ExistingService
 from quorumshift.names import KEEP, RECONCILE, SLACK, WAKE, WATCHDOG, Names
-from quorumshift.settings import Settings, evidence_group
 from quorumshift.states import CREATE_DEPLOYMENT
 
 

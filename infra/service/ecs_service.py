@@ -24,16 +24,14 @@ from aws_cdk import aws_secretsmanager as secretsmanager
 from aws_cdk import aws_servicediscovery as cloudmap
 from constructs import Construct
 
-from infra import imported_resources
-from infra.accepted_findings import WITHOUT_RESOURCE_REASON, accept, accept_wildcards
+from infra import resources as imported_resources
 from infra.permissions.grants import Arns, Grants
-from infra.permissions.roles import narrow
+from infra.permissions.roles import WITHOUT_RESOURCE_REASON, accept, accept_wildcards, narrow
+from infra.resources import NetworkResources, ServiceResources
 from infra.service.load_balancing import LoadBalancing
-from infra.service.scaling import scale
-from infra.shared_resources import NetworkResources, ServiceResources
 from quorumshift.config import Configuration, Service
-from quorumshift.domain.description.choices import ARM64
-from quorumshift.domain.description.service import INCLUDED_DISK_GIB
+from quorumshift.config.keys import ARM64
+from quorumshift.config.tables.service import INCLUDED_DISK_GIB
 from quorumshift.domain.request.images import private_registry
 from quorumshift.names import Names
 
@@ -316,3 +314,34 @@ def rebalancing(configuration: Configuration) -> ecs.AvailabilityZoneRebalancing
     if configuration.raft.reconcile:
         return ecs.AvailabilityZoneRebalancing.ENABLED
     return ecs.AvailabilityZoneRebalancing.DISABLED
+
+
+# Automatic scaling by the use of processor and memory.
+
+
+def scale(service: ecs.FargateService, configuration: Configuration) -> None:
+    """Let ``service`` scale if the configuration enables it. Each deployment suspends scaling."""
+    settings = configuration.scaling
+    if settings.enabled:
+        count = service.auto_scale_task_count(
+            min_capacity=settings.minimum, max_capacity=settings.maximum
+        )
+        track(count, configuration)
+
+
+def track(count: ecs.ScalableTaskCount, configuration: Configuration) -> None:
+    """Choose the number of tasks by the use of processor and memory."""
+    settings = configuration.scaling
+    out, back = Duration.seconds(settings.out_seconds), Duration.seconds(settings.in_seconds)
+    count.scale_on_cpu_utilization(
+        "Processor",
+        target_utilization_percent=settings.cpu_percent,
+        scale_out_cooldown=out,
+        scale_in_cooldown=back,
+    )
+    count.scale_on_memory_utilization(
+        "Memory",
+        target_utilization_percent=settings.memory_percent,
+        scale_out_cooldown=out,
+        scale_in_cooldown=back,
+    )

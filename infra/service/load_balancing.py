@@ -9,24 +9,28 @@ deploys the service, it changes a rule of each listener instead, and all this ho
 
 from __future__ import annotations
 
+import hashlib
+import json
+from collections.abc import Mapping
 from typing import cast
 
-from aws_cdk import CfnOutput, Duration
+from aws_cdk import Aws, CfnOutput, CfnResource, Duration, RemovalPolicy, Stack
 from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_elasticloadbalancingv2 as elb
+from aws_cdk import aws_iam as iam
+from aws_cdk import aws_lambda as lambda_
+from aws_cdk import aws_logs as logs
+from aws_cdk import aws_s3 as s3
 from constructs import Construct
 
-from infra import imported_resources
-from infra.service.access_logs import AccessLogs
-from infra.service.listener_guard import ListenerGuard, Route
-from infra.shared_resources import (
-    NetworkResources,
-    TargetGroupNames,
-    TrafficResources,
-    balancer_name,
-)
+from infra import resources as imported_resources
+from infra.permissions.grants import Arns, allow
+from infra.permissions.roles import accept, exact_role
+from infra.resources import NetworkResources, TargetGroupNames, TrafficResources, balancer_name
+from quorumshift import bundle
 from quorumshift.config import Configuration
-from quorumshift.domain.description.load_balancer import GRPC_HEALTH_METHOD
+from quorumshift.config.tables.load_balancer import GRPC_HEALTH_METHOD
+from quorumshift.names import Names
 
 TLS_POLICY = elb.SslPolicy.TLS13_12_RES_PQ
 """TLS 1.3 and 1.2, with post-quantum key exchange if the client supports it. AWS recommends this
@@ -253,3 +257,141 @@ class LoadBalancing(Construct):
                 protocol="HTTPS", port=str(target), permanent=True
             ),
         )
+
+
+# The access logs of the load balancer, in a bucket of their own.
+
+
+KEPT_DAYS = 90
+
+
+class AccessLogs(Construct):
+    """The bucket stays when its stack is deleted. Logs are kept for ``KEPT_DAYS``."""
+
+    def __init__(self, scope: Construct) -> None:
+        super().__init__(scope, "AccessLogs")
+        self._bucket = s3.Bucket(
+            self,
+            "Bucket",
+            # Access logs support no other encryption (Elastic Load Balancing, "Access logs
+            # for your Application Load Balancer").
+            encryption=s3.BucketEncryption.S3_MANAGED,
+            block_public_access=s3.BlockPublicAccess.BLOCK_ALL,
+            enforce_ssl=True,
+            lifecycle_rules=[s3.LifecycleRule(expiration=Duration.days(KEPT_DAYS))],
+            # Also if the stack's creation fails: with the load balancer's test file in it, the
+            # bucket cannot be deleted, and the rollback would fail.
+            removal_policy=RemovalPolicy.RETAIN,
+        )
+        accept(
+            self._bucket, "S1", "this is the bucket for access logs; CloudTrail logs who reads them"
+        )
+        self._bucket.add_to_resource_policy(
+            iam.PolicyStatement(
+                principals=[iam.ServicePrincipal("logdelivery.elasticloadbalancing.amazonaws.com")],
+                actions=["s3:PutObject"],
+                resources=[self._bucket.arn_for_objects(f"AWSLogs/{Aws.ACCOUNT_ID}/*")],
+                conditions={"ArnLike": {"aws:SourceArn": self._balancers()}},
+            )
+        )
+
+    def of(self, balancer: elb.ApplicationLoadBalancer) -> None:
+        """Log the requests to ``balancer``. The method of the CDK would need to know the region."""
+        balancer.set_attribute("access_logs.s3.enabled", "true")
+        balancer.set_attribute("access_logs.s3.bucket", self._bucket.bucket_name)
+        # Elastic Load Balancing writes a test file as soon as it gets the bucket.
+        assert self._bucket.policy is not None
+        balancer.node.add_dependency(self._bucket.policy)
+
+    def _balancers(self) -> str:
+        return Stack.of(self).format_arn(
+            service="elasticloadbalancing", resource="loadbalancer", resource_name="*"
+        )
+
+
+# Keeps a stack update from resetting the listeners' weights. The function's code says how.
+
+
+Route = elb.CfnListener | elb.CfnListenerRule
+_CODE = bundle.sources() / "quorumshift" / "adapters" / "aws" / "listener_guard.py"
+_READS = ("DescribeListeners", "DescribeRules", "DescribeTargetGroups")
+_SECONDS = 60
+
+
+class ListenerGuard(Construct):
+    """``routes``: the listeners or rules whose weights deployments change → their names, as the
+    function's ``route_name`` makes them. ``green``: the ARN of the group that the template gives no
+    weight."""
+
+    def __init__(
+        self, scope: Construct, names: Names, routes: Mapping[Route, str], green: str
+    ) -> None:
+        super().__init__(scope, "Guard")
+        stack = Stack.of(self)
+        described = json.dumps(stack.resolve([_properties(one) for one in routes]), sort_keys=True)
+        digest = hashlib.sha256(described.encode()).hexdigest()[:16]
+        guard = CfnResource(
+            self,
+            "Weights",
+            type="AWS::CloudFormation::CustomResource",
+            properties={
+                "ServiceToken": self._function(names, digest).function_arn,
+                "ServiceTimeout": 5 * _SECONDS,
+                "Green": green,
+                "Routes": list(routes.values()),
+                "Properties": digest,
+                # CloudFormation updates each listener and rule to give it a stack's new tags.
+                "StackTags": stack.tags.rendered_tags,
+            },
+        )
+        for route in routes:
+            route.add_dependency(guard)
+
+    def _function(self, names: Names, digest: str) -> lambda_.Function:
+        name = f"{names.root}-listener-guard"
+        group = f"/aws/lambda/{name}"
+        streams = Arns(Stack.of(self), names).log_streams(group)
+        function = lambda_.Function(
+            self,
+            "Function",
+            function_name=name,
+            # It is idle for months. With the digest it is updated first, which makes it active.
+            description=f"Refuses a stack update that would reset the weights ({digest})",
+            runtime=lambda_.Runtime.PYTHON_3_12,
+            code=lambda_.Code.from_inline(_CODE.read_text(encoding="utf-8")),
+            handler="index.handler",
+            timeout=Duration.seconds(_SECONDS),
+            memory_size=256,
+            log_group=logs.LogGroup(
+                self,
+                "Logs",
+                log_group_name=group,
+                retention=logs.RetentionDays.ONE_MONTH,
+                removal_policy=RemovalPolicy.DESTROY,
+            ),
+            role=exact_role(
+                self,
+                "Role",
+                service="lambda",
+                says_for_whom=False,
+                description=f"{name}: reads the listeners' weights",
+                statements=[
+                    *(allow(f"elasticloadbalancing:{verb}", "*") for verb in _READS),
+                    *(
+                        allow(f"logs:{verb}", streams)
+                        for verb in ("CreateLogStream", "PutLogEvents")
+                    ),
+                ],
+            ),
+        )
+        accept(function, "L1", "the runtime of all other functions, supported until October 2028")
+        return function
+
+
+def _properties(route: Route) -> list[object]:
+    if isinstance(route, elb.CfnListener):
+        return [
+            *(route.load_balancer_arn, route.port, route.protocol),
+            *(route.certificates, route.ssl_policy, route.default_actions),
+        ]
+    return [route.listener_arn, route.priority, route.conditions, route.actions]

@@ -5,11 +5,10 @@ from __future__ import annotations
 from aws_cdk import Stack
 from constructs import Construct
 
-from infra import imported_resources
+from infra import resources as imported_resources
+from infra.resources import NetworkResources, stack_properties
 from infra.service.ecs_service import EcsService
 from infra.service.load_balancing import LoadBalancing
-from infra.shared_resources import NetworkResources
-from infra.stack_properties import stack_properties
 from quorumshift.config import Configuration
 
 

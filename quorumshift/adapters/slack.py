@@ -16,7 +16,7 @@ from urllib.parse import urlsplit
 
 from quorumshift.domain.errors import MessageRefused, Transient
 from quorumshift.domain.messages.slack import as_slack
-from quorumshift.ports import Clock
+from quorumshift.ports.system import Clock
 
 TIMEOUT = 5.0
 """Seconds for a connection, and for each part of a reply."""

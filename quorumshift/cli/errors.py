@@ -1,5 +1,4 @@
-"""How a command tells what went wrong: one line on standard error, and a code; or, where it was
-asked for, the traceback."""
+"""How a command ends: its exit code, and one line on standard error."""
 
 from __future__ import annotations
 
@@ -8,12 +7,49 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable
+from enum import IntEnum
 from types import TracebackType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.exit_codes import ExitCode
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError
-from quorumshift.domain.shown import one_line, page
+from quorumshift.domain.text import one_line, page
+
+if TYPE_CHECKING:
+    from quorumshift.domain.messages.execution import Ending
+
+
+class ExitCode(IntEnum):
+    """``BROKEN``: the command itself broke, so it says nothing about the deployment.
+    ``LOST``: a rehearsal lost data or the quorum, whatever became of its deployment."""
+
+    DEPLOYED = 0
+    BROKEN = 1
+    USAGE = 2
+    ROLLED_BACK = 3
+    REFUSED = 4
+    LOST = 5
+    INTERRUPTED = 130
+
+
+def code_of(ending: Ending) -> ExitCode:
+    """The exit code for how an execution ended. One that still runs is no failure."""
+    from quorumshift.domain.messages.execution import Ending
+
+    return {
+        Ending.RUNNING: ExitCode.DEPLOYED,
+        Ending.DEPLOYED: ExitCode.DEPLOYED,
+        Ending.ROLLED_BACK: ExitCode.ROLLED_BACK,
+        Ending.REFUSED: ExitCode.REFUSED,
+        Ending.SKIPPED: ExitCode.REFUSED,
+        Ending.FAILED: ExitCode.BROKEN,
+        Ending.STOPPED: ExitCode.BROKEN,
+        Ending.TIMED_OUT: ExitCode.BROKEN,
+    }[ending]
+
+
+# How a command tells what went wrong: one line on standard error, and a code; or, where it was
+# asked for, the traceback.
+
 
 LONGEST = 600
 """Characters of an error that nobody thought of."""

@@ -11,10 +11,9 @@ from collections.abc import Iterable, Sequence
 from importlib import import_module
 from typing import Any, NoReturn
 
-from quorumshift.cli.errors import say
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.output import put_out
-from quorumshift.domain.shown import one_line
+from quorumshift.domain.text import one_line
 
 REHEARSE = "rehearse"
 VERBS = {

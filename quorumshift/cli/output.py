@@ -8,7 +8,7 @@ import os
 import sys
 from typing import TextIO
 
-from quorumshift.domain.shown import page
+from quorumshift.domain.text import page
 
 
 def encode_everything() -> None:
@@ -35,6 +35,6 @@ def drawable(stream: TextIO) -> bool:
     """Whether a picture can be drawn on ``stream``."""
     if not stream.isatty():
         return False
-    from quorumshift.report.drawing import can_draw
+    from quorumshift.report.terminal import can_draw
 
     return can_draw(stream)

@@ -4,21 +4,22 @@ from __future__ import annotations
 
 import re
 import time
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 from typing import Any
 
-from quorumshift.cli.cluster import Cluster
-from quorumshift.cli.service import Service
+from quorumshift.cli.service import Cluster, Service
+from quorumshift.config.tables.deployment import Deployment
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.handover.prospect import Prospect, look_ahead
+from quorumshift.domain.releases import ALWAYS_KNOWN
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.images import with_digest
-from quorumshift.domain.request.preview import Preview
-from quorumshift.domain.request.request import CURRENT, REPLACE, Request
-from quorumshift.domain.request.revision_changes import Change, changes
-from quorumshift.domain.rollout.rollout import Alarm
+from quorumshift.domain.request.preview import Change, Preview, changes
+from quorumshift.domain.request.request import CURRENT, REPLACE, Request, parse_request
 from quorumshift.usecases.revisions import Choice, Revisions
 
 _LOOKS_BACK = 5
@@ -153,8 +154,8 @@ def _running(service: Service, active: str | None) -> tuple[list[str], list[str]
 
 def _rolled_back(service: Service, image: str) -> list[str]:
     """A note if this image was rolled back when it was deployed last."""
-    from quorumshift.report.chronicle import record
-    from quorumshift.report.history import last_rollback
+    from quorumshift.report.pages import last_rollback
+    from quorumshift.report.timeline import record
 
     ended = (one for one in service.executions.newest(_LOOKS_BACK) if not one.running)
     records = (record(one, service.executions.place(one.id), time.time()) for one in ended)
@@ -228,7 +229,72 @@ def _votes(service: Service) -> tuple[str, list[str], list[str]]:
 
 
 def _path(prospect: Prospect) -> str:
-    from quorumshift.report.plan.page import goal_of
+    from quorumshift.report.plan import goal_of
 
     text = goal_of(prospect)
     return f"{text}; `quorumshift plan` shows each step" if len(prospect.plan.path) > 1 else ""
+
+
+# Fits a request to the release of the stacks that will read it.
+
+
+def checked(request: dict[str, Any], usual: Deployment) -> Request:
+    """Read the request as a stack with this configuration would. Raises ``InvalidRequest``."""
+    return parse_request(
+        request,
+        usual.config,
+        irreversible=usual.irreversible,
+        approval=usual.approve,
+        engine=usual.engine,
+        minutes=usual.deadline_minutes - usual.minutes_after_traffic,
+    )
+
+
+def fitted(service: Service, request: dict[str, Any]) -> tuple[dict[str, Any], str]:
+    """Return what to send, and why the stacks cannot take it; empty: they can.
+
+    If their release cannot be found out, they decide themselves: the first state of an execution
+    refuses an unknown key.
+    """
+    if request.keys() <= ALWAYS_KNOWN:
+        return request, ""
+    stack = service.release
+    known = stack.request_keys if stack else ()
+    sent = without_defaults(request, service.configuration.deployment, known)
+    return sent, stack.refusal(sent) if stack else ""
+
+
+def why_not_copied(service: Service, request: dict[str, Any], preview: Preview) -> str:
+    """Return why the stacks cannot copy the revision that the request names; empty: they can, or
+    need not. They learnt that together with ``asServed``."""
+    if preview.after and "image" not in request:
+        return ""
+    stack = service.release
+    if stack is None or "asServed" in stack.request_keys:
+        return ""
+    return (
+        f"{stack.lacks('how to copy a named revision')}, or register the copy yourself: "
+        "`quorumshift deploy --task-definition FILE.json`"
+    )
+
+
+def without_defaults(
+    request: dict[str, Any], usual: Deployment, keep: Collection[str]
+) -> dict[str, Any]:
+    """Leave out the keys that change nothing with this configuration.
+
+    ``keep``: those that the stacks are known to read. They may have been deployed from another
+    file, and a rollback must not wait for an approval or a freeze that this one lacks.
+    """
+    for key in sorted(request.keys() - ALWAYS_KNOWN - set(keep)):
+        rest = {other: value for other, value in request.items() if other != key}
+        if (key == "overrideFreeze" and not usual.freezes) or _same(request, rest, usual):
+            request = rest
+    return request
+
+
+def _same(one: dict[str, Any], other: dict[str, Any], usual: Deployment) -> bool:
+    try:
+        return checked(one, usual) == checked(other, usual)
+    except InvalidRequest:  # another key needs the one that is missing
+        return False

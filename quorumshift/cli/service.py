@@ -12,36 +12,41 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import add_debug, broke, say
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode, add_debug, broke, say
 from quorumshift.cli.output import put_out
 from quorumshift.cli.signals import heed
-from quorumshift.domain.description.choices import ECS
+from quorumshift.config.keys import ECS
 from quorumshift.domain.errors import (
     InvalidConfiguration,
     InvalidRequest,
     ObservationFailed,
     QuorumshiftError,
 )
-from quorumshift.domain.shown import as_json, page
+from quorumshift.domain.text import as_json, page
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.account import Account
-    from quorumshift.adapters.aws.codedeploy.traffic_shifts import TrafficShifts
     from quorumshift.adapters.aws.ecr import EcrImages
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
-    from quorumshift.adapters.aws.logs.task_logs import TaskLogs
-    from quorumshift.adapters.aws.observe_function import ObserveFunction
-    from quorumshift.adapters.aws.service_deployments.traffic_shifts import ServiceShifts
-    from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
-    from quorumshift.adapters.aws.stepfunctions.handover_histories import HandoverHistories
+    from quorumshift.adapters.aws.functions import ObserveFunction
+    from quorumshift.adapters.aws.logs import TaskLogs
+    from quorumshift.adapters.aws.stepfunctions.executions import (
+        HandoverHistories,
+        StepFunctionsExecutions,
+    )
     from quorumshift.config import Configuration
+    from quorumshift.domain.cluster.health import Verdict
+    from quorumshift.domain.cluster.observation import ClusterObservation
+    from quorumshift.domain.cluster.state import Look
     from quorumshift.domain.messages.execution import Execution
     from quorumshift.domain.releases import StackRelease
+    from quorumshift.engines.codedeploy.groups import TrafficShifts
+    from quorumshift.engines.ecs.traffic import ServiceShifts
     from quorumshift.ports.deployments import Deployments
-    from quorumshift.usecases.checks.approving import Approving
+    from quorumshift.usecases.approvals import Approving
     from quorumshift.usecases.stopping import Stopping
     from quorumshift.wiring import Wiring
+
 
 CODES = (
     "exit codes: 0 deployed; 1 the command broke, or a person must look how it ended; 2 bad usage; "
@@ -145,7 +150,7 @@ class Service:
         return self._wired()
 
     def _wired(self, **resources: str) -> Wiring:
-        from quorumshift.settings import RESOURCES, Settings
+        from quorumshift.config.settings import RESOURCES, Settings
         from quorumshift.wiring import Wiring
 
         unknown = dict.fromkeys(RESOURCES, "")
@@ -163,7 +168,7 @@ class Service:
     @functools.cached_property
     def handovers(self) -> HandoverHistories:
         """What the executions of the state machine ``handover`` did."""
-        from quorumshift.adapters.aws.stepfunctions.handover_histories import HandoverHistories
+        from quorumshift.adapters.aws.stepfunctions.executions import HandoverHistories
 
         machine = self.account.arn("states", f"stateMachine:{self.names.handover}")
         return HandoverHistories(self.account.client("stepfunctions"), machine)
@@ -195,14 +200,14 @@ class Service:
     @functools.cached_property
     def observe(self) -> ObserveFunction:
         """The function that looks at the cluster. If it is inactive, a look waits for it."""
-        from quorumshift.adapters.aws.observe_function import ObserveFunction
+        from quorumshift.adapters.aws.functions import ObserveFunction
 
         return ObserveFunction(self.account.client("lambda"), self.deployments, self.names, tell)
 
     @functools.cached_property
     def observe_at_once(self) -> ObserveFunction:
         """The same for those who must not wait: if it is inactive, a look fails."""
-        from quorumshift.adapters.aws.observe_function import ObserveFunction
+        from quorumshift.adapters.aws.functions import ObserveFunction
 
         return ObserveFunction(self.account.client("lambda"), self.deployments, self.names)
 
@@ -218,11 +223,11 @@ class Service:
     def shifts(self) -> TrafficShifts | ServiceShifts:
         """How a deployment moves the traffic."""
         if self.configuration.deployment.engine == ECS:
-            from quorumshift.adapters.aws.service_deployments.traffic_shifts import ServiceShifts
+            from quorumshift.engines.ecs.traffic import ServiceShifts
 
             minutes = self.configuration.deployment.termination_wait_minutes
             return ServiceShifts(self.wiring.rules, minutes)
-        from quorumshift.adapters.aws.codedeploy.traffic_shifts import TrafficShifts
+        from quorumshift.engines.codedeploy.groups import TrafficShifts
 
         group = self.names.application, self.names.deployment_group
         return TrafficShifts(self.account.client("codedeploy"), *group)
@@ -230,7 +235,7 @@ class Service:
     def serving(self) -> dict[str, str]:
         """The revision that should serve, its image, and what users reach, as measured now."""
         from quorumshift.adapters.aws.listeners import ProductionListener
-        from quorumshift.usecases.serving import Measure
+        from quorumshift.usecases.ending import Measure
 
         live = self.definitions.live()
         route = ProductionListener(self.account.client("elbv2"), self.shifts.production_listener)
@@ -239,7 +244,7 @@ class Service:
 
     def task_logs(self, revision: str) -> TaskLogs:
         """What the tasks of a revision (ARN) wrote."""
-        from quorumshift.adapters.aws.logs.task_logs import TaskLogs
+        from quorumshift.adapters.aws.logs import TaskLogs
 
         contents = self.definitions.contents(revision)
         return TaskLogs(self.account.client("logs"), contents, self.configuration.service.container)
@@ -248,8 +253,8 @@ class Service:
         """What stops a deployment for the operator ``who``, by default this machine's user.
         ``tell`` is called with what it waits for."""
         from quorumshift.adapters.clock import SystemClock
+        from quorumshift.domain.deployment.marks import StopRequest
         from quorumshift.domain.request.request import first_line
-        from quorumshift.domain.rollout.stop_request import StopRequest
         from quorumshift.usecases.stopping import Stopping
         from quorumshift.wiring import evidence
 
@@ -319,3 +324,29 @@ def tell(text: str) -> None:
 def put(form: str, document: Any, as_text: Callable[[], str]) -> None:
     """The result on standard output, in the form that was asked for."""
     put_out(as_json(document) if form == "json" else as_text())
+
+
+# The cluster of a deployed service, looked at through its function `Observe`.
+
+
+class Cluster:
+    """Looks, and judges by the policy and the Raft of the configuration file."""
+
+    def __init__(self, service: Service) -> None:
+        """Raises ``ObservationFailed``."""
+        from quorumshift.servers.dialects import dialect
+
+        raft = service.configuration.raft
+        self._function = service.observe
+        self.policy = raft.policy
+        self.dialect = dialect(raft.dialect, raft.without)
+
+    def look(self, deployment: str | None) -> Look:
+        """One look. Raises ``ObservationFailed``."""
+        return self._function.look(deployment)
+
+    def verdict(self, observation: ClusterObservation) -> Verdict:
+        """What one look says of the cluster's health."""
+        from quorumshift.domain.cluster.health import assess
+
+        return assess(observation, self.policy, self.dialect.limited_contract)

@@ -1,27 +1,36 @@
-"""``quorumshift.toml``: one service and how it is deployed."""
+"""``quorumshift.toml``: one service and how it is deployed.
 
-from quorumshift.config.reading import checked, load, override
-from quorumshift.domain.description.adopt import Adopt
-from quorumshift.domain.description.checks import OwnCheck
-from quorumshift.domain.description.configuration import Configuration
-from quorumshift.domain.description.deployment import (
-    Alarms,
-    Deployment,
-    Functions,
-    Notifications,
-    Schedule,
-    Trial,
-)
-from quorumshift.domain.description.load_balancer import LoadBalancer
-from quorumshift.domain.description.raft import Database, Discovery, Raft
-from quorumshift.domain.description.service import (
-    Environment,
-    GivenNames,
-    Rehearsal,
-    Scaling,
-    Service,
-)
-from quorumshift.domain.description.sources import Build, GitHub, Images
+The public names are imported on first use, because a Lambda function needs ``settings`` alone.
+"""
+
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from quorumshift.config.configuration import Configuration
+    from quorumshift.config.reading import checked, load, override
+    from quorumshift.config.tables.adopt import Adopt
+    from quorumshift.config.tables.checks import OwnCheck
+    from quorumshift.config.tables.deployment import (
+        Alarms,
+        Deployment,
+        Functions,
+        Notifications,
+        Schedule,
+        Trial,
+    )
+    from quorumshift.config.tables.load_balancer import LoadBalancer
+    from quorumshift.config.tables.raft import Database, Discovery, Raft
+    from quorumshift.config.tables.service import (
+        Build,
+        Environment,
+        GitHub,
+        GivenNames,
+        Images,
+        Rehearsal,
+        Scaling,
+        Service,
+    )
 
 __all__ = [
     "Adopt",
@@ -49,3 +58,21 @@ __all__ = [
     "load",
     "override",
 ]
+
+_MODULES = (
+    ".configuration",
+    ".reading",
+    ".tables.adopt",
+    ".tables.checks",
+    ".tables.deployment",
+    ".tables.load_balancer",
+    ".tables.raft",
+    ".tables.service",
+)
+
+
+def __getattr__(name: str) -> Any:
+    if name not in __all__:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    modules = (import_module(each, __name__) for each in _MODULES)
+    return next(getattr(each, name) for each in modules if hasattr(each, name))

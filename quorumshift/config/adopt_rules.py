@@ -5,11 +5,11 @@ Without them AWS would report what is missing in the middle of the first deploym
 
 from __future__ import annotations
 
+from quorumshift.config.configuration import Configuration
+from quorumshift.config.keys import X86_64
 from quorumshift.config.schema import Origin
+from quorumshift.config.tables.service import INCLUDED_DISK_GIB
 from quorumshift.config.variables import check_secret
-from quorumshift.domain.description.choices import X86_64
-from quorumshift.domain.description.configuration import Configuration
-from quorumshift.domain.description.service import INCLUDED_DISK_GIB
 
 _NEEDS = {
     "vpc_ranges": ("vpc",),

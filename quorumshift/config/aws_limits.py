@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import re
 
-from quorumshift.config.schema import Origin
-from quorumshift.config.spelling import CODEDEPLOY_DEFAULTS
-from quorumshift.domain.description.choices import CODEDEPLOY, ECS
-from quorumshift.domain.description.configuration import Configuration
-from quorumshift.settings import Settings
+from quorumshift.config.configuration import Configuration
+from quorumshift.config.keys import CODEDEPLOY, ECS
+from quorumshift.config.schema import CODEDEPLOY_DEFAULTS, Origin
+from quorumshift.config.settings import Settings
 
 _IN_ECR = re.compile(r"\d{12}\.dkr[.-]ecr[^/]*\.(?:amazonaws\.com(?:\.cn)?|on\.aws)(?:/|$)(.*)")
 _TASK_DEFINITION_BYTES = 64 * 1024

@@ -6,25 +6,22 @@ import ipaddress
 import re
 from pathlib import Path
 
-from quorumshift.config.admin_api import check_admin_api
 from quorumshift.config.adopt_rules import check_adopt
 from quorumshift.config.aws_limits import check_aws_limits
-from quorumshift.config.listeners import check_listeners
-from quorumshift.config.own_checks import check_own_checks
-from quorumshift.config.schema import Origin
-from quorumshift.config.spelling import is_time_zone
+from quorumshift.config.check_rules import check_admin_api, check_own_checks
+from quorumshift.config.configuration import Configuration
+from quorumshift.config.cron import check_cron
+from quorumshift.config.keys import CODEDEPLOY, ECS, TLS_OFF, VERIFY_FULL
+from quorumshift.config.schema import Origin, is_time_zone
+from quorumshift.config.tables.checks import analysis_minutes
+from quorumshift.config.tables.deployment import OWN_ALARMS
+from quorumshift.config.tables.load_balancer import REDIRECTING_PORT
+from quorumshift.config.tables.service import Environment
 from quorumshift.config.variables import check_secret, check_variables
-from quorumshift.domain.description.checks import analysis_minutes
-from quorumshift.domain.description.choices import CODEDEPLOY, ECS, TLS_OFF, VERIFY_FULL
-from quorumshift.domain.description.configuration import Configuration
-from quorumshift.domain.description.cron import check_cron
-from quorumshift.domain.description.deployment import OWN_ALARMS
-from quorumshift.domain.description.service import Environment
+from quorumshift.domain.deployment.appspec import SPOT
+from quorumshift.domain.deployment.strategy import DAY_MINUTES, minutes_in_all, parse_strategy
 from quorumshift.domain.handover.locks import SHORTEST_MINUTES
 from quorumshift.domain.request.freeze import parse_freeze
-from quorumshift.domain.rollout.appspec import SPOT
-from quorumshift.domain.rollout.service_stages import DAY_MINUTES
-from quorumshift.domain.rollout.strategy import minutes_in_all, parse_strategy
 from quorumshift.files import BadFile, NoSuchFile
 
 _OF_CODEDEPLOY = re.compile(r"[A-Za-z0-9+=,.@_-]+")
@@ -410,4 +407,79 @@ def _check_locks(configuration: Configuration, origin: Origin) -> None:
             f"must be {SHORTEST_MINUTES} to 2,880, not {minutes}: a deployment waits an hour for "
             "the handover, and only the handover renews locks in that hour; if it dies, a shorter "
             "lock would end too early to protect the votes",
+        )
+
+
+# Rules of `[load_balancer]` for the listeners' ports and protocols.
+
+
+_GRPC_METHOD = re.compile(r"/[\w.]+/\w+")
+
+
+def check_listeners(configuration: Configuration, origin: Origin) -> None:
+    """Raise ``InvalidConfiguration`` for the first rule that does not hold."""
+    balancer = configuration.load_balancer
+    if balancer.grpc:
+        _check_grpc(configuration, origin)
+    _check_protocol(configuration, origin)
+    if not balancer.plain_http and not balancer.host:
+        origin.refuse(
+            "load_balancer.host",
+            "is missing: the hooks connect to the test listener by the load balancer's own name, "
+            "which no certificate is for, so they check the certificate for the name that users "
+            "connect to; give that name",
+        )
+    for name in ("listener_port", "test_listener_port"):
+        if getattr(balancer, name) == configuration.redirecting_port:
+            origin.refuse(
+                f"load_balancer.{name}",
+                f"must not be {REDIRECTING_PORT} with a certificate: that port sends users from "
+                "HTTP to the production listener; use 443",
+            )
+
+
+def _check_grpc(configuration: Configuration, origin: Origin) -> None:
+    """Elastic Load Balancing User Guide, "Considerations for the gRPC protocol version"."""
+    balancer, service = configuration.load_balancer, configuration.service
+    if balancer.plain_http or not (balancer.certificate or configuration.adopt.test_listener):
+        origin.refuse(
+            "load_balancer.grpc",
+            "needs load_balancer.certificate, and no plain_http: AWS forwards gRPC only from HTTPS "
+            "listeners. Without a certificate, let gRPC clients connect to the tasks, with "
+            "load_balancer.internal and discovery.cloud_map",
+        )
+    why = "cannot be used with load_balancer.grpc, which answers HTTP/1.1 with 464"
+    if service.websocket_path:
+        origin.refuse("service.websocket_path", f"{why}; remove the key")
+    for number, check in enumerate(configuration.checks, 1):
+        if check.path:
+            origin.refuse(f"checks[{number}].path", f"{why}; make the call in a function")
+    if not _GRPC_METHOD.fullmatch(configuration.trial_path):
+        origin.refuse(
+            "service.trial_path",
+            "must be a method like /package.Service/Method with load_balancer.grpc, "
+            f'not "{service.trial_path}"; remove the key to use the standard health check',
+        )
+
+
+def _check_protocol(configuration: Configuration, origin: Origin) -> None:
+    balancer = configuration.load_balancer
+    where = "load_balancer.certificate"
+    if balancer.certificate and balancer.plain_http:
+        origin.refuse(
+            where, "is not used by listeners with plain_http = true; remove one of the two keys"
+        )
+    if configuration.adopt.test_listener:
+        if balancer.certificate:
+            origin.refuse(
+                where,
+                "is for listeners that the stack creates, but both are adopted and have their own "
+                "certificates; remove the key",
+            )
+    elif not balancer.certificate and not balancer.plain_http:
+        origin.refuse(
+            where,
+            "is missing: without one everybody on the way can read and change what users and "
+            "service send; give the ARN of a certificate in AWS Certificate Manager, in the load "
+            "balancer's region, or choose HTTP with load_balancer.plain_http = true",
         )

@@ -1,8 +1,8 @@
-"""Frozen dataclasses to JSON values and back.
+"""Stored forms: frozen dataclasses to JSON values and back, and records in tags.
 
 An observation or a plan is part of a state machine's state, so it must survive the way through
-JSON. Keys become camelCase, enumerations become their values, tuples and sets become lists. Nothing
-else is supported.
+JSON. Keys become camelCase, enumerations become their values, tuples and sets become lists.
+Nothing else is supported.
 
 The two ends are rarely deployed at the same moment. So a reader ignores a key that it does not
 know, because a newer version wrote it. A missing key or a wrong type is an error. A field that is
@@ -16,9 +16,10 @@ from __future__ import annotations
 import dataclasses
 import enum
 import functools
+import re
 import types
 import typing
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
 T = TypeVar("T")
@@ -219,3 +220,36 @@ def camel(name: str) -> str:
     """The key of a field: ``locked_until`` → ``lockedUntil``."""
     head, *tail = name.split("_")
     return head + "".join(part.title() for part in tail)
+
+
+# Keys and values of the records that are kept in tags.
+#
+# AWS removes a tag whatever its value is, and a removal may arrive after a newer record was
+# written. So each record has a key of its own, and a removal names only keys that were read.
+
+
+def key_at(name: str, at: float) -> str:
+    """Return the key of the record made at ``at`` (epoch seconds), such as
+    ``quorumshift:lock:1790000000000``."""
+    return f"{name}:{at * 1000:.0f}"
+
+
+def tags_named(name: str, tags: Iterable[Mapping[str, str]] | None) -> dict[str, str]:
+    """Return key → value of those ECS tags that hold a record of this name. The name alone is
+    such a key too."""
+    return {
+        tag["key"]: tag.get("value", "")
+        for tag in tags or ()
+        if f"{tag.get('key')}:".startswith(f"{name}:")
+    }
+
+
+def read_fields(text: str | None, **patterns: str) -> dict[str, str] | None:
+    """Read a value such as ``until:17 before:-``. ``patterns``: name → regular expression of each
+    field that it must have. Other fields are a newer version's, and are skipped.
+
+    Returns ``None`` if a field is missing or does not match.
+    """
+    found = {name: value for name, _, value in (w.partition(":") for w in (text or "").split(" "))}
+    fits = (name in found and re.fullmatch(one, found[name]) for name, one in patterns.items())
+    return found if all(fits) else None

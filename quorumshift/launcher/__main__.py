@@ -19,7 +19,7 @@ def main(arguments: Sequence[str]) -> int | str:
             return _health()
         case ["etcd", *options]:
             # Not at the top: a health check must start fast.
-            from quorumshift.launcher.etcd.launch import launch
+            from quorumshift.launcher.etcd.member import launch
 
             return launch(options, HEALTH_SOCKET)
     return _USAGE

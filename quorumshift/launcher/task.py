@@ -1,15 +1,21 @@
-"""What a task knows: the variables of its template, its own address, and its peers in Cloud Map."""
+"""What a task knows and owns: its variables, peers, server process and certificate."""
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import ctypes
 import http.client
 import json
 import os
+import shutil
+import signal
 import socket
-from collections.abc import Mapping
+import ssl
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 from urllib.parse import urlsplit
 
 _METADATA = "ECS_CONTAINER_METADATA_URI_V4"
@@ -106,3 +112,132 @@ def check_ports(address: str, ports: Mapping[str, int]) -> None:
                 f"cannot listen on {address}:{port} ({key}): {os.strerror(error.errno or 0)}; "
                 "stop what uses this port, or choose another one"
             ) from None
+
+
+# The server's process, and its tools. None of them outlives the launcher.
+
+
+_PR_SET_PDEATHSIG = 1
+
+
+async def spawn(command: Sequence[str], **streams: Any) -> asyncio.subprocess.Process:
+    """Start a program. It gets the launcher's variables, except ours: they hold secrets.
+
+    Raises :class:`LaunchError` if it is missing or not executable.
+    """
+    prctl, launcher = ctypes.CDLL(None).prctl, os.getpid()
+
+    def end_with_launcher() -> None:  # between fork and exec
+        prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL))
+        if os.getppid() != launcher:
+            os._exit(1)
+
+    try:
+        return await asyncio.create_subprocess_exec(
+            *command,
+            stdin=asyncio.subprocess.DEVNULL,
+            env={k: v for k, v in os.environ.items() if not k.startswith("QUORUMSHIFT_")},
+            start_new_session=True,  # a signal to the group reaches the launcher alone
+            preexec_fn=end_with_launcher,
+            **streams,
+        )
+    except OSError as error:
+        where = shutil.which(command[0], os.F_OK) or command[0]
+        raise LaunchError(
+            f"cannot run {where}: {error.strerror}; the image needs it on its PATH, executable "
+            "and built for the task's architecture"
+        ) from None
+
+
+async def output(*command: str) -> str:
+    """Run a tool to its end, and return what it printed.
+
+    Raises :class:`LaunchError`, with its last line if it fails.
+    """
+    tool = await spawn(command, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT)
+    printed = (await tool.communicate())[0].decode(errors="replace").strip()
+    if tool.returncode:
+        last = printed.rpartition("\n")[2] or "it printed nothing"
+        raise LaunchError(f"`{' '.join(command[:2])}` {ending(tool.returncode)}: {last}")
+    return printed
+
+
+async def stop(process: asyncio.subprocess.Process, seconds: float) -> None:
+    """SIGTERM, and SIGKILL after ``seconds``; with 0 only SIGKILL. Returns when it has ended."""
+    with contextlib.suppress(ProcessLookupError):
+        if seconds:
+            process.terminate()
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(process.wait(), seconds)
+        process.kill()
+    await process.wait()
+
+
+def ending(code: int) -> str:
+    """How a process ended, for a message."""
+    return f"was ended by signal {-code}" if code < 0 else f"exited with code {code}"
+
+
+# A certificate for this task, issued at its start.
+#
+# Peers check a certificate against the address that they dial, and a task's address is not known
+# before it starts. So each task gets the authority as two secrets, and issues its own with openssl.
+
+
+CA, CA_KEY = "QUORUMSHIFT_TLS_CA", "QUORUMSHIFT_TLS_CA_KEY"
+_DAYS = 3650
+"""A task cannot renew its certificate, and its key ends with it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Certificate:
+    """Three PEM files."""
+
+    authority: Path
+    certificate: Path
+    key: Path
+
+    def client(self, protocol: str = "http/1.1", *, anonymous: bool = False) -> ssl.SSLContext:
+        """For connections to other tasks. ``anonymous``: without this task's certificate, so that a
+        forwarded request gains no right by it."""
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.load_verify_locations(self.authority)
+        context.set_alpn_protocols([protocol])
+        if not anonymous:
+            context.load_cert_chain(self.certificate, self.key)
+        return context
+
+
+async def issue(task: Task, environment: Mapping[str, str] = os.environ) -> Certificate | None:
+    """Issue the task's certificate; ``None`` without an authority. Raises :class:`LaunchError`."""
+    missing = [name for name in (CA, CA_KEY) if not environment.get(name)]
+    if len(missing) == 2:
+        return None
+    if missing:
+        raise LaunchError(f"TLS needs both {CA} and {CA_KEY}; {missing[0]} is missing")
+    folder = task.directory / "tls"
+    folder.mkdir(mode=0o700, exist_ok=True)
+    made = Certificate(folder / "ca.pem", folder / "task.pem", folder / "task.key")
+    signer = folder / "ca.key"
+    made.authority.write_text(environment[CA])
+    signer.write_text(environment[CA_KEY])
+    try:
+        await output(
+            *("openssl", "req", "-x509", "-noenc", "-days", str(_DAYS), "-config", os.devnull),
+            *("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"),
+            *("-CA", str(made.authority), "-CAkey", str(signer)),
+            *("-keyout", str(made.key), "-out", str(made.certificate)),
+            # No common name: etcd would take it for a user, and its JSON gateway refuses that.
+            *("-subj", "/O=quorumshift"),
+            *("-addext", f"subjectAltName=IP:{task.address},DNS:{task.peers_name}"),
+            *("-addext", "extendedKeyUsage=serverAuth,clientAuth"),
+            *("-addext", "basicConstraints=critical,CA:FALSE"),
+        )
+    except LaunchError as error:
+        raise LaunchError(
+            f"cannot issue a certificate: {error}. {CA} and {CA_KEY} must be an authority's "
+            "certificate and its unencrypted key, in PEM"
+        ) from None
+    finally:
+        signer.unlink()
+    return made

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from quorumshift.domain.cluster.observation import RaftView
 from quorumshift.domain.cluster.policy import Dialect
 from quorumshift.domain.recovery.lone_restart import SavedSnapshot
+
+if TYPE_CHECKING:
+    from quorumshift.domain.recovery.bootstrap import BootstrapRecord, Statuses
 
 
 class RaftControl(Protocol):
@@ -114,3 +117,27 @@ class NodeRegistry(Protocol):
 
     def servers(self) -> Registered:
         """Who is alive now. Raises ``MissingResource`` when another try cannot help."""
+
+
+# The bootstrap of a service's Raft cluster: its record, and the tasks' side of it.
+
+
+class BootstrapStore(Protocol):
+    """Keeps the one record. Both methods raise ``Transient``."""
+
+    def read(self) -> BootstrapRecord | None:
+        """The record as the last successful write left it; ``None``: there was none."""
+
+    def write(self, record: BootstrapRecord) -> None:
+        """Store it if the stored version is the one before, and else do nothing. Only
+        :meth:`read` shows which: a write that is sent twice loses against itself."""
+
+
+class BootstrapTasks(Protocol):
+    """What tasks offer on ``raft.bootstrap_port``. Neither method raises."""
+
+    def statuses(self, addresses: Sequence[str]) -> Statuses:
+        """Ask all at once."""
+
+    def send(self, record: BootstrapRecord, addresses: Sequence[str]) -> Sequence[str]:
+        """Send the record to all at once. Returns a sentence for each that did not accept it."""

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
-from quorumshift.domain.rollout.serving import ForwardedGroup
+from quorumshift.domain.deployment.checks import Answer
+from quorumshift.domain.deployment.serving import ForwardedGroup
+
+if TYPE_CHECKING:
+    from quorumshift.domain.deployment.analysis import Metric, Series
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,3 +70,20 @@ class TrialRoute(Protocol):
 
     def healthy_targets(self) -> frozenset[str]:
         """The addresses that it sends requests to now."""
+
+
+# Functions and metrics with which a team checks its own new version.
+
+
+class CheckFunctions(Protocol):
+    """Functions of the team's. Never raises."""
+
+    def ask(self, function: str, event: Mapping[str, Any], seconds: float) -> Answer:
+        """What ``function``, a name or an ARN, answers within about so many seconds."""
+
+
+class MetricReader(Protocol):
+    """The metrics of the account."""
+
+    def read(self, metrics: Mapping[str, Metric], since: float, until: float) -> Series:
+        """Each of them by the minute, between two times in epoch seconds. Raises ``Transient``."""

@@ -14,9 +14,7 @@ from rich.panel import Panel
 from rich.table import Table
 from rich.text import Text
 
-from quorumshift.domain.messages.chronicle import Chronicle, News, Visit
-from quorumshift.domain.messages.ending import Ending
-from quorumshift.domain.messages.execution import Execution, Place
+from quorumshift.domain.messages.execution import Ending, Execution, Place
 from quorumshift.domain.messages.findings import (
     Document,
     alarms,
@@ -33,7 +31,9 @@ from quorumshift.domain.messages.findings import (
     verdict,
     waits_for_approval,
 )
-from quorumshift.report.chronicle import (
+from quorumshift.domain.messages.timeline import Chronicle, News, Visit
+from quorumshift.report.terminal import traffic_bar
+from quorumshift.report.timeline import (
     clock,
     is_quiet,
     line,
@@ -43,7 +43,6 @@ from quorumshift.report.chronicle import (
     what,
     worth_a_line,
 )
-from quorumshift.report.drawing import traffic_bar
 
 NEWS = 8
 """How many of the last news are shown if there is room."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.cluster.fingerprint import SAME_PROBLEM_SECONDS
 from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.messages.notice import no_cluster
 from quorumshift.domain.recovery.bootstrap import (
@@ -18,8 +18,9 @@ from quorumshift.domain.recovery.bootstrap import (
     plan_bootstrap,
 )
 from quorumshift.domain.recovery.lone_restart import RecoveryPlan, plan_recovery
-from quorumshift.domain.shown import one_line
-from quorumshift.ports import BootstrapStore, BootstrapTasks, Clock, Notifier, SentMessages
+from quorumshift.domain.text import one_line
+from quorumshift.ports.raft import BootstrapStore, BootstrapTasks
+from quorumshift.ports.system import Clock, Notifier, SentMessages
 from quorumshift.usecases.observer import PAUSE, Observer
 
 _POLL_SECONDS = 60.0

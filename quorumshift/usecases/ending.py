@@ -1,8 +1,4 @@
-"""How every execution ends: locks are given back, scaling goes on, and people are told what is
-left.
-
-Each end first looks how its deployment ended. It undoes only what that deployment did.
-"""
+"""Ends an execution: measures what serves, releases locks, and resumes scaling."""
 
 from __future__ import annotations
 
@@ -12,19 +8,77 @@ from typing import TypeVar
 
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.errors import ClusterUnsafe
+from quorumshift.domain.deployment.approval import may_be_final, must_go_on
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.marks import build_mark
+from quorumshift.domain.deployment.progress import Progress, Rollout, StageStatus
+from quorumshift.domain.deployment.serving import Serving, who_serves
+from quorumshift.domain.errors import ClusterUnsafe, TrafficAstray
 from quorumshift.domain.handover.locks import unneeded_locks
 from quorumshift.domain.recovery.rollback import left_behind, members_to_remove
-from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
-from quorumshift.domain.rollout.marks import build_mark
-from quorumshift.domain.rollout.rollout import Progress, Rollout, StageStatus
-from quorumshift.domain.rollout.way_back import may_be_final, must_go_on
-from quorumshift.ports import Builds
 from quorumshift.ports.deployments import Deployments
-from quorumshift.ports.tasks import AutoScaling
+from quorumshift.ports.system import Clock
+from quorumshift.ports.tasks import AutoScaling, Builds, TaskRevisions
+from quorumshift.ports.traffic import ProductionRoute
 from quorumshift.usecases.observer import Observer, Seen, require_healthy
-from quorumshift.usecases.overtaking import describe_owner, other_deployment
+from quorumshift.usecases.retries import describe_owner, other_deployment
 from quorumshift.usecases.vote_locks import VoteLocks
+
+PATIENCE_SECONDS = 40
+"""How long targets may take to become healthy after the traffic has moved."""
+PAUSE_SECONDS = 5
+
+
+@dataclass(frozen=True, slots=True)
+class Measure:
+    """Needs the production listener and the tasks; see ``ports``."""
+
+    route: ProductionRoute
+    tasks: TaskRevisions
+    clock: Clock
+
+    def now(self) -> Serving:
+        """Which revision serves now."""
+        return who_serves(self.route.leads_to(), self.tasks.revisions())
+
+    def said(self) -> str:
+        """:meth:`now` as a sentence. Never raises, because the execution has to go on."""
+        try:
+            return _sentence(self.now().sentence)
+        except Exception as error:  # noqa: BLE001 # see above
+            return f"Which revision serves could not be measured: {type(error).__name__}: {error}"
+
+    def require(self, revision: str, happened: str) -> str:
+        """Wait until ``revision`` (an ARN) serves all traffic, and return the sentence that says
+        so.
+
+        Raises ``TrafficAstray`` if it still does not after ``PATIENCE_SECONDS``.
+        """
+        wanted = revision.rpartition("/")[2]
+        began = self.clock.now()
+        while True:
+            serving = self.now()
+            if serving.revision == wanted:
+                return _sentence(serving.sentence)
+            if self.clock.now() - began >= PATIENCE_SECONDS:
+                break
+            self.clock.sleep(PAUSE_SECONDS)
+        raise TrafficAstray(
+            f"{happened}, so {wanted} should serve all traffic, but {serving.sentence}. Check "
+            "where the production listener forwards to, and the health of its targets; "
+            "`quorumshift doctor` says what is wrong with them"
+        )
+
+
+def _sentence(text: str) -> str:
+    return f"{text[:1].upper()}{text[1:]}" if text.startswith("nobody") else text
+
+
+# How every execution ends: locks are given back, scaling goes on, and people are told what is
+# left.
+#
+# Each end first looks how its deployment ended. It undoes only what that deployment did.
+
 
 T = TypeVar("T")
 

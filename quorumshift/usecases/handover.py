@@ -6,22 +6,22 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.health import Decision
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult, Progress
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.guard import termination_guard
 from quorumshift.domain.handover.planned import Planned, StepResult
 from quorumshift.domain.handover.steps import OF_ECS, Step, StepKind
-from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
-from quorumshift.domain.rollout.rollout import WAS_STOPPED, HookResult, Progress
-from quorumshift.domain.wording import comma_list
-from quorumshift.ports import Clock
+from quorumshift.domain.text import comma_list
 from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.ports.raft import RaftControl
+from quorumshift.ports.system import Clock
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.overtaking import look_overtaken
+from quorumshift.usecases.retries import look_overtaken
 from quorumshift.usecases.vote_locks import VoteLocks
 
 PATIENCE_SECONDS = 10.0

@@ -7,13 +7,12 @@ from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from quorumshift.domain.cluster.health import Decision, Verdict, assess, steady
-from quorumshift.domain.cluster.matching import combine
+from quorumshift.domain.cluster.matching import combine, wait_after_scale_in
 from quorumshift.domain.cluster.observation import ClusterObservation, RaftView
 from quorumshift.domain.cluster.policy import LimitedContract, Policy
-from quorumshift.domain.cluster.restless import wait_after_scale_in
 from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled, Transient
-from quorumshift.ports import Clock
 from quorumshift.ports.raft import RaftControl
+from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import TaskDiscovery
 
 _T = TypeVar("_T")

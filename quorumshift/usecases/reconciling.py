@@ -1,31 +1,37 @@
-"""Between deployments the votes follow the tasks.
+"""Between deployments: moves votes to the tasks, resumes stopped handovers, and replaces nodes.
 
 When a crash, a Spot interruption or a retirement ends a task, its vote stays: it counts for the
-quorum and never answers. The task that ECS starts instead has no vote. The handover's planner puts
-that in order, within the serving task set. It cannot help if a voter is silent though its task
-runs, or if what is seen contradicts itself. People are told if that lasts until the settle
+quorum and never answers. The task that ECS starts instead has no vote. The handover's planner
+puts that in order, within the serving task set. It cannot help if a voter is silent though its
+task runs, or if what is seen contradicts itself. People are told if that lasts until the settle
 deadline.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import sys
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from quorumshift.domain.cluster.fingerprint import (
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Replacement
+from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.replacement import ReplacementProgress, leaving_node, progress_of
+from quorumshift.domain.cluster.state import (
     SAME_CAUSE_SECONDS,
     SAME_PROBLEM_SECONDS,
+    find_lost_quorum,
     fingerprint,
 )
-from quorumshift.domain.cluster.lost_quorum import find_lost_quorum
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour
-from quorumshift.domain.cluster.policy import Dialect, Policy
 from quorumshift.domain.handover.between_deployments import votes_belong_to
 from quorumshift.domain.handover.planned import TurnDecision
 from quorumshift.domain.handover.steps import PlanDecision
-from quorumshift.domain.handover.turns import next_turn
-from quorumshift.ports import Handovers
+from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_turn
+from quorumshift.domain.recovery.rollback import EndedHandover, Recovery, recovery_of
+from quorumshift.domain.text import one_line
+from quorumshift.ports.deployments import DeploymentReader, Handovers
+from quorumshift.ports.tasks import AutoScaling, ServiceSize
 from quorumshift.usecases.handover import Handover
+from quorumshift.usecases.hooks import Question
 
 if TYPE_CHECKING:
     from quorumshift.usecases.bootstrap import Bootstrapper
@@ -86,3 +92,97 @@ class Reconciling:
 def voters_without_task(cluster: ClusterObservation) -> tuple[str, ...]:
     """Addresses of the voters whose task has ended."""
     return tuple(node.address for node in cluster.voters if node.task is None)
+
+
+# Resumes a handover that somebody stopped, or finds that CodeDeploy needs an answer instead.
+
+
+@dataclass(frozen=True, slots=True)
+class Resuming:
+    """The ports are described in ``ports``."""
+
+    deployments: DeploymentReader
+    handovers: Handovers
+
+    def after(self, ended: EndedHandover, question: Question) -> Recovery:
+        """Resume the handover if that makes sense, and return what was decided.
+
+        If CodeDeploy waits for an answer it must get one, so every error here ends in ``ANSWER``.
+        Raises only if nobody waits.
+        """
+        try:
+            return self._after(ended, question)
+        except Exception as error:
+            if not question.execution:
+                raise
+            print(one_line(f"not resumed: {type(error).__name__}: {error}"), file=sys.stderr)
+            return Recovery.ANSWER
+
+    def _after(self, ended: EndedHandover, question: Question) -> Recovery:
+        rollout = self.deployments.describe(question.deployment) if question.execution else None
+        found = recovery_of(ended, rollout, LONGEST_SECONDS)
+        if found is not Recovery.RESUME:
+            return found
+        if self.handovers.resume(question.deployment, ended.execution):
+            return found
+        return recovery_of(replace(ended, stopped=False), rollout, LONGEST_SECONDS)
+
+
+# Replaces a node without a deployment.
+#
+# One more task is wanted, and a record says who leaves. The rest follows from what is seen: the
+# votes follow the tasks, as always between deployments, and leave out the one in the record.
+# Whoever sees that it has left brings the number of tasks back: the command, or the keeper if the
+# command has ended before.
+
+
+@dataclass(frozen=True, slots=True)
+class Replacing:
+    """The ports are described in ``ports``."""
+
+    size: ServiceSize
+    scaling: AutoScaling
+
+    def begin(self, replacement: Replacement) -> None:
+        """Want one more task, and have the node leave. Repeating it does no harm.
+
+        The record comes first: with it the keeper puts everything back, whatever happens next.
+        """
+        self.size.remember(replacement)
+        self.scaling.suspend(scaling_name(replacement))
+        self.size.change(replacement.tasks, replacement.tasks + 1)
+
+    def follow(
+        self, ours: Replacement, seen: ClusterObservation, policy: Policy
+    ) -> ReplacementProgress | None:
+        """Like :meth:`finish_if_over`, for whoever has begun ``ours``.
+
+        A missing record does not mean that the node has left: ECS may not show it yet, or the
+        keeper has given up. Then only the task tells how it stands.
+        """
+        if seen.replacement and seen.replacement.task == ours.task:
+            return self.finish_if_over(seen, policy)
+        return progress_of(ours, replace(seen, replacement=ours), policy)
+
+    def finish_if_over(
+        self, seen: ClusterObservation, policy: Policy
+    ) -> ReplacementProgress | None:
+        """Bring the replacement to its end if the node has left, or if it took too long. Returns
+        how far it is; ``None``: no node is replaced."""
+        found = seen.replacement
+        if found is None:
+            return None
+        progress = progress_of(found, seen, policy)
+        if progress is not ReplacementProgress.MOVING:
+            # First the number: then ECS itself ends the task that is not locked, and starts none.
+            self.size.change(found.tasks + 1, found.tasks)
+            if progress is ReplacementProgress.LEFT and leaving_node(seen) is not None:
+                self.size.stop(found.task, "replaced by a person (quorumshift replace)")
+            self.scaling.resume(scaling_name(found))
+            self.size.forget(found)
+        return progress
+
+
+def scaling_name(replacement: Replacement) -> str:
+    """For whom automatic scaling is suspended."""
+    return f"replace-{replacement.task}"

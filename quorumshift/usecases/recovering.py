@@ -1,9 +1,10 @@
-"""Brings a cluster back that has lost its quorum, when a person has asked for it."""
+"""Saves snapshots, and recovers a cluster that has lost its quorum."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from quorumshift.domain.cluster.health import read
 from quorumshift.domain.cluster.observation import ClusterObservation, Membership
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import Transient
@@ -14,8 +15,8 @@ from quorumshift.domain.recovery.lone_restart import (
     plan_recovery,
     plan_restore,
 )
-from quorumshift.ports import Clock
-from quorumshift.ports.raft import MemberRestart, SnapshotStore
+from quorumshift.ports.raft import MemberRestart, SnapshotSource, SnapshotStore
+from quorumshift.ports.system import Clock
 from quorumshift.usecases.bootstrap import Bootstrapper
 from quorumshift.usecases.observer import PAUSE, Observer, patiently
 from quorumshift.usecases.reconciling import Reconciling
@@ -124,3 +125,33 @@ class Recovering:
 def _is_alone(seen: ClusterObservation, address: str) -> bool:
     confirmed = seen.membership is Membership.CONFIRMED
     return confirmed and [node.address for node in seen.voters] == [address]
+
+
+# Saves the data of the Raft cluster.
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshots:
+    """See ``ports``."""
+
+    observer: Observer
+    source: SnapshotSource
+    store: SnapshotStore
+    policy: Policy
+
+    def save(self, name: str, seconds: float, address: str = "") -> tuple[str, int]:
+        """Save what the leader has, which is the latest, within so many ``seconds``; or, if nobody
+        can lead any more, what the voter at ``address`` has.
+
+        Returns where it is, and its size in bytes. Raises ``SnapshotFailed`` and ``Transient``;
+        then nothing is saved.
+        """
+        seen = self.observer.look(None)
+        if address:
+            whose = next((node for node in seen.voters if node.address == address), None)
+            missing = f"{address} is no voter of the Raft cluster"
+        else:
+            whose, missing = read(seen, self.policy).leader, "nobody leads the Raft cluster"
+        if whose is None:
+            raise Transient(f"no snapshot was saved, because {missing}")
+        return self.store.save(name, self.source.snapshot(whose.address, seconds))

@@ -12,10 +12,10 @@ from typing import Any
 
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import digest_of, with_digest
+from quorumshift.domain.request.preview import changes
 from quorumshift.domain.request.request import CURRENT, PREVIOUS, Request
-from quorumshift.domain.request.revision_changes import changes
-from quorumshift.domain.wording import comma_list
-from quorumshift.ports import ImageResolver, TaskDefinitions
+from quorumshift.domain.text import comma_list
+from quorumshift.ports.tasks import ImageResolver, TaskDefinitions
 
 _MOST_NEWER = 10
 """How many of the newer revisions are compared with the live one."""

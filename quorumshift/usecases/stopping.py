@@ -12,17 +12,15 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.messages.ending import may_have_deployment
-from quorumshift.domain.messages.execution import Execution
+from quorumshift.domain.deployment.approval import is_final, may_be_final
+from quorumshift.domain.deployment.marks import StopRequest, unread_text
+from quorumshift.domain.deployment.progress import Progress
+from quorumshift.domain.messages.execution import Execution, may_have_deployment
 from quorumshift.domain.messages.findings import stopped_before, table
-from quorumshift.domain.rollout.marks import unread_text
-from quorumshift.domain.rollout.rollout import Progress
-from quorumshift.domain.rollout.stop_request import StopRequest
-from quorumshift.domain.rollout.way_back import is_final, may_be_final
-from quorumshift.ports import Clock, Executions
-from quorumshift.ports.deployments import Deployments, Evidence
+from quorumshift.ports.deployments import Deployments, Evidence, Executions
+from quorumshift.ports.system import Clock
 from quorumshift.states import CREATE_DEPLOYMENT
-from quorumshift.usecases.arriving import IN_FLIGHT_SECONDS
+from quorumshift.usecases.retries import IN_FLIGHT_SECONDS
 
 CREATION_SECONDS = 180.0
 """How long to wait for the deployment while the state ``CreateDeployment`` runs, with all its

@@ -11,16 +11,16 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.deployment.hook_call import HookCall, HookReply, HookStatus
+from quorumshift.domain.deployment.progress import Progress, Rollout
+from quorumshift.domain.deployment.strategy import GUARDED, RECONCILE
 from quorumshift.domain.handover.execution_input import HandoverInput
-from quorumshift.domain.recovery.keeper import GRACE_SECONDS
+from quorumshift.domain.recovery.periodic import GRACE_SECONDS
 from quorumshift.domain.recovery.rollback import members_to_remove
-from quorumshift.domain.rollout.hook_call import HookCall, HookReply, HookStatus
-from quorumshift.domain.rollout.rollout import Progress, Rollout
-from quorumshift.domain.rollout.service_stages import GUARDED, RECONCILE
-from quorumshift.ports import Clock, Handovers
-from quorumshift.ports.deployments import AlarmReader, DeploymentReader
-from quorumshift.usecases.arriving import describe_asked
+from quorumshift.ports.deployments import AlarmReader, DeploymentReader, Handovers
+from quorumshift.ports.system import Clock
 from quorumshift.usecases.observer import Observer
+from quorumshift.usecases.retries import describe_asked
 
 RETURNED = "returned"
 """The question of a handover that ECS waits for. Nobody answers it: the hook reads how the handover

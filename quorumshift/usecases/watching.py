@@ -9,6 +9,19 @@ from typing import Any, TypeVar
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.approval import must_go_on
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.budgets import MOST_EARLY, seconds_saved
+from quorumshift.domain.deployment.checks import BETWEEN_STEPS, is_due
+from quorumshift.domain.deployment.poll import RolloutDecision, RolloutObservation, interpret
+from quorumshift.domain.deployment.progress import (
+    EndedBy,
+    HookResult,
+    Progress,
+    Rollout,
+    StageStatus,
+    answers_that_count,
+)
 from quorumshift.domain.errors import CannotRollBack, ChangeRefused, RollbackFailed, Transient
 from quorumshift.domain.handover.locks import RENEWED_TIMES, protected_by_others
 from quorumshift.domain.recovery.rollback import (
@@ -17,21 +30,13 @@ from quorumshift.domain.recovery.rollback import (
     RollbackObservation,
     assess_rollback,
 )
-from quorumshift.domain.rollout.answers import answers_that_count
-from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
-from quorumshift.domain.rollout.checks.own_checks import BETWEEN_STEPS, is_due
-from quorumshift.domain.rollout.event_budget import MOST_EARLY, seconds_saved
-from quorumshift.domain.rollout.poll import RolloutDecision, RolloutObservation, interpret
-from quorumshift.domain.rollout.rollout import EndedBy, HookResult, Progress, Rollout, StageStatus
-from quorumshift.domain.rollout.way_back import must_go_on
-from quorumshift.domain.shown import one_line
-from quorumshift.ports import Clock, Handovers
-from quorumshift.ports.deployments import AlarmReader, Deployments, Evidence
+from quorumshift.domain.text import one_line
+from quorumshift.ports.deployments import AlarmReader, Deployments, Evidence, Handovers
+from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import GreenTasks
-from quorumshift.usecases.checks.analysing import Analysing
-from quorumshift.usecases.checks.own_checks import OwnChecks
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.overtaking import describe_owner
+from quorumshift.usecases.own_checks import Analysing, OwnChecks
+from quorumshift.usecases.retries import describe_owner
 from quorumshift.usecases.vote_locks import VoteLocks
 
 REASON_SECONDS = 5

@@ -10,13 +10,13 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
+from quorumshift.domain.deployment.hook_call import HookCall, HookReply, HookStatus
+from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult, Progress
+from quorumshift.domain.deployment.strategy import RECONCILE
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.rollout.hook_call import HookCall, HookReply, HookStatus
-from quorumshift.domain.rollout.rollout import WAS_STOPPED, HookResult, Progress
-from quorumshift.domain.rollout.service_stages import RECONCILE
-from quorumshift.domain.shown import one_line
-from quorumshift.usecases.arriving import describe_asked
-from quorumshift.usecases.checks.questions import Question, ask, log
+from quorumshift.domain.text import one_line
+from quorumshift.usecases.hooks import Question, ask, log
+from quorumshift.usecases.retries import describe_asked
 from quorumshift.wiring import Wiring
 from tasks.wiring import Handler, answers_ping, evidence, hook_answers, patience, wiring
 

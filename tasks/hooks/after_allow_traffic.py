@@ -6,9 +6,9 @@ ECS is answered when the handover has ended. It also asks this hook before tasks
 from __future__ import annotations
 
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.rollout.rollout import HookResult
-from quorumshift.usecases.checks.questions import Question
+from quorumshift.usecases.hooks import Question
 from quorumshift.wiring import Wiring
 from tasks.hooks import hook
 

@@ -21,14 +21,13 @@ from awsstage.core.block import take_block
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.snapshot_bucket import PART_BYTES, PIECE_BYTES, SnapshotBucket
 from quorumshift.adapters.clock import SystemClock
-from quorumshift.adapters.raft.etcd.client import EtcdClient
-from quorumshift.adapters.raft.etcd.snapshot import EtcdSnapshots
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import SnapshotFailed, Transient
 from quorumshift.ports.tasks import Roster
+from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.snapshots import Snapshots
+from quorumshift.usecases.recovering import Snapshots
 from tasks import save_snapshot
 from tests.adapters.aws.loopback import session
 from tests.adapters.raft.bench import until

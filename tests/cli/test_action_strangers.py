@@ -11,7 +11,7 @@ import pytest
 
 from quorumshift.cli.action import follow as action
 from quorumshift.cli.action.aws_cli import CallFailed, call
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode
 from tests.adapters.aws.loopback import DROPPED, PAGE, Reply, serving
 
 pytestmark = pytest.mark.slow

@@ -10,7 +10,7 @@ import pytest
 
 from quorumshift.cli.main import main
 from quorumshift.domain.data import to_json
-from quorumshift.report.preview import as_text
+from quorumshift.report.pages import preview_page
 from quorumshift_rehearsal.samples import ETCD
 from tests.rehearsal.quick import quick
 from tests.report.test_plan import fleet
@@ -36,8 +36,8 @@ def test_plan_says_it_unless_there_is_no_way_back(
 
 def test_deploy_says_it_and_counts_it_until_blue_ends() -> None:
     baked = replace(PREVIEW, termination_minutes=5, bake_minutes=7)
-    assert RISK in as_text(baked)
-    assert "ends 12 min after" in as_text(baked)
-    final = as_text(replace(baked, irreversible=True))
+    assert RISK in preview_page(baked)
+    assert "ends 12 min after" in preview_page(baked)
+    final = preview_page(replace(baked, irreversible=True))
     assert "bake_minutes" not in final
     assert "ends 5 min after" in final

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from quorumshift.cli.main import REHEARSE, VERBS, main, parser
-from quorumshift.domain.rollout.strategy import parse_strategy
+from quorumshift.domain.deployment.strategy import parse_strategy
 
 WITHOUT_A_RESULT = {"init", "synth", "package", "complete", "schema"}
 """They write files or a script, so they have no form of the result."""

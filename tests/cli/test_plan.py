@@ -16,11 +16,11 @@ from typing import Any
 
 import pytest
 
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
 from quorumshift.cli.main import main, parser
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.policy import Dialect
+from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.data import from_json, to_json
+from quorumshift.servers.etcd.control import EtcdRaft
 from tests.domain import cases
 from tests.domain.strategies import fleet
 from tests.report.matching import fitting

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 from quorumshift.cli import preview
-from quorumshift.cli.requests import why_not_copied
+from quorumshift.cli.preview import why_not_copied
 from quorumshift.config import Deployment
 from quorumshift.domain.releases import VERSION, StackRelease, unnumbered
 from quorumshift.domain.request.request import KEYS, Request

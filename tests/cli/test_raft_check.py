@@ -15,8 +15,8 @@ from typing import Any
 
 import pytest
 
-from quorumshift.adapters.raft.http.control import HttpRaft
 from quorumshift.cli.main import main
+from quorumshift.servers.http.control import HttpRaft
 from tests.adapters.raft.bench import persist, until
 from tests.adapters.raft.http.admin_api import COMPLETE
 from tests.adapters.raft.http.cluster import PATIENCE, PORT, Answer, HttpBench, serve
@@ -220,9 +220,7 @@ def test_the_spare_is_removed_after_an_interrupt(
         promote(self, *given)
 
     monkeypatch.setattr(HttpRaft, "promote", interrupted)
-    monkeypatch.setattr(
-        "quorumshift.usecases.probes.raft_check.RaftCheck._ask_for_nobody", lambda *_: 0
-    )
+    monkeypatch.setattr("quorumshift.probe.raft_check.RaftCheck._ask_for_nobody", lambda *_: 0)
     code, found = checked(capsys, cluster, "--change", "--spare", cluster.spare(0))
     assert (code, found["removal"][0]) == (130, "ok")
     assert cluster._memory.cluster.at(cluster.spare(0)) is None
@@ -311,8 +309,8 @@ def test_a_secret_that_cannot_be_used_is_not_quoted(
 def test_grpc_names_the_libraries_that_it_lacks(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.delattr("quorumshift.adapters.raft.etcd.grpc", raising=False)
-    monkeypatch.setitem(sys.modules, "quorumshift.adapters.raft.etcd.grpc", None)
+    monkeypatch.delattr("quorumshift.servers.etcd.grpc", raising=False)
+    monkeypatch.setitem(sys.modules, "quorumshift.servers.etcd.grpc", None)
     assert main(["raft", "check", "127.0.0.1", "--dialect", "etcd", "--grpc"]) == 2
     assert "pip install -U h2 protobuf" in capsys.readouterr().err
 

@@ -51,7 +51,7 @@ def restart(world, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> MemoryRes
     monkeypatch.setenv("QUORUMSHIFT_CONFIG", str(file))
     world.configure(recovery_port=2381)
     restart = MemoryRestart(SimpleNamespace(cluster=world.cluster, clock=Clock(world.functions)))
-    monkeypatch.setattr("quorumshift.adapters.raft.recovery_port.RecoveryPort", lambda _: restart)
+    monkeypatch.setattr("quorumshift.adapters.nodes.launcher.RecoveryPort", lambda _: restart)
     monkeypatch.setattr("quorumshift.adapters.aws.account.Account.client", lambda *_: Lambda())
     world.lose(B2, B3)
     world.sleep(20)
@@ -122,7 +122,7 @@ def kept(restart: MemoryRestart, monkeypatch: pytest.MonkeyPatch) -> MemorySnaps
         "quorumshift.adapters.aws.snapshot_bucket.SnapshotBucket", lambda *_: snapshots
     )
     source = SimpleNamespace(snapshot=lambda address, seconds: [b"of ", address.encode()])
-    monkeypatch.setattr("quorumshift.adapters.raft.etcd.snapshot.EtcdSnapshots", lambda _: source)
+    monkeypatch.setattr("quorumshift.servers.etcd.client.EtcdSnapshots", lambda _: source)
     monkeypatch.setenv("QUORUMSHIFT_SNAPSHOTS", "kept")
     tasks.wiring.wiring.cache_clear()
     return snapshots

@@ -12,9 +12,9 @@ import pytest
 from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
 from quorumshift.cli.verbs import replace as verb
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.cluster.replacement import LONGEST_SECONDS, ReplacementProgress
+from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.releases import unnumbered
 from quorumshift.usecases.observer import Observer
 from tests.cli.test_recover import on_a_terminal

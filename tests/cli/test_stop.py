@@ -12,11 +12,12 @@ from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.poll import RolloutObservation, assess_rollout
+from quorumshift.domain.deployment.progress import EndedBy, Progress, Rollout
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.messages.execution import Place
-from quorumshift.domain.rollout.poll import RolloutObservation, assess_rollout
-from quorumshift.domain.rollout.rollout import EndedBy, Progress, Rollout
-from quorumshift.report import chronicle, history
+from quorumshift.report import pages as history
+from quorumshift.report import timeline as chronicle
 from quorumshift_rehearsal.samples import ETCD
 from tests.usecases.test_stopping import ADA, FAILED, Account, stop
 
@@ -101,6 +102,6 @@ def test_the_operator_and_the_reason_are_in_the_cause_of_the_rollback():
 )
 def test_history_and_the_page_show_who_stopped_it_and_why(cause, data):
     found = chronicle.record(replace(FAILED, cause=cause), Place("Failed", data), 0)
-    assert history.as_text([found]).endswith("\n  stopped by ada: the menu: empty")
+    assert history.history_page([found]).endswith("\n  stopped by ada: the menu: empty")
     facts = chronicle.facts(found)
     assert (facts["stopped by"], facts["because"]) == ("ada", "the menu: empty")

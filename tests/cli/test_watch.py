@@ -10,7 +10,7 @@ import pytest
 
 from quorumshift.cli.verbs import watch
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.messages.chronicle import Chronicle
+from quorumshift.domain.messages.timeline import Chronicle
 from tests.report.recorded import replayed
 from tests.report.web.histories import deployment
 

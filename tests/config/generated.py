@@ -10,8 +10,8 @@ from typing import Any
 from hypothesis import strategies as st
 
 from quorumshift.config import Configuration, load
+from quorumshift.config.keys import KeyRule
 from quorumshift.config.schema import sections
-from quorumshift.domain.description.keys import KeyRule
 from quorumshift.domain.errors import InvalidConfiguration
 from tests.config.files import ROOT
 

@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from quorumshift.adapters.raft.control import raft_control
-from quorumshift.adapters.raft.http.mapped import MappedRaft
 from quorumshift.config import checked, load
-from quorumshift.domain.description.admin_api import KEYS
+from quorumshift.config.settings import RESOURCES, Settings
+from quorumshift.config.tables.admin_api import KEYS
 from quorumshift.domain.errors import ChangeRefused
-from quorumshift.settings import RESOURCES, Settings
+from quorumshift.servers.control import raft_control
+from quorumshift.servers.http.mapped import MappedRaft
 from tests.adapters.raft.http.admin_api import COMPLETE, EXAMPLES
 from tests.config.files import SMALLEST, refusal
 from tests.sample import SETTINGS

@@ -7,8 +7,8 @@ import re
 import typing
 
 from quorumshift.config import Configuration, Service
+from quorumshift.config.keys import KeyRule
 from quorumshift.config.schema import Origin, read_tables, sections
-from quorumshift.domain.description.keys import KeyRule
 
 FIELDS = {
     f"{table}.{field.name}": field

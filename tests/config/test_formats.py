@@ -9,9 +9,9 @@ import tomllib
 import pytest
 
 from quorumshift import starter
+from quorumshift.adopt.drafting import RunningService, draft, draft_of
 from quorumshift.config import load
 from quorumshift.config.reading import load_raft
-from quorumshift.domain.adoption.drafting import RunningService, draft, draft_of
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.domain.releases import FORMAT
 from tests.config.files import ROOT, SMALLEST, refusal

@@ -25,13 +25,13 @@ from unittest import mock
 
 import botocore.exceptions
 
-from quorumshift.adapters.raft.calls import NoReply, NotSent
-from quorumshift.adapters.raft.json_http import JsonResponse
+from quorumshift.adapters.nodes.calls import NoReply, NotSent
+from quorumshift.adapters.nodes.http import JsonResponse
+from quorumshift.config.keys import CODEDEPLOY
 from quorumshift.domain.cluster.observation import Standing
 from quorumshift.domain.data import from_json
-from quorumshift.domain.description.choices import CODEDEPLOY
-from quorumshift.domain.recovery.keeper import EVERY_SECONDS
 from quorumshift.domain.recovery.lone_restart import Recovered
+from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from tests.adapters.aws.api import refusal
 from tests.adapters.raft.memory_cluster import MemoryNode
 from tests.crash.faults import CALLS, Fault, Schedule, read, tell
@@ -234,7 +234,7 @@ class BootstrapWorld(World):
 
     def run(self) -> tuple[str, ...]:
         """Everything; returns what was wrong, a sentence each."""
-        adapter = "quorumshift.adapters.raft.bootstrap_port"
+        adapter = "quorumshift.adapters.nodes.launcher"
         with (
             self._wired(),
             mock.patch(f"{adapter}.post", self._post),

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from quorumshift.domain.rollout.hook_call import FOR
-from quorumshift.domain.rollout.service_stages import stages_of_hooks
+from quorumshift.domain.deployment.hook_call import FOR
+from quorumshift.domain.deployment.strategy import stages_of_hooks
 from quorumshift.names import HOOKS, kebab
 from tests.adapters.aws.api import refusal
 from tests.crash.aws import ALARM, when

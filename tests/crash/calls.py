@@ -131,7 +131,7 @@ class Calls:
         if kind == "strange":
             if operation in _MAY_BE_EMPTY:
                 raise Transient(f"something that is not AWS answered {operation}")
-            return {}  # what botocore makes of a page of HTML (``adapters/aws/responses.py``)
+            return {}  # what botocore makes of a page of HTML (``adapters/aws/client.py``)
         if kind == "ignored":
             return None
         if kind == "twice" and operation != _UPDATE:

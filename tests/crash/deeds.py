@@ -6,11 +6,11 @@ import types
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from quorumshift.adapters.aws.codedeploy.hook_answers import CodeDeployAnswers
-from quorumshift.adapters.aws.logs.evidence import EvidenceLog
+from quorumshift.adapters.aws.logs import EvidenceLog
 from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.usecases.checks.approving import Approving
+from quorumshift.engines.codedeploy.deployments import CodeDeployAnswers
+from quorumshift.usecases.approvals import Approving
 from tests.crash.aws import ALARM
 from tests.crash.faults import APPROVE, EVENTS, Fault
 from tests.crash.functions import Clock

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from quorumshift.domain.description.choices import CODEDEPLOY, ECS
+from quorumshift.config.keys import CODEDEPLOY, ECS
 from quorumshift.function_specs import FUNCTIONS
 from tests.crash import campaign
 from tests.crash.__main__ import main

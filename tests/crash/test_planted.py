@@ -14,15 +14,15 @@ from typing import Any
 import pytest
 
 import quorumshift.adapters.aws.client
-import quorumshift.adapters.aws.codedeploy.alarms
-import quorumshift.adapters.aws.logs.evidence
+import quorumshift.adapters.aws.logs
 import quorumshift.domain.cluster.matching
 import quorumshift.domain.handover.locks
 import quorumshift.domain.handover.search.search
 import quorumshift.domain.handover.turns
 import quorumshift.domain.recovery.rollback
-import quorumshift.usecases.checks.questions
+import quorumshift.engines.codedeploy.groups
 import quorumshift.usecases.handover
+import quorumshift.usecases.hooks
 import quorumshift.usecases.watching
 import tasks.hooks
 import tasks.notify_rolling_back
@@ -30,17 +30,16 @@ import tasks.validate_request
 import tasks.watchdog
 import tests.crash.calls
 import tests.crash.world
-from quorumshift.adapters.aws.codedeploy.alarms import AlarmConfiguration
-from quorumshift.adapters.aws.codedeploy.starter import CodeDeployStarter
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.deployment.progress import HookResult, Progress
 from quorumshift.domain.errors import DeploymentActive, Transient
 from quorumshift.domain.handover.steps import LockCover
 from quorumshift.domain.recovery.rollback import RollbackAssessment, RollbackDecision
-from quorumshift.domain.rollout.rollout import HookResult, Progress
-from quorumshift.usecases.ending import Ending
-from quorumshift.usecases.keeping import Keeping
-from quorumshift.usecases.serving import Measure
+from quorumshift.engines.codedeploy.groups import AlarmConfiguration
+from quorumshift.engines.codedeploy.starter import CodeDeployStarter
+from quorumshift.usecases.ending import Ending, Measure
+from quorumshift.usecases.periodic import Keeping
 from quorumshift.usecases.vote_locks import VoteLocks
 from tests.crash import machines
 from tests.crash.campaign import known_run, plain, run
@@ -105,8 +104,8 @@ def _unseen_and_next() -> Iterable[Schedule]:
 
 def nothing_asks_how_it_ended(patch: Patch) -> None:
     """2.1: what has succeeded is undone, whoever is next."""
-    patch.setattr("quorumshift.usecases.overtaking.other_deployment", lambda *_: "")
-    patch.setattr("quorumshift.usecases.overtaking.overtaken", lambda *_: "")
+    patch.setattr("quorumshift.usecases.retries.other_deployment", lambda *_: "")
+    patch.setattr("quorumshift.usecases.retries.overtaken", lambda *_: "")
     rule = quorumshift.domain.recovery.rollback.assess_rollback
 
     def judge(seen: Any) -> RollbackAssessment:
@@ -237,7 +236,7 @@ def locks_of_others_are_given_back(patch: Patch) -> None:
 
 def hooks_take_an_error_of_aws_for_a_no(patch: Patch) -> None:
     """10: one transient error rolls the deployment back."""
-    asked = quorumshift.usecases.checks.questions.ask
+    asked = quorumshift.usecases.hooks.ask
 
     def hasty(name: str, *given: Any) -> Any:
         question, answers, evidence, check, patience = given
@@ -269,9 +268,9 @@ def the_pace_forgets_the_history(patch: Patch) -> None:
 
 def alarms_that_are_off_ring(patch: Patch) -> None:
     """14: two readers of one setting."""
-    rule = quorumshift.adapters.aws.codedeploy.alarms.alarm_configuration
+    rule = quorumshift.engines.codedeploy.groups.alarm_configuration
     patch.setattr(
-        "quorumshift.adapters.aws.codedeploy.alarms.alarm_configuration",
+        "quorumshift.engines.codedeploy.groups.alarm_configuration",
         lambda group: AlarmConfiguration(rule(group).names, off=False),
     )
 
@@ -290,7 +289,7 @@ def an_empty_page_is_the_last(patch: Patch) -> None:
         )
         return [event["message"] for event in page["events"]]
 
-    patch.setattr(quorumshift.adapters.aws.logs.evidence.EvidenceLog, "_lines", lines)
+    patch.setattr(quorumshift.adapters.aws.logs.EvidenceLog, "_lines", lines)
 
 
 def an_empty_answer_is_an_answer(patch: Patch) -> None:

@@ -8,8 +8,8 @@ import math
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.domain.rollout.marks import build_mark, mark_for
-from quorumshift.domain.shown import one_line
+from quorumshift.domain.deployment.marks import build_mark, mark_for
+from quorumshift.domain.text import one_line
 from tests.crash.alike import passes
 from tests.crash.engine import HOOK_FAILED, HOOK_SECONDS, Deployment
 from tests.crash.faults import APPROVE, BUILD, USERS, Fault

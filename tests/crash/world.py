@@ -13,10 +13,10 @@ from typing import Any
 from unittest import mock
 
 import tasks.wiring
+from quorumshift.config.keys import CODEDEPLOY
 from quorumshift.domain.cluster.observation import RaftView, Report
-from quorumshift.domain.description.choices import CODEDEPLOY
-from quorumshift.domain.recovery.keeper import EVERY_SECONDS
-from quorumshift.domain.rollout.approval import PAUSES
+from quorumshift.domain.deployment.approval import PAUSES
+from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from tests.crash.alike import outcome
 from tests.crash.aws import Aws
 from tests.crash.by_ecs import OwnDeployments
@@ -293,7 +293,7 @@ class World:
         raft = FaultyRaft(self.calls, self.raft.dialect, self.watcher.healthy_voters)
         places = {
             "tasks.wiring.client": client,
-            "quorumshift.adapters.raft.control.raft_control": lambda *_: raft,
+            "quorumshift.servers.control.raft_control": lambda *_: raft,
             "quorumshift.adapters.clock.SystemClock": lambda: Clock(self.functions),
             "quorumshift.adapters.http_probe.HttpProbe": lambda **_: FaultyProbe(self.calls),
             **self._shortcuts,

@@ -48,8 +48,6 @@ SAYS_SOMETHING: dict[str, Any] = {
     "LimitedContract.lacks": ("the removal of members", "the transfer of leadership"),
     "LimitedContract.name": "a contract",
     "LimitedContract.page": "docs/handover.md",
-    "Listener.protocol": "HTTPS",
-    "TargetGroup.protocol": "HTTP1",
     "Plan.cover": "quorum",
     "Policy.reconcile": True,
     "Policy.voters": "all",
@@ -85,8 +83,6 @@ def test_what_was_not_told_is_nothing() -> None:
     defaults of ``quorumshift.toml`` are choices too, and stand in its documentation."""
     told = {}
     for value in VALUES:
-        if value.__module__.startswith("quorumshift.domain.description"):
-            continue
         for name, default in _defaults(value):
             if dataclasses.is_dataclass(default):
                 assert _parts_that_say_something(default) <= SAYS_SOMETHING.keys(), name

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from quorumshift.domain.shown import as_json, job_data, job_line, markdown, one_line, page
+from quorumshift.domain.text import as_json, job_data, job_line, markdown, one_line, page
 
 SOME = "a\x1b[31mb\x9b2J\x7f\u202ec\ud800\u2066"
 SHOWN = r"a\x1b[31mb\x9b2J\x7f\u202ec\ud800\u2066"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.wording import comma_list
+from quorumshift.domain.text import comma_list
 
 
 def test_a_list_without_names_says_none() -> None:

@@ -20,7 +20,7 @@ from aws_cdk import App, Stack, Validations  # noqa: E402 # importing the CDK st
 from aws_cdk import aws_s3 as s3  # noqa: E402 # as above
 from cdk_nag import AwsSolutionsChecks  # noqa: E402 # as above
 
-from infra.assembly import synthesize  # noqa: E402 # as above
+from infra.stacks import synthesize  # noqa: E402 # as above
 from quorumshift.config import load  # noqa: E402 # as above
 
 FAULTY = "faulty"

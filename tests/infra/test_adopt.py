@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from quorumshift.config import Configuration, load
-from quorumshift.settings import PREFIX, Settings
+from quorumshift.config.settings import PREFIX, Settings
 from tests.config.test_adopt import ALL
 from tests.infra.template import Template, as_list, metrics_of, stacks
 from tests.synthesized import ADOPT

@@ -7,8 +7,7 @@ from typing import Any
 
 import pytest
 
-from infra.app import main
-from infra.conflicts import refuse_conflicts
+from infra.app import main, refuse_conflicts
 from quorumshift.config import load
 from quorumshift.domain.errors import InvalidConfiguration
 from tests.config.files import IN_THE_CLEAR

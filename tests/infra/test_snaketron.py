@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from infra.packaging.packages import DATABASE_CA, needs, needs_layer
+from quorumshift.config.settings import Settings
 from quorumshift.function_specs import PACKAGES, SPECS
 from quorumshift.names import SLACK, Names, kebab
-from quorumshift.settings import Settings
 from tests.infra.template import Template, as_list
 from tests.synthesized import ROOT
 

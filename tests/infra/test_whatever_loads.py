@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from infra.bundled_node import use_bundled_node
 from quorumshift.config import checked, load
-from quorumshift.settings import RESOURCES, Settings
+from quorumshift.config.settings import RESOURCES, Settings
 from tests.config.generated import CHANGES, FILES, VALUES, accepted
 from tests.infra.template import Template, merged
 from tests.synthesized import AT_THE_LIMITS, SMALLEST, synthesized
@@ -42,9 +42,8 @@ def test_every_file_that_loads_synthesizes(tmp_path):
     use_bundled_node()
     from aws_cdk import App
 
-    from infra.assembly import WORKFLOWS, LambdaPackages
     from infra.packaging.artifacts import Artifacts
-    from infra.stacks import add_stacks
+    from infra.stacks import WORKFLOWS, LambdaPackages, add_stacks
 
     (tmp_path / "layer" / "python").mkdir(parents=True)
     built = LambdaPackages(tmp_path, tmp_path / "layer")

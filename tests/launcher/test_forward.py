@@ -12,9 +12,8 @@ import json
 import pytest
 
 from quorumshift.launcher import wire
-from quorumshift.launcher.etcd.client import Gateway
-from quorumshift.launcher.etcd.forward import Forwarder
-from quorumshift.launcher.etcd.view import Leader, View
+from quorumshift.launcher.etcd.client import Gateway, Leader, View
+from quorumshift.launcher.etcd.proxy import Forwarder
 from tests.launcher.tasks import b64, call, get, launched, put
 
 

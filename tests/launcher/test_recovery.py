@@ -6,12 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.adapters.raft.etcd.client import EtcdClient
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
-from quorumshift.adapters.raft.etcd.snapshot import EtcdSnapshots
-from quorumshift.adapters.raft.recovery_port import RecoveryPort
+from quorumshift.adapters.nodes.launcher import RecoveryPort
 from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
+from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift_rehearsal.service.node import CLIENT_PORT, RECOVERY_PORT
 from tests.launcher.tasks import get, launched, put
 from tests.rehearsal.fleet import Fleet, leader, members, status, until

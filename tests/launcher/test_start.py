@@ -8,8 +8,7 @@ import signal
 import pytest
 
 from quorumshift.launcher.etcd.client import Member
-from quorumshift.launcher.etcd.member import admission
-from quorumshift.launcher.etcd.server import Start
+from quorumshift.launcher.etcd.member import Start, admission
 from tests.launcher.tasks import PYTHON, call, get, launched, put, run
 from tests.rehearsal.fleet import change, control, leader, members, status, until
 

@@ -15,10 +15,10 @@ from unittest import mock
 
 from botocore.exceptions import ClientError
 
-from quorumshift.domain.description.checks import OwnCheck
+from quorumshift.config.tables.checks import OwnCheck
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.messages.execution import Execution, Place
-from quorumshift.report.chronicle import record
+from quorumshift.report.timeline import record
 from tests.crash.faults import read
 from tests.crash.world import World
 from tests.pages.blocks import ROOT

@@ -17,14 +17,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from infra.permissions import callers
-from infra.permissions.actions import WITHOUT_RESOURCE
-from quorumshift.cli.exit_codes import code_of
+from infra.permissions.grants import WITHOUT_RESOURCE
+from quorumshift.cli.errors import code_of
 from quorumshift.cli.main import parser
 from quorumshift.config import Configuration
+from quorumshift.config.keys import PORT, KeyRule
 from quorumshift.config.schema import MOST_CHARACTERS, MOST_ITEMS, sections
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.description.keys import PORT, KeyRule
-from quorumshift.domain.messages.ending import Ending
+from quorumshift.domain.messages.execution import Ending
 from quorumshift.domain.releases import FORMAT
 from quorumshift.files import MOST_BYTES, MOST_LEVELS
 from quorumshift.function_specs import SPECS, SPECS_BY_ECS, action_of

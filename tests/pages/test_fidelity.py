@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from awsstage.ecs.deployments.uncertain import Uncertain
-from quorumshift.domain.account.questions import QUESTIONS
+from quorumshift.probe.questions import QUESTIONS
 from tests.pages.blocks import ROOT
 
 PAGE = (ROOT / "docs" / "guarantees.md").read_text(encoding="utf-8")

@@ -7,8 +7,8 @@ import re
 import tomllib
 
 from quorumshift.config import load
-from quorumshift.domain.rollout.checks.own_checks import Answer, event, read_answer
-from quorumshift.domain.rollout.rollout import Progress, Rollout, Traffic
+from quorumshift.domain.deployment.checks import Answer, event, read_answer
+from quorumshift.domain.deployment.progress import Progress, Rollout, Traffic
 from tests.pages.blocks import ROOT, blocks
 from tests.synthesized import ETCD
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from infra.permissions import callers
-from quorumshift.domain.messages.ending import Ending
+from quorumshift.domain.messages.execution import Ending
 from quorumshift.function_specs import SPECS_BY_ECS
 from tests.pages.blocks import ROOT
 from tests.pages.reference import GENERATED, command_parsers

@@ -12,12 +12,11 @@ import pytest
 
 from quorumshift.domain import errors
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.chronicle import Chronicle, Event, EventType
-from quorumshift.domain.rollout import poll
-from quorumshift.report.chronicle import as_text, record
-from quorumshift.report.summary import as_markdown
-from quorumshift.report.web.page import as_html
-from quorumshift.report.web.story import Story
+from quorumshift.domain.deployment import poll
+from quorumshift.domain.messages.timeline import Chronicle, Event, EventType
+from quorumshift.report.github import as_markdown
+from quorumshift.report.timeline import as_text, record
+from quorumshift.report.web.page import Story, as_html
 from tests.pages.blocks import ROOT
 from tests.pages.failures import FAILURES, GOLDEN, after, messages, told
 

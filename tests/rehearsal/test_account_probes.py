@@ -18,14 +18,12 @@ from awsstage.ecs.deployments.uncertain import Uncertain
 from awsstage.ecs.engine import EcsEngine
 from awsstage.server import EmbeddedAws
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.aws.sandbox.balancing import PORT
-from quorumshift.adapters.aws.sandbox.removals import Removals
-from quorumshift.adapters.aws.sandbox.service import EcsSandbox
-from quorumshift.adapters.aws.sandbox.surroundings import Builder
 from quorumshift.cli.main import main
 from quorumshift.cli.verbs.probe import PREFIX
-from quorumshift.domain.account.questions import QUESTIONS
-from quorumshift.usecases.probes.account_probes import AccountProbes
+from quorumshift.probe.account import AccountProbes
+from quorumshift.probe.questions import QUESTIONS
+from quorumshift.probe.sandbox.service import EcsSandbox
+from quorumshift.probe.sandbox.surroundings import PORT, Builder, Removals
 from quorumshift_rehearsal.samples import ETCD
 from tests.pages.programs import refusal
 from tests.report.matching import fitting
@@ -36,10 +34,10 @@ SPEED = 600
 """Of the embedded AWS."""
 LIMITS = (
     "awsstage.ecs.deployments.models.ALARM_BAKE",
-    "quorumshift.adapters.aws.sandbox.codedeploy.WAIT_MINUTES",
-    "quorumshift.adapters.aws.sandbox.service.HOOK_MINUTES",
-    "quorumshift.adapters.aws.sandbox.service.PROTECTED_MINUTES",
-    "quorumshift.usecases.probes.account_probes.BAKE_MINUTES",
+    "quorumshift.probe.sandbox.codedeploy.WAIT_MINUTES",
+    "quorumshift.probe.sandbox.service.HOOK_MINUTES",
+    "quorumshift.probe.sandbox.service.PROTECTED_MINUTES",
+    "quorumshift.probe.account.BAKE_MINUTES",
 )
 """Minutes after which AWS goes on by itself. They must outlast a probe, and at this speed half an
 hour is three seconds. So each is a day here."""

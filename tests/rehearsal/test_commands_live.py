@@ -22,7 +22,7 @@ from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecu
 from quorumshift.cli.main import main
 from quorumshift.cli.verbs import watch
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.messages.chronicle import Event
+from quorumshift.domain.messages.timeline import Event
 from quorumshift_rehearsal.samples import ETCD
 from tests.report.matching import fitting
 

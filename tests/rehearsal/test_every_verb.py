@@ -27,9 +27,9 @@ from awsstage.testing.service import until
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
 from quorumshift.cli.action.aws_cli import History
+from quorumshift.cli.live_page import WebView
 from quorumshift.cli.main import main, parser
 from quorumshift.cli.service import Service
-from quorumshift.cli.web_view import WebView
 from quorumshift.domain.handover.calls import NEW_IMAGE
 from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.used_actions import FILE

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.adapters.raft.json_http import post
+from quorumshift.adapters.nodes.http import post
 from quorumshift.launcher.etcd.client import Gateway
 from quorumshift_rehearsal.service.members_api import MembersApi
 from tests.adapters.raft.bench import ids, leader, persist

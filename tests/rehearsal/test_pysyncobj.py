@@ -12,13 +12,13 @@ from pathlib import Path
 import pytest
 
 from quorumshift.adapters.clock import SystemClock
-from quorumshift.adapters.raft.dialects import dialect
-from quorumshift.adapters.raft.http.control import HttpRaft
 from quorumshift.config import load
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.planned import TurnDecision
 from quorumshift.domain.handover.turns import next_turn
+from quorumshift.servers.dialects import dialect
+from quorumshift.servers.http.control import HttpRaft
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks

@@ -8,7 +8,7 @@ from unittest import mock
 
 import pytest
 
-from quorumshift.adapters.raft.snaketron import game_relay_pb2 as pb
+from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift_rehearsal.snaketron import peers
 from quorumshift_rehearsal.snaketron.table import Row
 

@@ -111,7 +111,7 @@ def test_the_key_follows_the_certificates(tmp_path: Path) -> None:
     [
         "cdk.json",
         "infra/stacks.py",
-        "quorumshift/settings.py",
+        "quorumshift/config/settings.py",
         "quorumshift/config/reading.py",
         "quorumshift/domain/cluster/observation.py",
         "quorumshift/usecases/__init__.py",

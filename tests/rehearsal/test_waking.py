@@ -10,10 +10,10 @@ import pytest
 
 from awsstage.core.world import World
 from awsstage.testing.machines import Machines, ended, kinds, start
-from quorumshift.adapters.aws.stepfunctions import waits
+from quorumshift.adapters.aws.stepfunctions import handovers as waits
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.adapters.clock import SystemClock
-from quorumshift.domain.messages.chronicle import Chronicle
+from quorumshift.domain.messages.timeline import Chronicle
 from quorumshift.usecases.watching import Pace
 from tests.rehearsal.fleet import until
 from tests.workflows.event_costs import BOTH_ENDS, cost

@@ -26,12 +26,12 @@ from unittest import mock
 import yaml
 
 import quorumshift.config
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.documents import DOCUMENTS, schema
+from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.main import parser
 from quorumshift.config.schema import sections
 from quorumshift.domain import errors
 from quorumshift.domain.request.request import KEYS
-from quorumshift.report.documents import DOCUMENTS, schema
 from quorumshift_rehearsal.faults.table import FAULTS
 from tests.crash import functions, machines
 from tests.crash.faults import read

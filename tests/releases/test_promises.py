@@ -12,15 +12,15 @@ from types import SimpleNamespace
 import pytest
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.observe_function import ObserveFunction
-from quorumshift.cli.requests import fitted
+from quorumshift.adapters.aws.functions import ObserveFunction
+from quorumshift.cli.preview import fitted
 from quorumshift.config import Deployment, load
-from quorumshift.domain.cluster.capabilities import limited_nodes
+from quorumshift.domain.cluster.policy import limited_nodes
+from quorumshift.domain.deployment.marks import Mark, read_mark
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.handover.lock_record import LockRecord, read_lock_record
 from quorumshift.domain.releases import VERSION
 from quorumshift.domain.request.request import KEYS
-from quorumshift.domain.rollout.marks import Mark, read_mark
 from quorumshift.names import Names
 from quorumshift_rehearsal.faults.table import parse_fault
 from tests.crash import functions, machines

@@ -11,11 +11,10 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.adapters.aws.stepfunctions.history import read_event, read_execution
-from quorumshift.domain.messages.chronicle import Chronicle
-from quorumshift.domain.messages.ending import Ending, ending
-from quorumshift.domain.messages.execution import Execution
-from quorumshift.report.chronicle import as_text, line, record, worth_a_line
-from quorumshift.report.summary import as_markdown
+from quorumshift.domain.messages.execution import Ending, Execution, ending
+from quorumshift.domain.messages.timeline import Chronicle
+from quorumshift.report.github import as_markdown
+from quorumshift.report.timeline import as_text, line, record, worth_a_line
 
 RECORDED = Path(__file__).parents[1] / "testdata" / "executions"
 NAMES = tuple(sorted(path.stem for path in RECORDED.glob("*.json")))

@@ -11,13 +11,12 @@ from hypothesis import strategies as st
 from rich.console import Console
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.chronicle import Chronicle, Event, EventType
 from quorumshift.domain.messages.execution import Execution
-from quorumshift.report.chronicle import as_text, line, record, worth_a_line
+from quorumshift.domain.messages.timeline import Chronicle, Event, EventType
+from quorumshift.report.github import as_markdown
 from quorumshift.report.picture import Picture, scene
-from quorumshift.report.summary import as_markdown
-from quorumshift.report.web.page import as_html
-from quorumshift.report.web.story import Story
+from quorumshift.report.timeline import as_text, line, record, worth_a_line
+from quorumshift.report.web.page import Story, as_html
 from tests.report.recorded import NAMES, replayed
 from tests.report.web.histories import RESULTS
 

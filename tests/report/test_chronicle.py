@@ -6,9 +6,8 @@ import json
 
 import pytest
 
-from quorumshift.domain.messages.ending import Ending
-from quorumshift.domain.messages.execution import Execution, Place
-from quorumshift.report.chronicle import (
+from quorumshift.domain.messages.execution import Ending, Execution, Place
+from quorumshift.report.timeline import (
     HEADS,
     as_text,
     clock,

@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 import re
 
-from quorumshift.domain.doctor import Check, CheckState, Group, diagnose
-from quorumshift.report.doctor import as_json, as_text
+from quorumshift.doctor.diagnose import Check, CheckState, Group, diagnose
+from quorumshift.doctor.report import as_json, as_text
 from tests.domain.doctor.fit_account import EXPECTED, bare
 
 WHY = "because there is no service"

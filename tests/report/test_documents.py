@@ -9,9 +9,9 @@ from typing import Any
 
 import pytest
 
+from quorumshift.cli.documents import DOCUMENTS
 from quorumshift.cli.main import main, parser
 from quorumshift.domain.data import to_json
-from quorumshift.report.documents import DOCUMENTS
 from tests.report.matching import misfits
 from tests.report.recorded import NAMES, replayed
 from tests.report.test_doctor import TREE, as_json

@@ -16,28 +16,29 @@ from rich.text import Text
 
 from awsstage.core.world import EventLog
 from quorumshift.cli import service
-from quorumshift.cli.errors import broke, say
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode, broke, say
 from quorumshift.cli.main import main
 from quorumshift.cli.output import put_out
 from quorumshift.cli.verbs.deploy import confirmed
+from quorumshift.doctor import report as doctor
+from quorumshift.doctor.diagnose import Check as Finding
+from quorumshift.doctor.diagnose import CheckState, Group
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.doctor import Check as Finding
-from quorumshift.domain.doctor import CheckState, Group
-from quorumshift.domain.messages.chronicle import Chronicle
+from quorumshift.domain.deployment.progress import TrafficStep
 from quorumshift.domain.messages.notice import Notice, unreconciled
 from quorumshift.domain.messages.outcome import failed
 from quorumshift.domain.messages.slack import as_slack
-from quorumshift.domain.request.preview import Preview
-from quorumshift.domain.request.revision_changes import Change
-from quorumshift.domain.rollout.traffic_steps import TrafficStep
-from quorumshift.report import chronicle, doctor, history, preview, status
-from quorumshift.report.drawing import canvas
-from quorumshift.report.job_log import JobLog
+from quorumshift.domain.messages.timeline import Chronicle
+from quorumshift.domain.request.preview import Change, Preview
+from quorumshift.report import pages as history
+from quorumshift.report import pages as preview
+from quorumshift.report import pages as status
+from quorumshift.report import timeline as chronicle
+from quorumshift.report.github import JobLog, as_markdown
 from quorumshift.report.nodes import node_rows
 from quorumshift.report.picture import Picture, scene
-from quorumshift.report.summary import as_markdown
+from quorumshift.report.terminal import canvas
 from quorumshift_rehearsal.views.live import Kept, Log
 from tests.domain.strategies import fleet
 from tests.domain.test_shown import unsafe
@@ -48,7 +49,7 @@ HOSTILE = (
     "\x1b]0;x\x07\x1b[2J\x9b31m\x7f\u202ehidden\u2066\ud800\r\n::add-mask::x\n##[error]y\u2028"
 )
 SAFE = ("page", "one_line", "as_json")
-"""What a print may be given: the value of one of these, of ``quorumshift.domain.shown``."""
+"""What a print may be given: the value of one of these, of ``quorumshift.domain.text``."""
 
 
 # Every place that writes
@@ -81,7 +82,7 @@ def test_every_output_goes_through_one_safe_function() -> None:
         given = call.args[0]
         if isinstance(given, ast.Constant):
             continue  # our own words
-        if place.startswith("quorumshift/report/drawing.py"):
+        if place.startswith("quorumshift/report/terminal.py"):
             assert ast.unparse(given) == "Shown(picture())", place
             continue
         if place.startswith("quorumshift/cli/live_page.py"):
@@ -137,7 +138,7 @@ def plain(capsys: pytest.CaptureFixture[str], lines: bool = True) -> str:
 def test_an_execution_as_page_table_and_json(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     record = record_of(told(name))
     put_out(chronicle.as_text(record))
-    put_out(history.as_text([record, record]))
+    put_out(history.history_page([record, record]))
     rows = plain(capsys).splitlines()[-3:]
     assert rows[0].startswith("started")
     assert rows[1] == rows[2], "a word of one row makes no other row"
@@ -206,8 +207,8 @@ def test_what_a_verb_finds(capsys: pytest.CaptureFixture[str]) -> None:
     }
     first, *rest = fleet(3, 0).nodes
     seen = replace(fleet(3, 0), nodes=(replace(first, zone=HOSTILE, address=HOSTILE), *rest))
-    put_out(status.as_text(found, node_rows(seen, Policy(), deploying=False)))
-    put_out(status.as_text({**found, "cluster": None}))
+    put_out(status.status_page(found, node_rows(seen, Policy(), deploying=False)))
+    put_out(status.status_page({**found, "cluster": None}))
     groups = [Group("Raft", (Finding("health", CheckState.NG, HOSTILE, HOSTILE),))]
     put_out(doctor.as_text(groups))
     service.put("json", doctor.as_json(groups), str)
@@ -224,7 +225,7 @@ def test_what_a_verb_finds(capsys: pytest.CaptureFixture[str]) -> None:
         refusals=(HOSTILE,),
         notes=(HOSTILE,),
     )
-    service.tell(preview.as_text(seen))
+    service.tell(preview.preview_page(seen))
     plain(capsys)
 
 

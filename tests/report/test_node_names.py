@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.report.node_names import Nodes
+from quorumshift.report.nodes import Nodes
 from tests.domain.strategies import fleet
 
 

@@ -9,12 +9,10 @@ import pytest
 from rich.console import Console
 
 from quorumshift.domain.data import to_json
-from quorumshift.domain.messages.chronicle import Chronicle
-from quorumshift.domain.rollout.approval import (
-    asking_for_handover,
-)
-from quorumshift.report.drawing import can_draw
+from quorumshift.domain.deployment.approval import asking_for_handover
+from quorumshift.domain.messages.timeline import Chronicle
 from quorumshift.report.picture import Drawn, Picture, Scene, scene
+from quorumshift.report.terminal import can_draw
 from tests.report.recorded import Told, replayed, stands_in_the_docs
 
 

@@ -9,16 +9,15 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
 from quorumshift.domain.cluster.policy import Dialect, Policy
 from quorumshift.domain.data import from_json
 from quorumshift.domain.handover.forecast import Outlook, TaskLoss
 from quorumshift.domain.handover.prospect import Prospect, look_ahead
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.report.node_names import Nodes
-from quorumshift.report.plan.loss_grid import MEANINGS, WORDS, cell
-from quorumshift.report.plan.page import as_json, as_text
+from quorumshift.report.nodes import Nodes
+from quorumshift.report.plan import MEANINGS, WORDS, as_json, as_text, cell
+from quorumshift.servers.etcd.control import EtcdRaft
 from tests.domain import cases
 from tests.domain.strategies import ETCD, NEITHER, fleet
 

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.request.preview import Preview
-from quorumshift.domain.request.revision_changes import Change
-from quorumshift.domain.rollout.traffic_steps import at_once, canary, linear
-from quorumshift.report.preview import as_text
+from quorumshift.domain.deployment.progress import at_once, canary, linear
+from quorumshift.domain.request.preview import Change, Preview
+from quorumshift.report.pages import preview_page
 
 PREVIEW = Preview(
     before="arn:aws:ecs:r:1:task-definition/app:3",
@@ -22,7 +21,7 @@ PREVIEW = Preview(
 
 
 def test_the_whole_page() -> None:
-    assert as_text(PREVIEW).splitlines() == [
+    assert preview_page(PREVIEW).splitlines() == [
         "from       app:3",
         "to         a new revision",
         "changes    app.image: app@sha256:1 → app@sha256:2",
@@ -34,7 +33,7 @@ def test_the_whole_page() -> None:
 
 
 def test_refusals_are_at_the_end() -> None:
-    page = as_text(replace(PREVIEW, notes=("look",), refusals=("d-1 is under way",)))
+    page = preview_page(replace(PREVIEW, notes=("look",), refusals=("d-1 is under way",)))
     assert page.splitlines()[-2:] == ["note       look", "REFUSED    d-1 is under way"]
 
 
@@ -44,7 +43,7 @@ def test_changes_of_every_kind() -> None:
         Change("app.environment.B", None, "…"),
         Change("app.cpu", "1", None),
     )
-    page = as_text(replace(PREVIEW, changes=some, steps=canary(10, 5)))
+    page = preview_page(replace(PREVIEW, changes=some, steps=canary(10, 5)))
     assert "changes    app.environment.A: changed" in page
     assert "           app.environment.B: added (…)" in page
     assert "           app.cpu: removed (1)" in page
@@ -52,21 +51,21 @@ def test_changes_of_every_kind() -> None:
 
 
 def test_nothing_changes_or_nobody_knows_yet() -> None:
-    assert "the same revision is deployed again" in as_text(replace(PREVIEW, changes=()))
-    assert "once it is built" in as_text(replace(PREVIEW, changes=None))
+    assert "the same revision is deployed again" in preview_page(replace(PREVIEW, changes=()))
+    assert "once it is built" in preview_page(replace(PREVIEW, changes=None))
 
 
 def test_all_at_once() -> None:
-    assert "traffic    all to green at once (" in as_text(replace(PREVIEW, steps=at_once()))
+    assert "traffic    all to green at once (" in preview_page(replace(PREVIEW, steps=at_once()))
 
 
 def test_what_cannot_be_undone_is_said_before_the_notes() -> None:
-    page = as_text(replace(PREVIEW, irreversible=True, notes=("look",)))
+    page = preview_page(replace(PREVIEW, irreversible=True, notes=("look",)))
     assert page.splitlines()[-3].startswith("CAUTION    this deployment cannot be undone")
 
 
 def test_who_must_approve_it_is_said_before_the_traffic() -> None:
-    page = as_text(replace(PREVIEW, approve=("before-traffic", "before-handover")))
+    page = preview_page(replace(PREVIEW, approve=("before-traffic", "before-handover")))
     assert page.index("traffic ") < page.index("within 15 minutes, before the votes move")
     assert page.index("approval   a person must approve it") < page.index("traffic ")
-    assert "approval" not in as_text(PREVIEW)
+    assert "approval" not in preview_page(PREVIEW)

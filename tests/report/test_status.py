@@ -6,10 +6,9 @@ from typing import Any
 
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.report.history import as_text as history
-from quorumshift.report.history import last_rollback
 from quorumshift.report.nodes import node_rows, node_table
-from quorumshift.report.status import as_text, verdict_as_text
+from quorumshift.report.pages import history_page as history
+from quorumshift.report.pages import last_rollback, status_page, verdict_as_text
 from tests.domain.strategies import fleet
 
 RECORD = {
@@ -40,7 +39,7 @@ FOUND: dict[str, Any] = {
 
 
 def test_nothing_is_under_way() -> None:
-    assert as_text(FOUND).splitlines() == [
+    assert status_page(FOUND).splitlines() == [
         "service    app",
         "revision   app:3, app:v1",
         "users      app:3 serves all traffic: 3 healthy targets",
@@ -59,7 +58,7 @@ def test_a_rollback_is_under_way() -> None:
         "traffic": {"blue": 90.0, "green": 10.0},
     }
     found = {**FOUND, "deployment": deployment, "execution": RECORD, "last": None}
-    page = as_text(found)
+    page = status_page(found)
     assert "deployment d-2 at its beginning, rolls d-1 back\n" in page
     assert "traffic    blue 90 %, green 10 %\n" in page
     assert "execution  one at PollDeployment for 1:15: image v2, asked by ada; " in page
@@ -69,13 +68,13 @@ def test_a_rollback_is_under_way() -> None:
 
 def test_a_cluster_that_nobody_can_ask() -> None:
     found = {**FOUND, "cluster": None, "tasks": "", "trouble": "no reply"}
-    page = as_text(found)
+    page = status_page(found)
     assert page.endswith("cluster    unknown: no reply")
 
 
 def test_the_nodes_stand_below() -> None:
     rows = node_rows(fleet(3, 0, locked="b1 b3"), Policy(), deploying=True)
-    assert as_text(FOUND, rows, 80).splitlines()[-6:] == [
+    assert status_page(FOUND, rows, 80).splitlines()[-6:] == [
         "locks      b2 is not locked: during a deployment a locked quorum is enough.",
         "",
         *node_table(rows),
@@ -83,7 +82,7 @@ def test_the_nodes_stand_below() -> None:
 
 
 def test_an_execution_that_has_no_deployment_yet() -> None:
-    page = as_text({**FOUND, "execution": RECORD, "last": None})
+    page = status_page({**FOUND, "execution": RECORD, "last": None})
     assert "deployment none at this moment\nexecution  one at PollDeployment" in page
     assert "last" not in page
 
@@ -94,7 +93,7 @@ def test_a_verdict_while_a_deployment_is_under_way() -> None:
 
 
 def test_the_first_deployment_of_all() -> None:
-    assert "last       nothing has been deployed yet" in as_text({**FOUND, "last": None})
+    assert "last       nothing has been deployed yet" in status_page({**FOUND, "last": None})
 
 
 def test_history_is_a_table() -> None:

@@ -6,12 +6,11 @@ from contextlib import suppress
 
 import pytest
 
-from quorumshift.domain.description.checks import OwnCheck
+from quorumshift.config.tables.checks import OwnCheck
+from quorumshift.domain.deployment.analysis import METRICS, Analysis, Comparison, Share, judge
+from quorumshift.domain.deployment.progress import HookResult, at_step
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.messages.findings import findings
-from quorumshift.domain.rollout.answers import at_step
-from quorumshift.domain.rollout.checks.analysis import METRICS, Analysis, Comparison, Share, judge
-from quorumshift.domain.rollout.rollout import HookResult
 from tasks.wiring import evidence
 from tests.crash.aws import when
 from tests.crash.scripted import DEPLOYMENT, DOWN

@@ -6,20 +6,13 @@ import pytest
 
 from quorumshift.adapters.aws.account import Account
 from quorumshift.cli.main import main, parser
-from quorumshift.domain.errors import (
-    InvalidRequest,
-    Transient,
-)
+from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, answered
+from quorumshift.domain.errors import InvalidRequest, Transient
 from quorumshift.domain.messages.notice import handover_approval_wanted
-from quorumshift.domain.rollout.approval import HANDOVER, TRAFFIC, answered
 from quorumshift_rehearsal.samples import ETCD
 from tasks import wiring as functions
 from tasks.wiring import wiring
-from tests.crash.scripted import (
-    DENIED,
-    DEPLOYMENT,
-    IMAGE,
-)
+from tests.crash.scripted import DENIED, DEPLOYMENT, IMAGE
 from tests.sample import ACCOUNT, SETTINGS
 from tests.tasks.conftest import BY_ECS, ENGINES
 

@@ -7,7 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorumshift.domain.description.checks import OwnCheck, analysis_minutes
+from quorumshift.config.tables.checks import OwnCheck, analysis_minutes
+from quorumshift.domain.deployment.budgets import EVENTS_A_LOOK, pace
+from quorumshift.domain.deployment.marks import mark_for, read_mark
 from quorumshift.domain.errors import (
     ClusterUnsafe,
     ClusterUnsettled,
@@ -16,22 +18,11 @@ from quorumshift.domain.errors import (
     InvalidRequest,
     Transient,
 )
-from quorumshift.domain.rollout.event_budget import EVENTS_A_LOOK, pace
-from quorumshift.domain.rollout.marks import mark_for, read_mark
 from quorumshift.names import HOOKS, Names
-from quorumshift.usecases.snapshots import Snapshots
+from quorumshift.usecases.recovering import Snapshots
 from tasks.wiring import wiring
 from tests.adapters.aws.api import refusal
-from tests.crash.scripted import (
-    B1,
-    B2,
-    B3,
-    BLUE,
-    DENIED,
-    DEPLOYMENT,
-    G1,
-    IMAGE,
-)
+from tests.crash.scripted import B1, B2, B3, BLUE, DENIED, DEPLOYMENT, G1, IMAGE
 from tests.crash.source import SOURCE
 from tests.sample import DEFINITION, DIGEST, EXECUTION, REPOSITORY
 from tests.tasks.conftest import BY_ECS

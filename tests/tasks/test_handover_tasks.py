@@ -8,21 +8,14 @@ from unittest.mock import Mock
 import pytest
 
 from benchmarks.handover import executions
-from quorumshift.domain.cluster.look import look_from
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.cluster.state import look_from
 from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.progress import WAS_STOPPED
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.execution_input import HandoverInput
-from quorumshift.domain.rollout.rollout import WAS_STOPPED
 from tasks.wiring import evidence
-from tests.crash.scripted import (
-    B1,
-    B2,
-    BLUE,
-    DEPLOYMENT,
-    DOWN,
-    GREEN,
-)
+from tests.crash.scripted import B1, B2, BLUE, DEPLOYMENT, DOWN, GREEN
 from tests.tasks.conftest import BY_ECS, ENGINES
 
 DIED = {"Error": "MissingResource", "Cause": json.dumps({"errorMessage": "no service"})}

@@ -12,27 +12,14 @@ from types import SimpleNamespace
 import pytest
 from botocore.exceptions import ClientError
 
-from quorumshift.cli import cluster
+from quorumshift.cli import service as cluster
 from quorumshift.cli.verbs import status
-from quorumshift.domain.cluster.look import look_from
-from quorumshift.domain.errors import (
-    ChangeRefused,
-    MissingResource,
-    Transient,
-)
-from quorumshift.domain.recovery.keeper import EVERY_SECONDS, GRACE_SECONDS
-from quorumshift.report.status import as_text
+from quorumshift.domain.cluster.state import look_from
+from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
+from quorumshift.domain.recovery.periodic import EVERY_SECONDS, GRACE_SECONDS
+from quorumshift.report.pages import status_page
 from tasks.wiring import wiring
-from tests.crash.scripted import (
-    B1,
-    B2,
-    B3,
-    BLUE,
-    DENIED,
-    DEPLOYMENT,
-    DOWN,
-    G1,
-)
+from tests.crash.scripted import B1, B2, B3, BLUE, DENIED, DEPLOYMENT, DOWN, G1
 from tests.sample import DEFINITION, SETTINGS
 
 WHOLE = SETTINGS.policy.lock_minutes
@@ -252,4 +239,4 @@ def test_status_shows_the_gaps(world, monkeypatch):
     assert [gap["code"] for gap in found["gaps"]] == [f"no-hooks-{DEPLOYMENT}", "too-few-tasks"]
     rest = dict.fromkeys(("service", "deployment", "execution", "last"))
     serving = {"taskDefinition": "sample:11", "image": "", "users": ""}
-    assert "unguarded" in as_text({**found, **rest, "serving": serving})
+    assert "unguarded" in status_page({**found, **rest, "serving": serving})

@@ -4,16 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.errors import (
-    DeploymentActive,
-)
+from quorumshift.domain.deployment.marks import ROOM_SECONDS
+from quorumshift.domain.errors import DeploymentActive
 from quorumshift.domain.recovery.rollback import GRACE
-from quorumshift.domain.rollout.room import ROOM_SECONDS
-from tests.crash.scripted import (
-    DENIED,
-    DEPLOYMENT,
-    DOWN,
-)
+from tests.crash.scripted import DENIED, DEPLOYMENT, DOWN
 from tests.sample import EXECUTION
 
 STOP = "codedeploy.stop_deployment"

@@ -9,20 +9,11 @@ import json
 
 import pytest
 
-from quorumshift.domain.errors import (
-    Transient,
-)
+from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.turns import LONGEST_SECONDS
-from quorumshift.usecases.arriving import IN_FLIGHT_SECONDS
+from quorumshift.usecases.retries import IN_FLIGHT_SECONDS
 from tasks.wiring import evidence
-from tests.crash.scripted import (
-    B1,
-    BLUE,
-    DENIED,
-    DEPLOYMENT,
-    DOWN,
-    G1,
-)
+from tests.crash.scripted import B1, BLUE, DENIED, DEPLOYMENT, DOWN, G1
 from tests.crash.world import status_changed
 from tests.sample import ACCOUNT, EXECUTION
 from tests.tasks.conftest import BY_ECS

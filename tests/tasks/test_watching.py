@@ -4,21 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.errors import (
-    ChangeRefused,
-    RollbackFailed,
-    Transient,
-)
+from quorumshift.domain.deployment.budgets import MOST_EARLY, woken_after
+from quorumshift.domain.errors import ChangeRefused, RollbackFailed, Transient
 from quorumshift.domain.handover.locks import RENEWED_TIMES
-from quorumshift.domain.rollout.event_budget import MOST_EARLY, woken_after
 from tests.crash.aws import ALARM
 from tests.crash.engine import Deployment
-from tests.crash.scripted import (
-    B1,
-    B2,
-    G1,
-    deployed,
-)
+from tests.crash.scripted import B1, B2, G1, deployed
 from tests.sample import SETTINGS
 
 WHOLE = SETTINGS.policy.lock_minutes

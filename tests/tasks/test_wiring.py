@@ -15,12 +15,12 @@ import tasks.wiring
 from awsstage.testing.isolation import NO_ACCOUNT
 from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
-from quorumshift.adapters.raft.snaketron.control import SnaketronRaft
+from quorumshift.config.settings import Settings, evidence_group
 from quorumshift.domain.errors import InvalidConfiguration, Transient
 from quorumshift.function_specs import FUNCTIONS, PACKAGES, PINGED
 from quorumshift.names import EVENT_HANDLERS, HOOKS, PING, RECOVER, SLACK, WAKE, module
-from quorumshift.settings import Settings, evidence_group
+from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift.servers.snaketron.control import SnaketronRaft
 from quorumshift.states import DEPLOY, HANDOVER
 from quorumshift.states import tasks as task_states
 from quorumshift.wiring import Wiring

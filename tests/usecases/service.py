@@ -11,8 +11,8 @@ from dataclasses import dataclass, field, replace
 
 from quorumshift.domain.cluster.observation import Colour, Replacement, Task
 from quorumshift.domain.cluster.replacement import mark_leaving
+from quorumshift.domain.deployment.progress import Progress, Rollout
 from quorumshift.domain.errors import ChangeRefused
-from quorumshift.domain.rollout.rollout import Progress, Rollout
 from quorumshift.ports.tasks import Roster
 from tests.adapters.raft.memory_cluster import TICK, MemoryCluster
 from tests.adapters.raft.memory_raft import MemoryRaft

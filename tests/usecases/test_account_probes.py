@@ -11,12 +11,11 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.account.findings import Evidence, Finding, Seen
-from quorumshift.domain.account.questions import QUESTIONS
+from quorumshift.domain.deployment.strategy import SHIFT
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.domain.rollout.service_stages import SHIFT
-from quorumshift.ports.sandbox import BACK, GUARD, HANDOVER
-from quorumshift.usecases.probes.account_probes import AccountProbes
+from quorumshift.probe.account import AccountProbes
+from quorumshift.probe.questions import QUESTIONS, Evidence, Finding, Seen
+from quorumshift.probe.sandbox.port import BACK, GUARD, HANDOVER
 from tests.domain.cases import TESTDATA
 
 LOOKS = {

@@ -6,13 +6,12 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.description.checks import OwnCheck
-from quorumshift.domain.rollout.checks.analysis import Analysis, Series, Share, has_passed
-from quorumshift.domain.rollout.checks.metrics import Metric
-from quorumshift.domain.rollout.poll import RolloutObservation
-from quorumshift.domain.rollout.rollout import HookResult, Progress, Rollout, Traffic
-from quorumshift.domain.rollout.serving import ForwardedGroup
-from quorumshift.usecases.checks.analysing import Analysing
+from quorumshift.config.tables.checks import OwnCheck
+from quorumshift.domain.deployment.analysis import Analysis, Metric, Series, Share, has_passed
+from quorumshift.domain.deployment.poll import RolloutObservation
+from quorumshift.domain.deployment.progress import HookResult, Progress, Rollout, Traffic
+from quorumshift.domain.deployment.serving import ForwardedGroup
+from quorumshift.usecases.own_checks import Analysing
 from tests.domain.cluster_builder import cluster
 
 CHECKS = tuple(

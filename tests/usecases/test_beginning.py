@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from quorumshift.domain.errors import DeploymentActive, Transient
-from quorumshift.usecases.beginning import WAIT_SECONDS, Beginning
+from quorumshift.usecases.starting import WAIT_SECONDS, Beginning
 
 
 class Moving:

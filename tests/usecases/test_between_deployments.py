@@ -9,13 +9,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Colour, Standing, Task, quorum
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.deployment.progress import Progress
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.handover.turns import next_turn
-from quorumshift.domain.rollout.rollout import Progress
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
 from tests.adapters.raft.memory_cluster import MemoryNode

@@ -8,9 +8,9 @@ import pytest
 
 from quorumshift.adapters.aws.codebuild import CodeBuilds
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.progress import Progress, RolloutStage, StageStatus
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
-from quorumshift.domain.rollout.rollout import Progress, RolloutStage, StageStatus
 from quorumshift.ports.tasks import Roster
 from quorumshift.usecases.ending import Ending
 from quorumshift.usecases.observer import Observer

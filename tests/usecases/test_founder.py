@@ -5,12 +5,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.adapters.raft.dialects import ETCD
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.handover.planned import Planned, TurnDecision
 from quorumshift.domain.handover.turns import next_turn
+from quorumshift.servers.dialects import ETCD
 from tests.domain.cluster_builder import cluster
 
 POLICY = Policy()

@@ -6,8 +6,9 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.deployment.progress import Progress, Rollout
 from quorumshift.domain.errors import (
     ChangeRefused,
     Transient,
@@ -15,10 +16,6 @@ from quorumshift.domain.errors import (
 from quorumshift.domain.handover.planned import Planned
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.handover.turns import next_turn
-from quorumshift.domain.rollout.rollout import (
-    Progress,
-    Rollout,
-)
 from quorumshift.usecases.handover import FRESH_SECONDS, PATIENCE_SECONDS, STARTS_SECONDS, Handover
 from tests.usecases.service import DEPLOYMENT, MemoryService
 from tests.usecases.test_turns import POLICY, machine

@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.deployment.progress import Progress, Rollout
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.handover.turns import next_turn
-from quorumshift.domain.rollout.rollout import Progress, Rollout
 from tests.adapters.raft.memory_cluster import MemoryNode
 from tests.usecases.service import DEPLOYMENT, MemoryService
 from tests.usecases.test_turns import POLICY, machine

@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from quorumshift.domain.rollout.rollout import Progress, Rollout
-from quorumshift.usecases.overtaking import look_overtaken, other_deployment
+from quorumshift.domain.deployment.progress import Progress, Rollout
+from quorumshift.usecases.retries import look_overtaken, other_deployment
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
 

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
+from quorumshift.domain.deployment.budgets import MOST_EARLY
+from quorumshift.domain.deployment.poll import RolloutObservation
+from quorumshift.domain.deployment.progress import Progress, Rollout
 from quorumshift.domain.recovery.rollback import RollbackDecision
-from quorumshift.domain.rollout.event_budget import MOST_EARLY
-from quorumshift.domain.rollout.poll import RolloutObservation
-from quorumshift.domain.rollout.rollout import Progress, Rollout
 from quorumshift.usecases.watching import Pace, Undone
 
 

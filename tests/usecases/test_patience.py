@@ -7,7 +7,7 @@ from dataclasses import dataclass
 import pytest
 
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.usecases.patience import PAUSE_SECONDS, RESERVE_SECONDS, Patience
+from quorumshift.usecases.retries import PAUSE_SECONDS, RESERVE_SECONDS, Patience
 
 
 @dataclass

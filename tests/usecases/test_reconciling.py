@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.cluster.fingerprint import SAME_CAUSE_SECONDS
+from quorumshift.domain.cluster.state import SAME_CAUSE_SECONDS
 from quorumshift.usecases.reconciling import Reconciled, Reconciling
 from tests.usecases.service import MemoryService
 from tests.usecases.test_between_deployments import quiet

@@ -12,7 +12,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import LONGEST_SECONDS, ReplacementProgress
 from quorumshift.domain.handover.planned import TurnDecision
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.replacing import Replacing
+from quorumshift.usecases.reconciling import Replacing
 from tests.adapters.aws.ecs.one_target import OneTarget
 from tests.usecases.service import MemoryService
 from tests.usecases.test_between_deployments import quiet, reconcile

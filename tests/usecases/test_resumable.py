@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Colour, quorum
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
 from quorumshift.domain.handover.turns import next_turn

@@ -12,14 +12,14 @@ from moto import mock_aws
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecr import EcrImages
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
+from quorumshift.cli.documents import Revision
 from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.approval import is_irreversible
+from quorumshift.domain.deployment.marks import describe, mark_for, read_mark
+from quorumshift.domain.deployment.serving import Deployed
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import is_mutable
 from quorumshift.domain.request.request import parse_request
-from quorumshift.domain.rollout.marks import describe, mark_for, read_mark
-from quorumshift.domain.rollout.previous import Deployed
-from quorumshift.domain.rollout.way_back import is_irreversible
-from quorumshift.report.documents import Revision
 from tasks import register_task_definition
 from tests.adapters.aws.loopback import session
 

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 
 import pytest
 
+from quorumshift.domain.deployment.serving import ForwardedGroup
 from quorumshift.domain.errors import TrafficAstray
-from quorumshift.domain.rollout.serving import ForwardedGroup
-from quorumshift.usecases.serving import PATIENCE_SECONDS, Measure
+from quorumshift.usecases.ending import PATIENCE_SECONDS, Measure
 
 ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/app:"
 

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.deployment.marks import StopRequest
+from quorumshift.domain.deployment.progress import Progress, Rollout, RolloutStage, StageStatus
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.messages.execution import Execution, Place
-from quorumshift.domain.rollout.rollout import Progress, Rollout, RolloutStage, StageStatus
-from quorumshift.domain.rollout.stop_request import StopRequest
-from quorumshift.usecases.arriving import IN_FLIGHT_SECONDS
+from quorumshift.usecases.retries import IN_FLIGHT_SECONDS
 from quorumshift.usecases.stopping import (
     CREATION_SECONDS,
     StopEffect,

@@ -8,15 +8,15 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Colour, Task, quorum
 from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.deployment.budgets import BRISK_TURNS, least_pause
+from quorumshift.domain.deployment.progress import Progress
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_turn
-from quorumshift.domain.rollout.event_budget import BRISK_TURNS, least_pause
-from quorumshift.domain.rollout.rollout import Progress
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks

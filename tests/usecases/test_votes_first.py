@@ -9,11 +9,11 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.hook_call import HookCall, HookReply, HookStatus
+from quorumshift.domain.deployment.progress import Alarm, Progress
 from quorumshift.domain.handover.execution_input import HandoverInput
-from quorumshift.domain.recovery.keeper import GRACE_SECONDS
+from quorumshift.domain.recovery.periodic import GRACE_SECONDS
 from quorumshift.domain.recovery.rollback import HandBack
-from quorumshift.domain.rollout.hook_call import HookCall, HookReply, HookStatus
-from quorumshift.domain.rollout.rollout import Alarm, Progress
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.votes_first import VotesFirst, awaits_answer
 from tests.usecases.service import DEPLOYMENT, MemoryService

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from quorumshift import bundle
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode
 from tests.pages.blocks import in_block
 from tests.wheels.conftest import ROOT, Installed
 

@@ -10,23 +10,13 @@ import pytest
 
 from quorumshift.cli.main import parser
 from quorumshift.cli.verbs.rollback import _request as rollback_request
-from quorumshift.domain.errors import (
-    ClusterUnsettled,
-    SnapshotFailed,
-    Transient,
-)
-from quorumshift.domain.rollout.failed_polls import MOST_FAILED
+from quorumshift.domain.deployment.budgets import MOST_FAILED
+from quorumshift.domain.errors import ClusterUnsettled, SnapshotFailed, Transient
 from quorumshift.function_specs import SPECS
 from tasks.wiring import wiring
 from tests.adapters.aws.api import refusal
 from tests.crash.functions import FunctionError, handler
-from tests.crash.scripted import (
-    DENIED,
-    DEPLOYMENT,
-    IMAGE,
-    Dead,
-    deployed,
-)
+from tests.crash.scripted import DENIED, DEPLOYMENT, IMAGE, Dead, deployed
 from tests.crash.source import SOURCE
 from tests.crash.world import FIRST
 from tests.sample import DEFINITION, DIGEST, REPOSITORY

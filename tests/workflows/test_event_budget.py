@@ -9,10 +9,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from quorumshift.domain.handover.turns import LONGEST_SECONDS
-from quorumshift.domain.recovery.rollback import ATTEMPTS
-from quorumshift.domain.request.request import BUILD_DEADLINE_SECONDS
-from quorumshift.domain.rollout.event_budget import (
+from quorumshift.domain.deployment.budgets import (
     BRISK_TURNS,
     EVENTS_A_LOOK,
     EVENTS_A_MISSED_LOOK,
@@ -20,13 +17,16 @@ from quorumshift.domain.rollout.event_budget import (
     EVENTS_A_TURN,
     MOST_EARLY,
     MOST_EVENTS,
+    MOST_FAILED,
     OTHER_EVENTS,
     SLOW_SECONDS,
     least_pause,
     pace,
 )
-from quorumshift.domain.rollout.failed_polls import MOST_FAILED
-from quorumshift.domain.rollout.room import ROOM_SECONDS
+from quorumshift.domain.deployment.marks import ROOM_SECONDS
+from quorumshift.domain.handover.turns import LONGEST_SECONDS
+from quorumshift.domain.recovery.rollback import ATTEMPTS
+from quorumshift.domain.request.request import BUILD_DEADLINE_SECONDS
 from tests.workflows.event_costs import BOTH_ENDS, cost, dearest_round, following, worst
 from tests.workflows.interpreter import type_of
 from workflows.rendered import machine

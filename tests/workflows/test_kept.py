@@ -8,7 +8,7 @@ import math
 import pytest
 
 from quorumshift.domain.cluster.observation import Replacement
-from quorumshift.domain.recovery.keeper import EVERY_SECONDS
+from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from tasks.wiring import wiring
 from tests.crash.scripted import (
     B1,

@@ -8,7 +8,7 @@ from typing import Any
 
 from quorumshift.config import Configuration
 from quorumshift.launcher.etcd.client import USER
-from quorumshift.launcher.tls import CA, CA_KEY
+from quorumshift.launcher.task import CA, CA_KEY
 
 _FIRST_FREE_PORT = 1024
 """Below it a listener is root's."""

@@ -7,9 +7,11 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.adapters.aws.logs.task_logs import TaskLogs
-from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
-from quorumshift.adapters.aws.stepfunctions.handover_histories import HandoverHistories
+from quorumshift.adapters.aws.logs import TaskLogs
+from quorumshift.adapters.aws.stepfunctions.executions import (
+    HandoverHistories,
+    StepFunctionsExecutions,
+)
 from quorumshift.report.web.page import as_html
 from quorumshift.report.web.reading import read_story
 from quorumshift_rehearsal.deploying.execution import machine_arn

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from awsstage.core.world import World
-from quorumshift.adapters.aws.recover_function import RecoverFunction
+from quorumshift.adapters.aws.functions import RecoverFunction
 from quorumshift.domain.recovery.lone_restart import RecoveryDecision
 from quorumshift.names import Names
 from quorumshift_rehearsal.waiting import NotSeen, wait_for

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from quorumshift import bundle
-from quorumshift.domain.description.choices import LEARNERS
+from quorumshift.config.keys import LEARNERS
 from quorumshift_rehearsal.service.node import EXTENDED, LEGACY
 
 if TYPE_CHECKING:

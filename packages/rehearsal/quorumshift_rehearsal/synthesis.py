@@ -40,7 +40,7 @@ _PACKAGE = (
     "quorumshift/*.py",
     *(
         f"quorumshift/{one}/**/*.py"
-        for one in ("adapters", "config", "domain", "ports", "usecases")
+        for one in ("adapters", "config", "domain", "engines", "ports", "servers", "usecases")
     ),
 )
 """A little more than the functions import: to find out just that takes longer than all hashing."""

@@ -7,11 +7,10 @@ import contextlib
 import sys
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import add_debug, say
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode, add_debug, say
 from quorumshift.cli.output import put_out
 from quorumshift.cli.service import add_web
-from quorumshift.domain.shown import page
+from quorumshift.domain.text import page
 from quorumshift_rehearsal.between import scenarios
 from quorumshift_rehearsal.command import arguments
 from quorumshift_rehearsal.command.arguments import add_scale_to, scale_of

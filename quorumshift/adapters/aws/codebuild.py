@@ -11,8 +11,8 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import code, every, message
 from quorumshift.domain.errors import BuildFailed, InvalidRequest
-from quorumshift.domain.messages.console import build_page
-from quorumshift.domain.request.build import BuildStatus
+from quorumshift.domain.messages.execution import build_page
+from quorumshift.domain.request.images import BuildStatus
 from quorumshift.domain.request.request import Source
 
 _RUNNING = "IN_PROGRESS"

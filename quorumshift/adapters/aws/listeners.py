@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from quorumshift.adapters.aws.client import every
+from quorumshift.domain.deployment.serving import ForwardedGroup
 from quorumshift.domain.errors import MissingResource
-from quorumshift.domain.rollout.serving import ForwardedGroup
 
 
 class _Listeners:

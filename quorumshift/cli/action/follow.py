@@ -21,20 +21,16 @@ from typing import Any
 from quorumshift.adapters.aws.stepfunctions.history import read_execution
 from quorumshift.cli.action.aws_cli import CallFailed, History, call, register
 from quorumshift.cli.action.request import Asked, BadInput, asked
-from quorumshift.cli.errors import tracebacks_made_safe
-from quorumshift.cli.exit_codes import ExitCode, code_of
+from quorumshift.cli.errors import ExitCode, code_of, tracebacks_made_safe
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.chronicle import Chronicle, Event
-from quorumshift.domain.messages.ending import Ending
-from quorumshift.domain.messages.execution import Execution
+from quorumshift.domain.messages.execution import Ending, Execution
 from quorumshift.domain.messages.findings import Document, table, texts
+from quorumshift.domain.messages.timeline import Chronicle, Event
 from quorumshift.domain.recovery.rollback import names_of_handovers
-from quorumshift.domain.shown import job_line, markdown, one_line, page
-from quorumshift.report.chronicle import record, titled
-from quorumshift.report.job_log import JobLog
-from quorumshift.report.summary import as_markdown
-from quorumshift.report.web.page import as_html
-from quorumshift.report.web.story import Story
+from quorumshift.domain.text import job_line, markdown, one_line, page
+from quorumshift.report.github import JobLog, as_markdown
+from quorumshift.report.timeline import record, titled
+from quorumshift.report.web.page import Story, as_html
 
 PATIENCE = 12
 """Looks in a row that may fail, beyond what the AWS CLI tries by itself, until one gives up."""

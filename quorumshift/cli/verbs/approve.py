@@ -5,11 +5,10 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from quorumshift.cli.errors import say
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import Service, add_options, explained, put, somebody
+from quorumshift.domain.deployment.approval import PAUSES
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.rollout.approval import PAUSES
 
 SAID = 0
 

@@ -11,8 +11,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import say
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import (
     CODES,
     Service,
@@ -25,12 +24,12 @@ from quorumshift.cli.service import (
     tell,
 )
 from quorumshift.cli.verbs.watch import add_timeout, add_wait_until, conclude, follow
+from quorumshift.domain.deployment.approval import APPROVALS
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.messages.console import execution_page
-from quorumshift.domain.messages.reached import ASKS
+from quorumshift.domain.messages.execution import execution_page
+from quorumshift.domain.messages.timeline import ASKS
 from quorumshift.domain.request.request import REPLACE, first_line
-from quorumshift.domain.rollout.approval import APPROVALS
-from quorumshift.domain.shown import one_line
+from quorumshift.domain.text import one_line
 
 if TYPE_CHECKING:
     from quorumshift.cli.preview import DefinitionFile
@@ -211,8 +210,7 @@ def _start(
     path: str | None,
 ) -> int:
     from quorumshift.cli.definition_file import read_definition
-    from quorumshift.cli.preview import DefinitionFile
-    from quorumshift.cli.requests import fitted, without_defaults
+    from quorumshift.cli.preview import DefinitionFile, fitted, without_defaults
 
     file = DefinitionFile(path, read_definition(path, os.environ)) if path else None
     looks = options.execution_name and not options.dry_run
@@ -245,7 +243,7 @@ def _registered(
     """ARN of the file's revision. ``known``: was started by this name before; then nothing is
     registered."""
     from quorumshift.cli.preview import pin_file
-    from quorumshift.domain.request.revision_changes import changes
+    from quorumshift.domain.request.preview import changes
 
     definitions = service.definitions
     if known is None:
@@ -268,9 +266,9 @@ def _previewed(
     file: DefinitionFile | None,
 ) -> Preview:
     """Show what it would do. Raises ``InvalidRequest``."""
-    from quorumshift.cli import requests
+    from quorumshift.cli import preview as requests
     from quorumshift.cli.preview import gather
-    from quorumshift.report.preview import as_text
+    from quorumshift.report.pages import preview_page
 
     checked = requests.checked(request, service.configuration.deployment)
     if (pause := ASKS.get(options.wait_until)) and pause.name not in checked.approval:
@@ -288,7 +286,7 @@ def _previewed(
     if goes_back and (minutes := preview.steps[-1].minute):
         offer = f"the traffic takes {minutes} min to go back; --now moves all of it at once"
         preview = replace(preview, notes=(offer, *preview.notes))
-    tell(as_text(preview))
+    tell(preview_page(preview))
     return preview
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import argparse
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.service import Service, add_options, explained, put
 from quorumshift.domain.errors import ObservationFailed
 
 if TYPE_CHECKING:
-    from quorumshift.domain.doctor import Expected, Facts
+    from quorumshift.doctor.diagnose import Expected, Facts
 
 FIT = 0
 
@@ -39,9 +39,9 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _run(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.adapters.raft.dialects import dialect, environment
-    from quorumshift.domain.doctor import CheckState, Expected, diagnose
-    from quorumshift.report.doctor import as_json, as_text, coloured
+    from quorumshift.doctor.diagnose import CheckState, Expected, diagnose
+    from quorumshift.doctor.report import as_json, as_text, coloured
+    from quorumshift.servers.dialects import dialect, environment
 
     name = service.configuration.raft.dialect
     needed = environment(name, service.configuration.raft.waits_with)
@@ -55,8 +55,8 @@ def _run(service: Service, options: argparse.Namespace) -> int:
 
 
 def _facts(service: Service, expected: Expected) -> Facts:
-    from quorumshift.adapters.aws.doctor.gather import gather
-    from quorumshift.domain.doctor import Fact, Facts
+    from quorumshift.doctor.diagnose import Fact, Facts
+    from quorumshift.doctor.gather import gather
 
     try:
         return gather(service.account, service.observe_at_once, expected)

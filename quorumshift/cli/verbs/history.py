@@ -34,13 +34,13 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _run(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.report.chronicle import record
-    from quorumshift.report.history import as_text
+    from quorumshift.report.pages import history_page
+    from quorumshift.report.timeline import record
 
     now = time.time()
     records = [
         record(one, service.executions.place(one.id), now)
         for one in service.executions.newest(options.limit)
     ]
-    put(options.output, records, lambda: as_text(records))
+    put(options.output, records, lambda: history_page(records))
     return 0

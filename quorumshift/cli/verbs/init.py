@@ -8,16 +8,14 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift import starter
-from quorumshift.cli.errors import add_debug, ended
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.adopt.drafting import draft, draft_of
+from quorumshift.adopt.obstacles import refuse_unsupported, to_do
+from quorumshift.adopt.running_service import short_name
+from quorumshift.cli.errors import ExitCode, add_debug, ended
 from quorumshift.cli.output import put_out
 from quorumshift.cli.service import default_configuration, tell
-from quorumshift.domain.adoption.drafting import draft, draft_of
-from quorumshift.domain.adoption.obstacles import refuse_unsupported, to_do
-from quorumshift.domain.adoption.running_service import short_name
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
-from quorumshift.domain.shown import page
-from quorumshift.domain.wording import and_list
+from quorumshift.domain.text import and_list, page
 
 _SERVICE = re.compile(r"(?:arn:[\w-]+:ecs:([\w-]+):\d{12}:(?:service|cluster)/)?([\w-]+)/([\w-]+)")
 """Region, cluster and service."""
@@ -102,7 +100,7 @@ def _unreadable(file: Path, left: tuple[str, ...]) -> tuple[str, ...]:
 
 def _from_service(options: argparse.Namespace) -> tuple[str, tuple[str, ...]]:
     from quorumshift.adapters.aws.account import Account, readable_errors
-    from quorumshift.adapters.aws.running_service import read_running_service
+    from quorumshift.adopt.reading import read_running_service
     from quorumshift.names import Names
 
     found = _SERVICE.fullmatch(options.from_service.strip())

@@ -6,7 +6,7 @@ import argparse
 from pathlib import Path
 from typing import Any
 
-from quorumshift.cli.cdk_app import CODES, run_module
+from quorumshift.cli.installation import CODES, run_module
 
 
 def add_to(verb: Any) -> None:

@@ -6,15 +6,14 @@ import argparse
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import broke, say
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode, broke, say
 from quorumshift.cli.output import put_out
 from quorumshift.cli.service import Service, add_options
 from quorumshift.domain.errors import InvalidConfiguration, ObservationFailed
-from quorumshift.report.folding import width
+from quorumshift.report.terminal import width
 
 if TYPE_CHECKING:
-    from quorumshift.domain.cluster.look import Look
+    from quorumshift.domain.cluster.state import Look
     from quorumshift.domain.handover.calls import Change
     from quorumshift.domain.handover.prospect import Prospect
 
@@ -80,9 +79,9 @@ class BadObservation(Exception):
 
 
 def _prospect(options: argparse.Namespace, service: Service) -> Prospect:
-    from quorumshift.adapters.raft.dialects import dialect
     from quorumshift.domain.cluster.observation import Colour
     from quorumshift.domain.handover.prospect import look_ahead
+    from quorumshift.servers.dialects import dialect
 
     raft = service.configuration.raft
     irreversible = service.configuration.deployment.irreversible
@@ -107,7 +106,7 @@ def _prospect(options: argparse.Namespace, service: Service) -> Prospect:
 
 
 def _changes(prospect: Prospect, service: Service) -> tuple[Change, ...]:
-    from quorumshift.domain.description.choices import ECS
+    from quorumshift.config.keys import ECS
     from quorumshift.domain.handover.calls import changes
 
     described = service.configuration
@@ -121,7 +120,7 @@ def _changes(prospect: Prospect, service: Service) -> tuple[Change, ...]:
 
 
 def _from_file(name: str) -> Look:
-    from quorumshift.domain.cluster.look import look_from
+    from quorumshift.domain.cluster.state import look_from
     from quorumshift.files import BadFile, read_json
 
     try:
@@ -142,6 +141,6 @@ def _live(options: argparse.Namespace, service: Service) -> tuple[str | None, Lo
 
 
 def _page(prospect: Prospect, form: str) -> str:
-    from quorumshift.report.plan.page import as_json, as_text
+    from quorumshift.report.plan import as_json, as_text
 
     return as_json(prospect) if form == "json" else as_text(prospect, width())

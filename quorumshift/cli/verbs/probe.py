@@ -7,13 +7,12 @@ import secrets
 import sys
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import say
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import Service, add_options, explained, put, tell
 from quorumshift.cli.verbs.deploy import confirmed
 
 if TYPE_CHECKING:
-    from quorumshift.domain.account.findings import Finding, Left
+    from quorumshift.probe.questions import Finding, Left
 
 VERB = "probe"
 ANSWERED = 0
@@ -28,7 +27,7 @@ _COSTS = (
 
 def add_to(verb: Any) -> None:
     """Add what the verb does, and its options."""
-    from quorumshift.domain.account.questions import QUESTIONS
+    from quorumshift.probe.questions import QUESTIONS
 
     verb.description = (
         "Find out how ECS and CodeDeploy behave in your account where AWS does not document it, "
@@ -71,9 +70,9 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _list(options: argparse.Namespace) -> int:
-    from quorumshift.domain.account.questions import QUESTIONS
     from quorumshift.domain.data import to_json
-    from quorumshift.report.account import questions_as_text
+    from quorumshift.probe.questions import QUESTIONS
+    from quorumshift.probe.report import questions_as_text
 
     every = list(QUESTIONS.values())
     put(options.output, {"questions": to_json(every)}, lambda: questions_as_text(every))
@@ -82,8 +81,8 @@ def _list(options: argparse.Namespace) -> int:
 
 def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.data import to_json
-    from quorumshift.report.account import finding_as_text
-    from quorumshift.report.folding import folded
+    from quorumshift.probe.report import finding_as_text
+    from quorumshift.report.terminal import folded
 
     cluster = options.cluster or service.names.cluster
     name = f"{PREFIX}-{secrets.token_hex(3)}"
@@ -102,13 +101,13 @@ def _ask(
     """The answer, and what could not be removed. That is told whatever happens."""
     import functools
 
-    from quorumshift.adapters.aws.sandbox.codedeploy import CodeDeploySandbox
-    from quorumshift.adapters.aws.sandbox.removals import Removals
-    from quorumshift.adapters.aws.sandbox.service import EcsSandbox
     from quorumshift.adapters.clock import SystemClock
-    from quorumshift.domain.account.questions import CODEDEPLOY_PROTECTS
-    from quorumshift.report.account import left_as_text
-    from quorumshift.usecases.probes.account_probes import AccountProbes
+    from quorumshift.probe.account import AccountProbes
+    from quorumshift.probe.questions import CODEDEPLOY_PROTECTS
+    from quorumshift.probe.report import left_as_text
+    from quorumshift.probe.sandbox.codedeploy import CodeDeploySandbox
+    from quorumshift.probe.sandbox.service import EcsSandbox
+    from quorumshift.probe.sandbox.surroundings import Removals
 
     clock = SystemClock()
     removals = Removals(clock, tell)

@@ -10,17 +10,16 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from quorumshift.cli.errors import add_debug, ended, say
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode, add_debug, ended, say
 from quorumshift.cli.signals import answer_with
+from quorumshift.config.keys import ETCD_PEER_PORT, OPTIONAL
+from quorumshift.config.tables.admin_api import PAGE, AdminApi
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.description.admin_api import PAGE, AdminApi
-from quorumshift.domain.description.choices import ETCD_PEER_PORT, OPTIONAL
 from quorumshift.domain.errors import InvalidRequest, MissingResource
 
 if TYPE_CHECKING:
-    from quorumshift.adapters.raft.security import Access
-    from quorumshift.cli.raft_nodes import Nodes
+    from quorumshift.adapters.nodes.security import Access
+    from quorumshift.probe.nodes import Nodes
 
 FIT = 0
 TOKEN = "QUORUMSHIFT_RAFT_TOKEN"  # the variable's name
@@ -137,11 +136,11 @@ def run(options: argparse.Namespace) -> int:
 def _run(options: argparse.Namespace) -> int:
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.cli.output import put_out
-    from quorumshift.cli.raft_nodes import read_nodes
-    from quorumshift.domain.doctor import CheckState
-    from quorumshift.domain.shown import as_json as written
-    from quorumshift.report.doctor import as_json, as_text, coloured
-    from quorumshift.usecases.probes.raft_check import RaftCheck
+    from quorumshift.doctor.diagnose import CheckState
+    from quorumshift.doctor.report import as_json, as_text, coloured
+    from quorumshift.domain.text import as_json as written
+    from quorumshift.probe.nodes import read_nodes
+    from quorumshift.probe.raft_check import RaftCheck
 
     if options.spare and not options.change:
         raise InvalidRequest("--spare needs --change, because the node is admitted and removed")
@@ -174,7 +173,7 @@ def _refuse_ambiguous(
     options: argparse.Namespace, nodes: Nodes, api: AdminApi | None, raft: Any
 ) -> None:
     """Raise ``InvalidRequest`` if a change could hit another node than the one that is meant."""
-    from quorumshift.adapters.raft.calls import has_port
+    from quorumshift.adapters.nodes.calls import has_port
 
     own = "an address of its own, such as 127.0.0.4"
     calls = [api.table.get(kind, "") for kind in ("promote", "remove", "transfer")] if api else []
@@ -211,7 +210,7 @@ def _api(options: argparse.Namespace) -> AdminApi:
 
 def _access(options: argparse.Namespace, nodes: Nodes) -> Access:
     """How the nodes let us in. Raises ``InvalidRequest``."""
-    from quorumshift.adapters.raft.security import Access, NodeCredentials, read_credentials
+    from quorumshift.adapters.nodes.security import Access, NodeCredentials, read_credentials
 
     file = options.secret_file
     known = read_credentials(_secret(file), _refuse_secret) if file else NodeCredentials()
@@ -248,8 +247,8 @@ def _refuse_secret(seen: str, advice: str) -> NoReturn:
 
 def _raft(options: argparse.Namespace, nodes: Nodes, api: AdminApi | None, access: Access) -> Any:
     if options.dialect == "etcd":
-        from quorumshift.adapters.raft.etcd.client import EtcdClient
-        from quorumshift.adapters.raft.etcd.control import EtcdRaft
+        from quorumshift.servers.etcd.client import EtcdClient
+        from quorumshift.servers.etcd.control import EtcdRaft
 
         try:
             return EtcdRaft(
@@ -261,9 +260,9 @@ def _raft(options: argparse.Namespace, nodes: Nodes, api: AdminApi | None, acces
             )
         except ImportError:
             raise InvalidRequest("--grpc needs two libraries: pip install -U h2 protobuf") from None
-    from quorumshift.adapters.raft import dialects
-    from quorumshift.adapters.raft.http.control import HttpRaft
-    from quorumshift.adapters.raft.http.mapped import MappedRaft
+    from quorumshift.servers import dialects
+    from quorumshift.servers.http.control import HttpRaft
+    from quorumshift.servers.http.mapped import MappedRaft
 
     can = dialects.dialect(options.dialect, api.without if api else options.without)
     if api:

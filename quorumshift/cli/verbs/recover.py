@@ -6,14 +6,13 @@ import argparse
 import sys
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import say
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import Service, add_options, explained, put, tell
 from quorumshift.cli.verbs.deploy import confirmed
 from quorumshift.domain.errors import ObservationFailed
 
 if TYPE_CHECKING:
-    from quorumshift.adapters.aws.recover_function import RecoverFunction
+    from quorumshift.adapters.aws.functions import RecoverFunction
     from quorumshift.domain.recovery.lone_restart import Recovered, RecoveryPlan
 
 DONE = 0
@@ -56,7 +55,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _run(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.adapters.aws.recover_function import RecoverFunction
+    from quorumshift.adapters.aws.functions import RecoverFunction
     from quorumshift.domain.recovery.lone_restart import RecoveryDecision
 
     lambdas = service.account.client("lambda", _LONGEST_SECONDS)
@@ -106,9 +105,9 @@ def _recover(function: RecoverFunction, plan: RecoveryPlan, options: argparse.Na
 
 def _asked(name: str, plan: RecoveryPlan, options: argparse.Namespace) -> str | None:
     """Show the plan and ask twice; why nothing may be done, or ``None``: the person said yes."""
-    from quorumshift.report.recovery import as_text
+    from quorumshift.report.pages import recovery_page
 
-    tell(as_text(plan))
+    tell(recovery_page(plan))
     if options.confirm is not None:
         return None if options.confirm == name else f"the service is {name}, not {options.confirm}"
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
@@ -128,10 +127,10 @@ def _show(options: argparse.Namespace, found: Recovered) -> None:
 
 
 def _page(found: Recovered) -> str:
-    from quorumshift.report.recovery import as_text
+    from quorumshift.report.pages import recovery_page
 
     if not found.done:
-        return as_text(found.plan)
+        return recovery_page(found.plan)
     if not found.plan.address:
         return (
             "A new, empty cluster runs, and users can write again. Do not deploy before "

@@ -7,8 +7,7 @@ import sys
 import time
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import say
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import (
     Service,
     add_options,
@@ -22,9 +21,9 @@ from quorumshift.cli.verbs.watch import PATIENCE_SECONDS
 from quorumshift.domain.errors import ChangeRefused, InvalidRequest, ObservationFailed
 
 if TYPE_CHECKING:
-    from quorumshift.cli.cluster import Cluster
-    from quorumshift.domain.cluster.look import Look
+    from quorumshift.cli.service import Cluster
     from quorumshift.domain.cluster.observation import ClusterObservation, Node, Replacement
+    from quorumshift.domain.cluster.state import Look
 
 VERB = "replace"
 REPLACED = 0
@@ -64,7 +63,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _run(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.cli.cluster import Cluster
+    from quorumshift.cli.service import Cluster
     from quorumshift.domain.cluster.observation import Replacement
     from quorumshift.domain.cluster.replacement import ReplacementProgress, progress_of, task_id
 
@@ -123,7 +122,7 @@ def _begin(service: Service, found: Replacement) -> None:
 def _find(seen: ClusterObservation, options: argparse.Namespace) -> Node:
     """The node that is meant. Raises ``InvalidRequest``."""
     from quorumshift.domain.cluster.replacement import task_id
-    from quorumshift.report.node_names import Nodes
+    from quorumshift.report.nodes import Nodes
 
     text = options.node
     for node in seen.nodes:
@@ -185,8 +184,8 @@ def _asked(look: Look, node: Node, cluster: Cluster) -> str:
 
 def _preview(seen: ClusterObservation, node: Node, cluster: Cluster) -> str:
     """What will happen, line by line."""
-    from quorumshift.domain.cluster.reading import read
-    from quorumshift.report.folding import folded
+    from quorumshift.domain.cluster.health import read
+    from quorumshift.report.terminal import folded
 
     leads = read(seen, cluster.policy).leader is node
     zone = f" in {node.zone}" if node.zone else ""
@@ -206,7 +205,7 @@ def _follow(
 ) -> int:
     """Look until the node has left, and tell what changes."""
     from quorumshift.domain.cluster.replacement import ReplacementProgress
-    from quorumshift.report.chronicle import clock
+    from quorumshift.report.timeline import clock
 
     told = ""
     while True:

@@ -7,8 +7,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from quorumshift.cli.errors import say
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import Service, add_execution, add_options, explained, put
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.messages.findings import table

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.service import CODES, Service
 from quorumshift.cli.verbs.deploy import add_approval, add_start_options, start
-from quorumshift.domain.description.choices import ECS
+from quorumshift.config.keys import ECS
 from quorumshift.domain.request.request import PREVIOUS
 
 if TYPE_CHECKING:

@@ -5,11 +5,10 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from quorumshift.cli.errors import say
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.documents import DOCUMENTS, schema
+from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.output import put_out
-from quorumshift.domain.shown import as_json
-from quorumshift.report.documents import DOCUMENTS, schema
+from quorumshift.domain.text import as_json
 
 PRINTED = 0
 

@@ -6,13 +6,13 @@ import argparse
 import time
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.service import Service, add_options, explained, put
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.report.folding import width
+from quorumshift.report.terminal import width
 
 if TYPE_CHECKING:
-    from quorumshift.domain.rollout.rollout import Rollout
+    from quorumshift.domain.deployment.progress import Rollout
     from quorumshift.report.nodes import NodeRow
 
 TOLD = 0
@@ -37,7 +37,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _run(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.report.status import as_text
+    from quorumshift.report.pages import status_page
 
     rollout = _under_way(service)
     cluster, nodes, busy = _cluster(service, rollout)
@@ -54,7 +54,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         "last": None if running else record,
         **cluster,
     }
-    put(options.output, found, lambda: as_text(found, nodes, width()))
+    put(options.output, found, lambda: status_page(found, nodes, width()))
     return ExitCode.BROKEN if found["trouble"] else TOLD
 
 
@@ -64,7 +64,7 @@ def _under_way(service: Service) -> Rollout | None:
 
 
 def _record(service: Service, last: Any) -> dict[str, Any] | None:
-    from quorumshift.report.chronicle import record
+    from quorumshift.report.timeline import record
 
     if last is None:
         return None
@@ -73,7 +73,7 @@ def _record(service: Service, last: Any) -> dict[str, Any] | None:
 
 def _deployment(service: Service, rollout: Rollout | None) -> dict[str, Any] | None:
     from quorumshift.domain.data import to_json
-    from quorumshift.domain.rollout.rollout import StageStatus
+    from quorumshift.domain.deployment.progress import StageStatus
 
     if rollout is None:
         return None
@@ -86,7 +86,7 @@ def _cluster(
     service: Service, rollout: Rollout | None
 ) -> tuple[dict[str, Any], tuple[NodeRow, ...], str]:
     """How it stands; its nodes; and the deployment that is under way where ``rollout`` is none."""
-    from quorumshift.cli.cluster import Cluster
+    from quorumshift.cli.service import Cluster
     from quorumshift.domain.data import to_json
     from quorumshift.domain.recovery.gaps import find_gaps
     from quorumshift.report.nodes import count_line, node_rows

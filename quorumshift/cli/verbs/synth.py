@@ -6,8 +6,8 @@ import argparse
 from pathlib import Path
 from typing import Any
 
-from quorumshift.cli.cdk_app import CODES, run_module
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode
+from quorumshift.cli.installation import CODES, run_module
 from quorumshift.cli.output import put_out
 from quorumshift.cli.service import default_configuration
 

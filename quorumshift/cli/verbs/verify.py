@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.service import Service, add_options, explained, put, tell
 
 if TYPE_CHECKING:
@@ -36,10 +36,10 @@ def run(options: argparse.Namespace) -> int:
 
 def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.adapters.clock import SystemClock
-    from quorumshift.cli.cluster import Cluster
+    from quorumshift.cli.service import Cluster
     from quorumshift.domain.cluster.health import Decision
     from quorumshift.domain.data import to_json
-    from quorumshift.report.status import verdict_as_text
+    from quorumshift.report.pages import verdict_as_text
     from quorumshift.usecases.observer import HealthWait
 
     cluster = Cluster(service)

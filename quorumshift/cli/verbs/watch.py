@@ -10,8 +10,7 @@ import time
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
-from quorumshift.cli.errors import say
-from quorumshift.cli.exit_codes import ExitCode, code_of
+from quorumshift.cli.errors import ExitCode, code_of, say
 from quorumshift.cli.output import drawable
 from quorumshift.cli.service import (
     CODES,
@@ -24,11 +23,10 @@ from quorumshift.cli.service import (
     tell,
 )
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.messages.chronicle import Chronicle, News
-from quorumshift.domain.messages.reached import POINTS, has_reached
+from quorumshift.domain.messages.timeline import POINTS, Chronicle, News, has_reached
 
 if TYPE_CHECKING:
-    from quorumshift.cli.web_view import WebView
+    from quorumshift.cli.live_page import WebView
     from quorumshift.domain.messages.execution import Execution
 
 PAUSE_SECONDS = 2.0
@@ -128,8 +126,8 @@ def conclude(
 ) -> int:
     """Print how an execution ended, or stands; the exit code that says so."""
     from quorumshift.domain.data import to_json
-    from quorumshift.domain.messages.ending import ending
-    from quorumshift.report.chronicle import as_text, record
+    from quorumshift.domain.messages.execution import ending
+    from quorumshift.report.timeline import as_text, record
 
     place = service.executions.place(execution.id)
     document = record(execution, place, time.time())
@@ -153,7 +151,7 @@ class _Lines:
         self._silent = silent
 
     def show(self, execution: Execution, chronicle: Chronicle, told: Sequence[News]) -> None:
-        from quorumshift.report.chronicle import clock, line, worth_a_line
+        from quorumshift.report.timeline import clock, line, worth_a_line
 
         for news in () if self._silent else worth_a_line(told):
             tell(f"{clock(news.at - execution.started):>8}  {line(news)}")
@@ -190,7 +188,7 @@ def _view(
         with _in_terminal(execution, options.output, from_now) as view:
             yield Chronicle(), view
         return
-    from quorumshift.cli.web_view import WebView
+    from quorumshift.cli.live_page import WebView
 
     with contextlib.closing(WebView(service, execution)) as page:
         tell(f"the page, for this machine alone: {page.url}")
@@ -205,8 +203,8 @@ def _in_terminal(
     if form == "json" or not drawable(sys.stderr):
         yield _Lines(silent=from_now)
         return
-    from quorumshift.report.drawing import canvas
     from quorumshift.report.picture import Drawn
+    from quorumshift.report.terminal import canvas
 
     drawn = Drawn(execution, page)
     with canvas(sys.stderr, drawn.picture, screen=True) as drawn.redraw:

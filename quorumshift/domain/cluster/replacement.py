@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 from enum import StrEnum
 
+from quorumshift.domain.cluster.health import membership_doubts
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -20,8 +21,7 @@ from quorumshift.domain.cluster.observation import (
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.reading import membership_doubts
-from quorumshift.domain.tags import read_fields
+from quorumshift.domain.data import read_fields
 
 TAG = "quorumshift:replace"
 """The name of the tags that hold the record (see ``tags``)."""

@@ -10,16 +10,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.health import Decision, assess
-from quorumshift.domain.cluster.look import Look
-from quorumshift.domain.cluster.lost_quorum import find_lost_quorum
+from quorumshift.domain.cluster.health import Decision, assess, read
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.reading import read
+from quorumshift.domain.cluster.state import Look, find_lost_quorum
 from quorumshift.domain.handover.locks import is_locked, lock_all_step, lock_step, locked
 from quorumshift.domain.handover.planner import goal_for
 from quorumshift.domain.handover.steps import Plan, PlanDecision, StepKind
-from quorumshift.domain.wording import comma_list
+from quorumshift.domain.text import comma_list
 
 
 def decide_without_deployment(

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from quorumshift.domain.cluster.capabilities import fully_capable
+from quorumshift.domain.cluster.health import membership_doubts, read
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -20,8 +20,7 @@ from quorumshift.domain.cluster.observation import (
     Report,
     Standing,
 )
-from quorumshift.domain.cluster.policy import Dialect, Policy
-from quorumshift.domain.cluster.reading import membership_doubts, read
+from quorumshift.domain.cluster.policy import Dialect, Policy, fully_capable
 from quorumshift.domain.data import also_written_as
 from quorumshift.domain.handover.locks import is_locked, is_pinned
 from quorumshift.domain.handover.planner import fallback_goal, goal_for, last_resort_policy, plan

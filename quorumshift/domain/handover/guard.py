@@ -4,11 +4,17 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.health import Decision, Verdict, evidence_of
+from quorumshift.domain.cluster.health import (
+    Decision,
+    Verdict,
+    alarms,
+    evidence_of,
+    membership_doubts,
+    read,
+)
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, quorum
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.reading import alarms, membership_doubts, read
-from quorumshift.domain.wording import comma_list
+from quorumshift.domain.text import comma_list
 
 
 def termination_guard(observation: ClusterObservation, ending: Colour, policy: Policy) -> Verdict:

@@ -14,7 +14,7 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass
 
-from quorumshift.domain.tags import read_fields
+from quorumshift.domain.data import read_fields
 
 TAG = "quorumshift:lock"
 """The name of the tags that hold the records (see ``tags``)."""

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
+from quorumshift.domain.cluster.health import Reading, read
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -21,9 +22,8 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.reading import Reading, read
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.wording import comma_list
+from quorumshift.domain.text import comma_list
 
 RENEW_BELOW = 0.25
 """A lock is renewed when less than this share of its time is left."""

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from quorumshift.domain.cluster.health import Reading, membership_doubts, read
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.reading import Reading, membership_doubts, read
 from quorumshift.domain.handover.locks import RENEW_BELOW, is_locked, locked, our_locks
 from quorumshift.domain.handover.situation import why_unfit
 from quorumshift.domain.handover.steps import RefusedSteps, Step, StepKind

@@ -5,15 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from quorumshift.domain.cluster.capabilities import explain_missing_list, limited_nodes
+from quorumshift.domain.cluster.health import Reading, alarms, foreign_nodes_text, never_confirmable
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, quorum
-from quorumshift.domain.cluster.policy import Dialect, Policy
-from quorumshift.domain.cluster.reading import (
-    Reading,
-    alarms,
-    foreign_nodes_text,
-    never_confirmable,
-)
+from quorumshift.domain.cluster.policy import Dialect, Policy, explain_missing_list, limited_nodes
 from quorumshift.domain.handover.locks import protected_by_others, quorum_lock_step
 from quorumshift.domain.handover.path import Rows, find_path, present_row
 from quorumshift.domain.handover.situation import (
@@ -24,7 +18,7 @@ from quorumshift.domain.handover.situation import (
     missing_voters,
 )
 from quorumshift.domain.handover.steps import Goal, LockCover, Plan, PlanDecision
-from quorumshift.domain.wording import and_list, comma_list
+from quorumshift.domain.text import and_list, comma_list
 
 Obstacle = tuple[str, str]
 """Why it cannot go on, and what a person can do."""

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from quorumshift.domain.cluster.health import Reading, foreign_nodes_text, membership_doubts, read
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -18,12 +19,6 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Dialect, Policy
-from quorumshift.domain.cluster.reading import (
-    Reading,
-    foreign_nodes_text,
-    membership_doubts,
-    read,
-)
 from quorumshift.domain.handover.choice import choose_voters
 from quorumshift.domain.handover.ending_voters import urgent_step
 from quorumshift.domain.handover.locks import (
@@ -60,7 +55,7 @@ from quorumshift.domain.handover.steps import (
     Step,
     StepKind,
 )
-from quorumshift.domain.wording import comma_list
+from quorumshift.domain.text import comma_list
 
 
 def goal_for(

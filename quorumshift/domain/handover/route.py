@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.deployment.progress import WAS_STOPPED
 from quorumshift.domain.handover.locks import is_pinned
 from quorumshift.domain.handover.memory import Memory, excluded_nodes, lost_learner_step
 from quorumshift.domain.handover.planned import Planned, TurnDecision
@@ -18,7 +19,6 @@ from quorumshift.domain.handover.planner import (
     plan,
 )
 from quorumshift.domain.handover.steps import Goal, Plan, PlanDecision, RefusedSteps, StepKind
-from quorumshift.domain.rollout.rollout import WAS_STOPPED
 
 PROTECTION_SECONDS = 1800.0
 """How long the handover waits for somebody else's protection of a blue task to expire."""

@@ -6,10 +6,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from quorumshift.domain.cluster.capabilities import fully_capable
+from quorumshift.domain.cluster.health import Reading, complaint, lag_of
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
-from quorumshift.domain.cluster.policy import Dialect, Policy
-from quorumshift.domain.cluster.reading import Reading, complaint, lag_of
+from quorumshift.domain.cluster.policy import Dialect, Policy, fully_capable
 from quorumshift.domain.handover.locks import is_locked, is_pinned
 from quorumshift.domain.handover.search.problem import Counts, NodeGroup, Problem
 from quorumshift.domain.handover.steps import Goal, LockCover, RefusedSteps, StepKind

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.deployment.budgets import least_pause
 from quorumshift.domain.handover.between_deployments import (
     decide_without_deployment,
     trouble_text,
@@ -21,8 +22,7 @@ from quorumshift.domain.handover.memory import Memory, updated_memory
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
 from quorumshift.domain.handover.route import PlanningRules, Route, find_route
 from quorumshift.domain.handover.steps import Plan, PlanDecision, StepKind
-from quorumshift.domain.rollout.event_budget import least_pause
-from quorumshift.domain.wording import comma_list
+from quorumshift.domain.text import comma_list
 
 LONGEST_SECONDS = 2400.0
 """A handover gives up after forty minutes. CodeDeploy waits sixty for its answer."""

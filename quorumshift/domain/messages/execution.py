@@ -1,10 +1,16 @@
-"""One execution of the state machine ``deploy``, as Step Functions tells it."""
+"""An execution of ``deploy``: its status, how it ended, and its pages in the AWS console."""
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any
+from enum import StrEnum
+from typing import Any, NamedTuple
+from urllib.parse import quote
+
+from quorumshift.domain.messages.findings import table
+from quorumshift.states import CREATE_DEPLOYMENT, ROLLED_BACK, SKIPPED
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,3 +51,121 @@ class Place:
 
     state: str
     document: dict[str, Any]
+
+
+# How an execution of `deploy` ended, from its status and the last state that it entered.
+
+
+class Ending(StrEnum):
+    """How an execution ended, or that it still runs.
+
+    ``REFUSED``: it ended before there was a deployment. Nothing was touched.
+    ``SKIPPED``: another deployment was under way, or nothing new is deployed now, and the request
+    asked to be skipped in that case.
+    ``FAILED``, ``STOPPED``, ``TIMED_OUT``: there is a deployment, or may be one, and the execution
+    ended without seeing how the deployment ended.
+    """
+
+    RUNNING = "running"
+    DEPLOYED = "deployed"
+    ROLLED_BACK = "rolledBack"
+    REFUSED = "refused"
+    SKIPPED = "skipped"
+    FAILED = "failed"
+    STOPPED = "stopped"
+    TIMED_OUT = "timedOut"
+
+
+_UNFINISHED = {"ABORTED": Ending.STOPPED, "TIMED_OUT": Ending.TIMED_OUT}
+
+
+def ending(status: str, place: Place) -> Ending:
+    """``status``: as Step Functions calls it."""
+    if status in ("RUNNING", "PENDING_REDRIVE"):
+        return Ending.RUNNING
+    if status == "SUCCEEDED":
+        return Ending.SKIPPED if place.state == SKIPPED else Ending.DEPLOYED
+    if status == "FAILED" and place.state == ROLLED_BACK:
+        return Ending.ROLLED_BACK
+    if not may_have_deployment(place):
+        return Ending.REFUSED
+    return _UNFINISHED.get(status, Ending.FAILED)
+
+
+def may_have_deployment(place: Place) -> bool:
+    """Whether there is a deployment, or may be one: while it is being created nobody knows."""
+    if place.state == CREATE_DEPLOYMENT:
+        return True
+    deployment, outcome = table(place.document, "deployment"), table(place.document, "outcome")
+    return bool(deployment.get("id") or outcome.get("touched"))
+
+
+# Links to pages of the AWS console, made from ARNs.
+#
+# Each partition of AWS has its own console. For a partition that we do not know there is no link.
+
+
+_HOSTS = {
+    "aws": "console.aws.amazon.com",
+    "aws-cn": "console.amazonaws.cn",
+    "aws-us-gov": "console.amazonaws-us-gov.com",
+}
+"""Partition → host; the region goes before it (AWS Management Console User Guide, "Working with AWS
+Regions"; the other two are from the user guides of AWS in China and AWS GovCloud (US))."""
+_ARN_PARTS = 6
+
+
+def execution_page(arn: str) -> str:
+    """The page of an execution of a state machine. Empty if the console is not known."""
+    return _page(arn, lambda at: f"states/home?region={at.region}#/v2/executions/details/{arn}")
+
+
+def build_page(arn: str) -> str:
+    """The page of a build (``…:build/<project>:<id>``), with its phases and its log."""
+
+    def path(at: _ArnParts) -> str:
+        project = at.resource.removeprefix("build/").partition(":")[0]
+        projects = f"codesuite/codebuild/{at.account}/projects/{project}"
+        return f"{projects}/{quote(at.resource)}/?region={at.region}"
+
+    return _page(arn, path)
+
+
+def alarm_page(arn: str) -> str:
+    """The page of a CloudWatch alarm (``…:alarm:<name>``)."""
+
+    def path(at: _ArnParts) -> str:
+        name = quote(at.resource.removeprefix("alarm:"), safe="")
+        return f"cloudwatch/home?region={at.region}#alarmsV2:alarm/{name}"
+
+    return _page(arn, path)
+
+
+def dashboard_page(name: str, beside: str) -> str:
+    """The page of a CloudWatch dashboard. ``beside``: the ARN of anything in its region."""
+    return _page(
+        beside, lambda at: f"cloudwatch/home?region={at.region}#dashboards/dashboard/{name}"
+    )
+
+
+class _ArnParts(NamedTuple):
+    """The parts of an ARN after ``arn:<partition>:<service>:``.
+
+    ``region``: such as ``eu-west-1``.
+    ``account``: its number.
+    ``resource``: the rest, such as ``build/<project>:<id>``.
+    """
+
+    region: str
+    account: str
+    resource: str
+
+
+def _page(arn: str, path: Callable[[_ArnParts], str]) -> str:
+    """Also empty if ``arn`` is no ARN."""
+    kind, *parts = arn.split(":", _ARN_PARTS - 1)
+    host = _HOSTS.get(parts[0]) if kind == "arn" and len(parts) == _ARN_PARTS - 1 else None
+    if host is None:
+        return ""
+    place = _ArnParts(*parts[2:])
+    return f"https://{place.region}.{host}/{path(place)}"

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from quorumshift.domain.rollout.approval import Approval, Pause, approval_of
-from quorumshift.domain.rollout.rollout import HookResult
-from quorumshift.domain.rollout.stop_request import StopRequest, find_stop
+from quorumshift.domain.deployment.approval import Approval, Pause, approval_of
+from quorumshift.domain.deployment.marks import StopRequest, find_stop
+from quorumshift.domain.deployment.progress import HookResult
 
 Document = Mapping[str, Any]
 _BEGUN = ("running", "done", "failed")
@@ -22,7 +22,7 @@ _BEGUN = ("running", "done", "failed")
 class Finding:
     """One thing to report.
 
-    ``kind``: see :class:`quorumshift.domain.messages.chronicle.News`.
+    ``kind``: see :class:`quorumshift.domain.messages.timeline.News`.
     ``about``: what it is about. If ``text`` changes for the same ``about``, that is news.
     ``text``: a line for people.
     ``data``: the same as JSON values.

@@ -6,26 +6,26 @@ Everything is made from the execution's data.
 from __future__ import annotations
 
 import json
+import shlex
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import from_json
-from quorumshift.domain.messages.findings import failures, stopped_before, table
-from quorumshift.domain.messages.next_command import PLAN, STATUS, VERIFY, after_failure
-from quorumshift.domain.messages.notice import Command, Notice, command, compose, revision, watch
-from quorumshift.domain.request.request import CURRENT, REPLACE, SKIP
-from quorumshift.domain.rollout.failed_polls import error_if_given_up
-from quorumshift.domain.rollout.poll import (
+from quorumshift.domain.deployment.approval import is_irreversible
+from quorumshift.domain.deployment.budgets import error_if_given_up
+from quorumshift.domain.deployment.poll import (
     REPLACED,
     RolloutAssessment,
     RolloutDecision,
     RolloutObservation,
     assess_rollout,
 )
-from quorumshift.domain.rollout.rollout import HookResult
-from quorumshift.domain.rollout.way_back import is_irreversible
+from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.messages.findings import failures, stopped_before, table
+from quorumshift.domain.messages.notice import Command, Notice, command, compose, revision, watch
+from quorumshift.domain.request.request import CURRENT, REPLACE, SKIP
 
 _LONGEST_CAUSE = 4000
 _UNANSWERED = "Deploy again when AWS answers (see https://health.aws.amazon.com)."
@@ -281,3 +281,28 @@ def _outcome(
 def _cause(meaning: RolloutAssessment, standing: str) -> str:
     parts = (meaning.cause, standing, f"Next: {meaning.advice}" if meaning.advice else "")
     return f"{'. '.join(part.rstrip('. ') for part in parts if part)}."[:_LONGEST_CAUSE]
+
+
+# The command to type first after an execution has failed. Every output names the same one.
+
+
+STATUS = Command("quorumshift status", "what serves, what runs, how the cluster stands")
+VERIFY = Command("quorumshift verify", "is the cluster ready for another deployment?")
+PLAN = Command("quorumshift plan", "where the votes are, and what each node's death would do")
+_DOCTOR = Command("quorumshift doctor", "what is wrong in the account, and how to fix it")
+_AFTER = {
+    "ClientError": _DOCTOR,
+    "ClusterInDanger": VERIFY,
+    "ClusterUnsafe": VERIFY,
+    "ClusterUnsettled": VERIFY,
+    "DeploymentRefused": _DOCTOR,
+    "MissingResource": _DOCTOR,
+    "RollbackFailed": PLAN,
+    "TrafficAstray": _DOCTOR,
+}
+
+
+def after_failure(error: str, execution: str, *, tasks_stopped: bool) -> Command:
+    """``error``, ``execution``: their names. ``tasks_stopped``: green lost some."""
+    report = Command(f"quorumshift report {shlex.quote(execution)}", "what the stopped tasks wrote")
+    return _AFTER.get(error, report if tasks_stopped else STATUS)

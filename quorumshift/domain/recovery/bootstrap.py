@@ -24,7 +24,7 @@ from enum import StrEnum
 from quorumshift.domain.cluster.observation import ClusterObservation, Standing, quorum
 from quorumshift.domain.handover.planner import goal_for
 from quorumshift.domain.recovery.lone_restart import PAGE, RecoveryDecision, RecoveryPlan
-from quorumshift.domain.wording import and_list
+from quorumshift.domain.text import and_list
 
 OVERDUE_SECONDS = 540.0
 """When a bootstrap that does not go on is reported. Tasks start within minutes, and the periodic

@@ -9,12 +9,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from quorumshift.domain.cluster.lost_quorum import find_lost_quorum
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.state import find_lost_quorum
+from quorumshift.domain.deployment.progress import Progress, Rollout
 from quorumshift.domain.handover.locks import is_locked, is_ours, is_pinned, locked
-from quorumshift.domain.rollout.rollout import Progress, Rollout
-from quorumshift.domain.wording import and_list
+from quorumshift.domain.text import and_list
 
 METRIC = "GuardGaps"
 """How many gaps a run of the periodic reconciler has left."""

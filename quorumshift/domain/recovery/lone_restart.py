@@ -14,9 +14,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from quorumshift.domain.cluster.lost_quorum import LostQuorum, find_lost_quorum, log_end
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
-from quorumshift.domain.wording import and_list
+from quorumshift.domain.cluster.state import LostQuorum, find_lost_quorum, log_end
+from quorumshift.domain.text import and_list
 
 PAGE = "docs/recovery.md"
 """Where people read what the service must offer, and what to do by hand."""

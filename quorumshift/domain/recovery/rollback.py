@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from quorumshift.domain.cluster.capabilities import is_limited
+from quorumshift.domain.cluster.health import claimants
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
-from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.reading import claimants
+from quorumshift.domain.cluster.policy import Policy, is_limited
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.progress import Progress, Rollout, StageStatus
 from quorumshift.domain.handover.locks import unneeded_locks
-from quorumshift.domain.rollout.rollout import Progress, Rollout
 
 APPEARS = 10
 """Seconds after which a rollback that the engine has started can be seen."""
@@ -55,7 +55,7 @@ class RollbackObservation:
     ``hand_back``: the handovers that bring the votes back.
     ``minimum_voters``: the policy's.
     ``overtaken``: why votes and locks no longer belong to this rollout, or empty
-    (``domain/rollout/overtaken.py``).
+    (``domain/deployment/progress.py``).
     """
 
     waited: int
@@ -178,3 +178,55 @@ def _wait(seen: RollbackObservation, reason: str) -> RollbackAssessment:
         minutes = seen.deadline // 60
         return RollbackAssessment(RollbackDecision.FAILED, f"after {minutes} minutes {reason}")
     return RollbackAssessment(RollbackDecision.WAIT, reason)
+
+
+# Decides what to do about a handover that was ended before it could answer CodeDeploy.
+
+
+class Recovery(StrEnum):
+    """``RESUME``: it goes on where it was. ``ANSWER``: CodeDeploy is told no in its place.
+    ``NOTHING``: CodeDeploy does not wait for an answer."""
+
+    RESUME = "resume"
+    ANSWER = "answer"
+    NOTHING = "nothing"
+
+
+@dataclass(frozen=True, slots=True)
+class EndedHandover:
+    """An execution of ``handover`` that has ended.
+
+    ``execution``: its ARN.
+    ``status``: as Step Functions calls it.
+    ``stopped``: whether somebody stopped it.
+    ``resumed``: how often it has been resumed before.
+    ``age``: seconds since it was first started.
+    """
+
+    execution: str
+    status: str
+    stopped: bool
+    resumed: int
+    age: float
+
+
+def recovery_of(ended: EndedHandover, rollout: Rollout | None, longest: float) -> Recovery:
+    """``rollout``: the one that waits for an answer, or ``None`` if no answer was asked for.
+    ``longest``: seconds after which a handover gives up by itself.
+
+    Only a handover that was stopped is resumed: one that failed or timed out would do so again. It
+    is resumed once only, so that CodeDeploy gets an answer even if somebody stops it every time.
+    """
+    answered = rollout is None or rollout.stage(HANDOVER_STAGE) in (
+        StageStatus.DONE,
+        StageStatus.FAILED,
+    )
+    at_rest = rollout is not None and answered and not _rolls_back(rollout)
+    if ended.stopped and not ended.resumed and ended.age <= longest and not at_rest:
+        return Recovery.RESUME
+    return Recovery.NOTHING if answered else Recovery.ANSWER
+
+
+def _rolls_back(rollout: Rollout) -> bool:
+    """Whether the votes have to go back to blue, whatever was answered."""
+    return rollout.progress in (Progress.FAILED, Progress.STOPPED)

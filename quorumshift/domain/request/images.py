@@ -1,4 +1,4 @@
-"""Which repository an image comes from, and whether its images may be deployed.
+"""Which images may be deployed, and how the build of one stands.
 
 Everybody who may start a deployment may name an image, and the image that runs gets the service's
 secrets. So only images of the service's own repository are allowed, and of those in ``[images]
@@ -12,7 +12,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.errors import BuildFailed, InvalidRequest
 from quorumshift.domain.request.request import ImageReference, parse_image
 
 _HUB = "docker.io"
@@ -169,3 +169,67 @@ def _plain(entry: str) -> str:
 
 def _covers(entry: str, asked: str) -> bool:
     return asked.startswith(entry[:-1]) if entry.endswith("/*") else asked == entry
+
+
+# Whether a build still runs, has made its image, or has failed.
+
+
+@dataclass(frozen=True, slots=True)
+class BuildStatus:
+    """How a build stands.
+
+    ``id``: the build's.
+    ``running``: it has not ended.
+    ``succeeded``: it has ended well.
+    ``commit``: the commit that was checked out; empty before that.
+    ``image``: the image that was pushed, with its digest; empty before that.
+    ``phase``: the phase that it is in, or in which it failed.
+    ``said``: why it failed.
+    ``log``: a link to its log.
+    """
+
+    id: str
+    running: bool
+    succeeded: bool
+    commit: str
+    image: str
+    phase: str
+    said: str
+    log: str
+
+
+def judge(build: BuildStatus, commit: str, waited: int, deadline: int) -> bool:
+    """Whether the image is ready.
+
+    ``commit``: the commit that was requested, perhaps shortened.
+    ``waited``, ``deadline``: seconds.
+
+    Raises ``BuildFailed`` if there will be no image, or if another commit was built: a branch or a
+    tag may have the name of a commit.
+    """
+    if build.running and waited < deadline:
+        return False
+    if build.running:
+        raise _failed(build, f"it was still running after {waited // 60} minutes")
+    if not build.succeeded:
+        raise _failed(build, build.said)
+    if not build.commit.startswith(commit):
+        raise _failed(
+            build,
+            f"it checked out {build.commit or 'an unknown commit'} instead of {commit}; write all "
+            "40 digits of the commit",
+        )
+    if not build.image:
+        raise _failed(
+            build,
+            "it succeeded but did not tell the image; deploy the stack again to restore its "
+            "buildspec",
+        )
+    return True
+
+
+def _failed(build: BuildStatus, why: str) -> BuildFailed:
+    return BuildFailed(
+        f"build {build.id} made no image, and ended in the phase {build.phase}: {why.rstrip('.')}. "
+        f"Its log: {build.log or 'in the CodeBuild console'}"
+    )

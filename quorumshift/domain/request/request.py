@@ -11,10 +11,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.domain.description.choices import CODEDEPLOY, ECS
+from quorumshift.domain.deployment.approval import APPROVALS, BEFORE_TRAFFIC
+from quorumshift.domain.deployment.strategy import minutes_in_all, parse_strategy
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.rollout.approval import APPROVALS, BEFORE_TRAFFIC
-from quorumshift.domain.rollout.strategy import minutes_in_all, parse_strategy
 
 LONGEST_DESCRIPTION = 200
 """CodeDeploy takes 256 characters; the rest is for the execution's mark."""
@@ -130,7 +129,7 @@ def parse_request(
     *,
     irreversible: bool = False,
     approval: tuple[str, ...] = (),
-    engine: str = CODEDEPLOY,
+    engine: str = "codedeploy",
     minutes: int | None = None,
 ) -> Request:
     """Read an execution's input. ``default_config``, ``irreversible`` and ``approval`` hold for a
@@ -245,7 +244,7 @@ def _task_definition(value: Mapping[str, Any]) -> str | None:
 
 def _config(value: Mapping[str, Any], engine: str, minutes: int | None) -> str | None:
     text = _text(value, "deploymentConfig", _LONGEST_TEXT)
-    if text is not None and engine == ECS:
+    if text is not None and engine == "ecs":
         try:
             parse_strategy(text)
         except ValueError as error:

@@ -9,8 +9,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import logging
 import ssl
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
@@ -197,3 +198,195 @@ def _error(answer: bytes) -> dict[str, Any]:
     except ValueError:
         return {"error": answer[:200].decode(errors="replace")}
     return said if isinstance(said, dict) else {"error": str(said)[:200]}
+
+
+# Who leads and who is a member, as this task last learnt it.
+#
+# Everything is forwarded to the leader. A follower would pass a write on, and lose it without a
+# word if leadership moved at that moment; the leader says at once that it dropped it. A learner
+# serves neither writes nor linearizable reads. And a handover never removes the leader.
+#
+# Evidence ends the trust in a leader (a refusal, another term), and silence does not: on a busy
+# machine every answer is late. Silence makes the view ask the others too. If one of them leads in a
+# higher term, that is evidence.
+
+
+log = logging.getLogger(__name__)
+CALM_SECONDS = 0.5
+"""Between two polls while a leader serves."""
+WATCHFUL_SECONDS = 0.2
+"""The same while this task waits to be admitted, or has heard of no leader for long."""
+HASTY_SECONDS = 0.03
+"""The same during an election."""
+_ELECTION_SECONDS = 10.0
+_SOON_SECONDS = 0.2
+_ASK_SECONDS = 2.0
+_LOST_SECONDS = 1.0
+
+
+class Leader:
+    """A leader in one term, and the requests that wait for its answer."""
+
+    def __init__(self, raft_id: str, address: str, term: int) -> None:
+        self.raft_id = raft_id
+        self.address = address
+        self.term = term
+        self.superseded = asyncio.Event()
+        self.poll: asyncio.Task[bool] | None = None
+        self._limits: dict[asyncio.Timeout, float] = {}
+
+    @contextlib.contextmanager
+    def trying(self, limit: asyncio.Timeout, grace: float = 0.0) -> Iterator[None]:
+        """Let ``limit`` expire ``grace`` seconds after another one leads: the answer may never
+        come."""
+        self._limits[limit] = grace
+        try:
+            yield
+        finally:
+            del self._limits[limit]
+
+    def supersede(self) -> None:
+        """Another term has a leader."""
+        self.superseded.set()
+        now = asyncio.get_running_loop().time()
+        for limit, grace in self._limits.items():
+            if not limit.expired():
+                limit.reschedule(now + grace)
+
+
+class View:
+    """``members``: the newest list that a leader has confirmed. ``responder``: the voter that last
+    answered a search; without a leader, users get its answer. ``watchful``: poll more often.
+
+    ``peers``: gives the addresses of tasks. ``hasty``: instead of :data:`HASTY_SECONDS`.
+    """
+
+    def __init__(
+        self,
+        gateway: Gateway,
+        peers: Callable[[], Awaitable[frozenset[str]]],
+        hasty: float = HASTY_SECONDS,
+    ) -> None:
+        self.members: tuple[Member, ...] = ()
+        self.responder = ""
+        self.watchful = False
+        self.locked_out = False
+        """Whether etcd refuses us as a user, so that no leader can be found."""
+        self._hasty = hasty
+        self._leader: Leader | None = None
+        self._gateway = gateway
+        self._peers = peers
+        self._wake = asyncio.Event()
+        self._trusted = asyncio.Event()
+        self._confirmed_at = float("-inf")
+        self._asking: dict[str, asyncio.Task[None]] = {}
+
+    @property
+    def leader(self) -> Leader | None:
+        """The member that says it leads, in the highest term heard of; ``None`` while in doubt."""
+        return self._leader if self._trusted.is_set() else None
+
+    async def find_leader(self, seconds: float | None) -> Leader | None:
+        """The leader, as soon as one is known; ``None`` if that takes too long, or if it was
+        doubted again meanwhile."""
+        if self.leader is None:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(seconds):
+                    await self._trusted.wait()
+        return self.leader
+
+    def doubt(self, leader: Leader) -> None:
+        """It has refused a request: poll again before anything else goes to it."""
+        if leader is self._leader:
+            self._trusted.clear()
+            self._wake.set()
+
+    async def follow(self) -> None:
+        """Poll until cancelled."""
+        while True:
+            self._wake.clear()
+            answered = await self._poll()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(self._pause(answered)):
+                    await self._wake.wait()
+
+    def _pause(self, answered: bool) -> float:
+        if answered:
+            return WATCHFUL_SECONDS if self.watchful else CALM_SECONDS
+        electing = self._unconfirmed_seconds() < _ELECTION_SECONDS
+        return self._hasty if electing else max(self._hasty, WATCHFUL_SECONDS)
+
+    def _unconfirmed_seconds(self) -> float:
+        return asyncio.get_running_loop().time() - self._confirmed_at
+
+    async def _poll(self) -> bool:
+        """Whether a leader answered."""
+        if self.leader is not None and await self._answers(self.leader):
+            return True
+        await self._search()
+        return self.leader is not None and await self._answers(self.leader)
+
+    async def _answers(self, leader: Leader) -> bool:
+        """Whether it answers soon; if not, it is still waited for in the background."""
+        if leader.poll is None or leader.poll.done():
+            leader.poll = asyncio.create_task(self._confirm(leader))
+        await asyncio.wait([leader.poll], timeout=_SOON_SECONDS)
+        return leader.poll.done() and leader.poll.result()
+
+    async def _confirm(self, leader: Leader) -> bool:
+        """Take the member list from the leader. It answers once a quorum has confirmed that it
+        still leads, and the header says whether the term has changed."""
+        try:
+            listed = await self._gateway.members(leader.address, _ASK_SECONDS, confirmed=True)
+        except Silent:
+            return False
+        except NoAnswer:
+            self.doubt(leader)
+            return False
+        if listed.told_by != leader.raft_id or listed.term != leader.term:
+            self.doubt(leader)
+            return False
+        if leader is self._leader:
+            self.members = listed.members
+            self._confirmed_at = asyncio.get_running_loop().time()
+        return True
+
+    async def _search(self) -> None:
+        """Ask everybody for their status. Who is slow is waited for in the background, and not
+        asked twice."""
+        self._asking = {at: task for at, task in self._asking.items() if not task.done()}
+        candidates = {member.address for member in self.members if not member.learner}
+        if self._unconfirmed_seconds() > _LOST_SECONDS:
+            candidates |= await self._peers()
+        for address in candidates - self._asking.keys():
+            self._asking[address] = asyncio.create_task(self._ask(address))
+        if self._asking:
+            await asyncio.wait(self._asking.values(), timeout=_SOON_SECONDS)
+
+    async def _ask(self, address: str) -> None:
+        try:
+            status = await self._gateway.status(address, _ASK_SECONDS)
+            if not status.learner:
+                self.responder, self.locked_out = address, False
+            old = self._leader
+            if status.leads and old is not None and status.term <= old.term:
+                if (old.raft_id, old.term) == (status.raft_id, status.term):
+                    self._trusted.set()
+                    return
+                # A stale leader, unless a quorum confirms it: a restored cluster counts anew.
+                await self._gateway.members(address, _ASK_SECONDS, confirmed=True)
+            if status.leads and self._leader is old:
+                self._elect(Leader(status.raft_id, address, status.term))
+        except Unauthenticated as error:
+            if not self.locked_out:
+                log.error("%s: no leader can be found. Set %s to name:password", error, USER)
+            self.responder, self.locked_out = address, True
+        except NoAnswer:
+            if self.responder == address:
+                self.responder = ""
+
+    def _elect(self, leader: Leader) -> None:
+        old, self._leader = self._leader, leader
+        self._trusted.set()
+        if old is not None:
+            old.supersede()

@@ -1,22 +1,188 @@
-"""The life of this task's member: a non-member, admitted, removed, perhaps admitted again.
-
-etcd starts on an empty disk in two cases only: the task is named as a bootstrap node, or the leader
-lists a new learner at its address. The disk is wiped only when a quorum confirms the removal.
-"""
+"""Runs one task's etcd: as a non-member, admitted, removed, and perhaps admitted again."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import logging
-from collections.abc import AsyncIterator, Collection, Sequence
+import os
+import re
+import shutil
+import signal
+import sys
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
 
-from quorumshift.launcher.control import Bootstrap, Conflict
-from quorumshift.launcher.etcd.client import Gateway, Member, NoAnswer
-from quorumshift.launcher.etcd.server import Etcd, Start, member_name
-from quorumshift.launcher.etcd.view import WATCHFUL_SECONDS, View
-from quorumshift.launcher.process import ending
-from quorumshift.launcher.task import LaunchError, Task
+from quorumshift.launcher import task as process
+from quorumshift.launcher import task as tls
+from quorumshift.launcher.control import Bootstrap, Conflict, ControlPort
+from quorumshift.launcher.etcd import member as server
+from quorumshift.launcher.etcd.client import USER, WATCHFUL_SECONDS, Gateway, Member, NoAnswer, View
+from quorumshift.launcher.etcd.proxy import Proxy
+from quorumshift.launcher.task import Certificate, LaunchError, Task, check_ports, ending, read_task
+
+OLDEST = (3, 5)
+"""Before it, no quorum confirms the member list."""
+_STOP_SECONDS = 1.0
+"""For etcd to hand its leadership over, which takes a tenth of that."""
+_REVISIONS_AHEAD = 1_000_000_000
+"""Added by a restore, so that watchers list again and miss nothing (etcd-io/etcd issue 16028)."""
+_OURS = re.compile(
+    r"name|(data|wal)-dir|listen-(client|peer)-urls|advertise-client-urls|initial-advertise-peer-urls"
+    r"|initial-cluster.*|force-new-cluster|config-file|discovery.*|enable-grpc-gateway|proxy"
+    r"|(peer-)?(cert-file|key-file|trusted-ca-file|auto-tls)"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Start:
+    """How etcd starts for the first time."""
+
+    members: Mapping[str, str]
+    """Address → name of every member."""
+    token: str = ""
+    """Of a new cluster; empty: it joins one."""
+    raft_id: str = ""
+    """Ours, if it joins."""
+
+
+def member_name(address: str, node: str) -> str:
+    """The name in etcd of the task with this address and node id."""
+    return f"{address.replace('.', '-')}-{node}"
+
+
+def version_of(printed: str) -> tuple[int, ...]:
+    """The version in the output of ``etcd --version``; empty: there is none."""
+    found = re.search(r"etcd Version: (\d+)\.(\d+)\.(\d+)", printed)
+    return tuple(map(int, found.groups())) if found else ()
+
+
+async def check(options: Sequence[str], environment: Mapping[str, str] = os.environ) -> str:
+    """Return etcd's version. Raises :class:`LaunchError` if it cannot run or is too old, or if the
+    user's options or variables set what the launcher decides."""
+    given = {each: each.lstrip("-").partition("=")[0] for each in options if each.startswith("-")}
+    for name in environment:
+        if name.startswith("ETCD_"):
+            given[name] = name.removeprefix("ETCD_").lower().replace("_", "-")
+    for written, option in given.items():
+        if _OURS.fullmatch(option):
+            raise LaunchError(f"{written.partition('=')[0]} is the launcher's to set; remove it")
+    # With the options: etcd refuses one that it does not know before it prints its version.
+    version = version_of(await process.output("etcd", *options, "--version"))
+    shown = ".".join(map(str, version)) or "of an unknown version"
+    if version < OLDEST:
+        raise LaunchError(f"etcd {shown} is too old; put 3.5.26 or later into the image")
+    return shown
+
+
+class Etcd:
+    """``options``: the user's own. ``program``: what is run as ``etcd``."""
+
+    def __init__(
+        self,
+        task: Task,
+        options: Sequence[str] = (),
+        certificate: Certificate | None = None,
+        program: Sequence[str] = ("etcd",),
+    ) -> None:
+        self.name = member_name(task.address, task.node)
+        self._task = task
+        self._own = options
+        self._certificate = certificate
+        self._program = program
+        self._directory = task.directory / "etcd"
+        self._process: asyncio.subprocess.Process | None = None
+
+    @property
+    def runs(self) -> bool:
+        """Whether it was started and has not ended."""
+        return self._process is not None and self._process.returncode is None
+
+    @property
+    def has_data(self) -> bool:
+        """Whether it has written a log, so that it may have voted or acknowledged a write."""
+        return (self._directory / "member" / "wal").exists()
+
+    async def run(self, start: Start, *, alone: bool = False) -> int:
+        """Run etcd to its end; return its exit code, negative for a signal. If it has data, it
+        ignores ``start``. ``alone``: it drops every other member."""
+        self._directory.mkdir(mode=0o700, exist_ok=True)
+        flags = _flags(self._identity(start) | self._serving(start))
+        forced = ["--force-new-cluster"] if alone else []
+        self._process = await process.spawn([*self._program, *flags, *forced, *self._own])
+        return await self._process.wait()
+
+    async def restore(self, snapshot: Path, start: Start) -> None:
+        """Write the data directory from a snapshot. Raises :class:`LaunchError`."""
+        self.wipe()
+        tool = ("etcdutl", "snapshot", "restore")
+        flags = _flags(self._identity(start))
+        try:
+            if "--bump-revision" in await process.output(*tool, "--help"):
+                flags += [f"--bump-revision={_REVISIONS_AHEAD}", "--mark-compacted"]
+            await process.output(*tool, str(snapshot), *flags)
+        except LaunchError:
+            self.wipe()
+            raise
+
+    def wipe(self) -> None:
+        """Delete the data."""
+        shutil.rmtree(self._directory, ignore_errors=True)
+
+    async def ended(self) -> None:
+        """Wait until it does not run."""
+        if self._process is not None:
+            await self._process.wait()
+
+    async def stop(self, seconds: float = _STOP_SECONDS) -> None:
+        """End it, by SIGKILL after ``seconds``."""
+        if self._process is not None:
+            await process.stop(self._process, seconds)
+
+    def _url(self, address: str, port: int) -> str:
+        return f"{'https' if self._certificate else 'http'}://{address}:{port}"
+
+    def _identity(self, start: Start) -> dict[str, object]:
+        task = self._task
+        peers = (f"{name}={self._url(at, task.peer_port)}" for at, name in start.members.items())
+        return {
+            "name": self.name,
+            "data-dir": self._directory,
+            "initial-advertise-peer-urls": self._url(task.address, task.peer_port),
+            "initial-cluster": ",".join(peers),
+            **({"initial-cluster-token": start.token} if start.token else {}),
+        }
+
+    def _serving(self, start: Start) -> dict[str, object]:
+        task = self._task
+        flags: dict[str, object] = {
+            "initial-cluster-state": "new" if start.token else "existing",
+            "listen-peer-urls": self._url(task.address, task.peer_port),
+            "listen-client-urls": self._url(task.address, task.raft_port),
+            "advertise-client-urls": self._url(task.address, task.raft_port),
+        }
+        if tls := self._certificate:
+            for side in ("", "peer-"):
+                flags |= {f"{side}cert-file": tls.certificate, f"{side}key-file": tls.key}
+            # With an authority, etcd demands a certificate of whoever connects.
+            flags["peer-trusted-ca-file"] = tls.authority
+            asked = os.environ.get("ETCD_CLIENT_CERT_AUTH", "").lower() in ("1", "t", "true")
+            if asked or {"--client-cert-auth", "--client-cert-auth=true"} & set(self._own):
+                flags["trusted-ca-file"] = tls.authority
+        return flags
+
+
+def _flags(options: Mapping[str, object]) -> list[str]:
+    return [f"--{name}={value}" for name, value in options.items()]
+
+
+# The life of this task's member: a non-member, admitted, removed, perhaps admitted again.
+#
+# etcd starts on an empty disk in two cases only: the task is named as a bootstrap node, or the
+# leader lists a new learner at its address. The disk is wiped only when a quorum confirms the
+# removal.
+
 
 log = logging.getLogger(__name__)
 _ASK_SECONDS = 2.0
@@ -185,3 +351,66 @@ class Membership:
             file.unlink(missing_ok=True)
             self._restoring = False
         log.warning("etcd is started from a snapshot, as the operator has asked")
+
+
+# One task with an etcd, from its first check to its exit code.
+
+
+_LAST_SECONDS = 3.0
+"""Of the stop timeout, kept for stopping etcd."""
+
+
+def launch(options: Sequence[str], health_socket: str) -> int:
+    """Run until SIGTERM (exit code 0) or an error (1). ``options``: for etcd."""
+    logging.basicConfig(stream=sys.stdout, level=logging.INFO, format="launcher: %(message)s")
+    try:
+        asyncio.run(_run(read_task(), options, health_socket))
+    except LaunchError as error:
+        log.error("%s", error)
+        return 1
+    return 0
+
+
+async def _run(task: Task, options: Sequence[str], health_socket: str) -> None:
+    stopping = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, stopping.set)
+    version = await server.check(options)
+    ports = {
+        "service.port": task.service_port,
+        "raft.port": task.raft_port,
+        "raft.peer_port": task.peer_port,
+        "raft.bootstrap_port": task.control_port,
+    }
+    check_ports(task.address, ports)
+    if not os.access(task.directory, os.W_OK):
+        raise LaunchError(f"cannot write to {task.directory}; etcd keeps its data there")
+    certificate = await tls.issue(task)
+    etcd = server.Etcd(task, options, certificate)
+    identity = certificate.client() if certificate else None
+    gateway = Gateway(task.raft_port, identity, os.environ.get(USER, ""))
+    view = View(gateway, task.peers)
+    membership = Membership(task, etcd, gateway, view)
+    proxy = Proxy(task, view, certificate)
+    await proxy.listen()
+    await ControlPort(task, membership).listen()
+    await asyncio.start_unix_server(lambda _, writer: writer.close(), health_socket)
+    log.info("etcd %s; users connect to %s:%d", version, task.address, task.service_port)
+
+    async def stop() -> None:
+        """After SIGTERM keep etcd running, so that its vote can be removed first."""
+        await stopping.wait()
+        log.info("stopping")
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(task.stop_seconds - _LAST_SECONDS):
+                await proxy.drain()
+                await etcd.ended()
+                await proxy.drain()  # of requests that came meanwhile
+
+    parts = [asyncio.create_task(part) for part in (stop(), membership.live(), view.follow())]
+    ended, _ = await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED)
+    for part in parts:
+        part.cancel()
+    await etcd.stop()
+    for part in ended:
+        part.result()

@@ -5,11 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from quorumshift.domain.messages.findings import table
-from quorumshift.report.web.story import Story
+from quorumshift.report.web.page import Story
 
 if TYPE_CHECKING:
-    from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
-    from quorumshift.adapters.aws.stepfunctions.handover_histories import HandoverHistories
+    from quorumshift.adapters.aws.stepfunctions.executions import (
+        HandoverHistories,
+        StepFunctionsExecutions,
+    )
     from quorumshift.domain.cluster.policy import Policy
 
 

@@ -19,8 +19,8 @@ def called() -> dict[str, str]:
     """Every operation that the adapters call right there → where. Those of a sandbox are left out:
     what it makes has names of its own, and is removed whatever happens."""
     found: dict[str, str] = {}
-    sandbox = ROOT / "adapters/aws/sandbox"
-    for path in (each for each in (ROOT / "adapters").rglob("*.py") if sandbox not in each.parents):
+    folders = ("adapters", "adopt", "doctor", "engines", "servers")
+    for path in (each for folder in folders for each in (ROOT / folder).rglob("*.py")):
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
             if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute):
                 found[node.func.attr] = f"{path.name}:{node.lineno}"

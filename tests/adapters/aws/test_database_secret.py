@@ -11,8 +11,8 @@ import pytest
 from moto import mock_aws
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.aws.secretsmanager.database import Credentials, DatabaseSecret
 from quorumshift.domain.errors import MissingResource, Transient
+from quorumshift.servers.snaketron.secret import Credentials, DatabaseSecret
 from tests.adapters.aws.api import Api, refusal
 from tests.adapters.aws.loopback import session
 

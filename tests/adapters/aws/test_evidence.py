@@ -6,10 +6,10 @@ import json
 from datetime import UTC, datetime
 from typing import Any
 
-from quorumshift.adapters.aws.logs.evidence import EvidenceLog
+from quorumshift.adapters.aws.logs import EvidenceLog
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.data import to_json
-from quorumshift.domain.rollout.rollout import HookResult
+from quorumshift.domain.deployment.progress import HookResult
 from tests.adapters.aws.api import Api
 
 CHECK = HookResult("AfterInstall", True, "3 tasks", {"term": 7})

@@ -8,8 +8,8 @@ import pytest
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.listeners import ListenerRoute, ProductionListener
+from quorumshift.domain.deployment.serving import ForwardedGroup
 from quorumshift.domain.errors import MissingResource
-from quorumshift.domain.rollout.serving import ForwardedGroup
 from tests.adapters.aws.api import Api
 
 

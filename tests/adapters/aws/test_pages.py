@@ -12,17 +12,16 @@ from botocore import xform_name
 
 from quorumshift.adapters.aws.client import Client, every
 from quorumshift.adapters.aws.codebuild import CodeBuilds
-from quorumshift.adapters.aws.codedeploy.alarms import described
-from quorumshift.adapters.aws.codedeploy.deployments import CodeDeployDeployments
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 from quorumshift.adapters.aws.listeners import ListenerRoute
-from quorumshift.adapters.aws.logs.evidence import EvidenceLog
-from quorumshift.adapters.aws.logs.task_logs import TaskLogs
+from quorumshift.adapters.aws.logs import EvidenceLog, TaskLogs
 from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
 from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
 from quorumshift.adapters.clock import SystemClock
+from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.rollout.rollout import HookResult
+from quorumshift.engines.codedeploy.deployments import CodeDeployDeployments
+from quorumshift.engines.codedeploy.groups import described
 from tests.adapters.aws.api import Api
 from tests.adapters.aws.operations import SERVICES, called
 

@@ -9,7 +9,7 @@ from botocore.exceptions import ConnectionClosedError
 
 from quorumshift.adapters.aws.account import Account
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.aws.recover_function import RecoverFunction
+from quorumshift.adapters.aws.functions import RecoverFunction
 from quorumshift.config import load
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.function_specs import SPECS

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.sandbox.removals import LONGEST_SECONDS, Removals
+from quorumshift.probe.sandbox.surroundings import LONGEST_SECONDS, Removals
 from tests.usecases.test_patience import Clock
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from awsstage.testing.service import Stage, engine, service, until
-from quorumshift.adapters.aws.logs.task_logs import TaskLogs
+from quorumshift.adapters.aws.logs import TaskLogs
 
 __all__ = ["engine", "service"]
 

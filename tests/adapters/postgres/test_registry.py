@@ -13,10 +13,10 @@ import pytest
 
 from awsstage.core.block import take_block
 from awsstage.core.world import World
-from quorumshift.adapters.postgres import session
-from quorumshift.adapters.postgres.registry import PostgresRegistry
 from quorumshift.domain.errors import InvalidConfiguration, MissingResource, Transient
 from quorumshift.ports.raft import Registered, Server
+from quorumshift.servers.snaketron import postgres as session
+from quorumshift.servers.snaketron.registry import PostgresRegistry
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.database.server import Database
 from tests.adapters.postgres.bench import (

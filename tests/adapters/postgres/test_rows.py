@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.adapters.postgres.rows import Row, registered
 from quorumshift.ports.raft import Registered, Server
+from quorumshift.servers.snaketron.registry import Row, registered
 
 PORT = 50051
 

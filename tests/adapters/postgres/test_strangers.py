@@ -11,9 +11,9 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from awsstage.core.block import take_block
-from quorumshift.adapters.aws.secretsmanager.database import Credentials
-from quorumshift.adapters.postgres.errors import translated
 from quorumshift.domain.errors import MissingResource, Transient
+from quorumshift.servers.snaketron.postgres import translated
+from quorumshift.servers.snaketron.secret import Credentials
 from tests.adapters.postgres.bench import instead, message, refusal, registry, saying
 
 CREDENTIALS = Credentials("10.0.0.9", 5432, "snaketron", "hunter2", "snaketron")

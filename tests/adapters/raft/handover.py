@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Task, quorum
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.locks import quorum_lock_step
 from quorumshift.domain.handover.planned import Planned, TurnDecision

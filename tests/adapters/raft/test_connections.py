@@ -11,11 +11,10 @@ from typing import Any
 import pytest
 
 from awsstage.core.block import take_block
-from quorumshift.adapters.raft.calls import NoReply
-from quorumshift.adapters.raft.connections import OpenConnections
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
-from quorumshift.adapters.raft.json_http import MOST_BYTES, post
+from quorumshift.adapters.nodes.calls import NoReply
+from quorumshift.adapters.nodes.http import MOST_BYTES, OpenConnections, post
 from quorumshift.domain.cluster.observation import Membership
+from quorumshift.servers.etcd.control import EtcdRaft
 from tests.adapters.raft.etcd.cluster import EtcdBench
 from tests.adapters.raft.http.cluster import PATIENCE, PORT, Answer, serve
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.account.findings import Seen, order_of_rollback
+from quorumshift.probe.questions import Seen, order_of_rollback
 
 
 @pytest.mark.parametrize(

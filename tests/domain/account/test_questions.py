@@ -8,7 +8,7 @@ from typing import get_args, get_type_hints
 import pytest
 
 from awsstage.ecs.deployments.uncertain import Uncertain
-from quorumshift.domain.account.questions import PROTECTED, QUESTIONS
+from quorumshift.probe.questions import PROTECTED, QUESTIONS
 
 
 def test_a_probe_knows_each_value_of_its_setting_and_what_it_means() -> None:

@@ -9,16 +9,16 @@ from typing import Any
 
 import pytest
 
-from quorumshift.config import Configuration, load
-from quorumshift.domain.adoption.drafting import draft, draft_of
-from quorumshift.domain.adoption.obstacles import to_do
-from quorumshift.domain.adoption.running_service import (
+from quorumshift.adopt.drafting import draft, draft_of
+from quorumshift.adopt.obstacles import to_do
+from quorumshift.adopt.running_service import (
     RunningContainer,
     RunningListener,
     RunningService,
     Safeguards,
     short_name,
 )
+from quorumshift.config import Configuration, load
 from quorumshift.names import HOOKS, Names
 
 ARN = "arn:aws:elasticloadbalancing:eu-west-1:123456789012"

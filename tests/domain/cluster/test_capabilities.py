@@ -6,18 +6,18 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.adapters.raft.snaketron.dialect import DIALECT
-from quorumshift.domain.cluster.capabilities import (
+from quorumshift.domain.cluster.health import Decision, assess, membership_doubts
+from quorumshift.domain.cluster.observation import Colour, Membership
+from quorumshift.domain.cluster.policy import (
+    LimitedContract,
+    Policy,
     explain_missing_list,
     fully_capable,
     limited_nodes,
 )
-from quorumshift.domain.cluster.health import Decision, assess
-from quorumshift.domain.cluster.observation import Colour, Membership
-from quorumshift.domain.cluster.policy import LimitedContract, Policy
-from quorumshift.domain.cluster.reading import membership_doubts
 from quorumshift.domain.handover.guard import termination_guard
-from quorumshift.domain.wording import and_list
+from quorumshift.domain.text import and_list
+from quorumshift.servers.snaketron.dialect import DIALECT
 from tests.domain.strategies import fleet
 
 OLD = fleet(3, 3, limited="b1 b2 b3")

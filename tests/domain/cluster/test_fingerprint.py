@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.cluster.fingerprint import fingerprint
 from quorumshift.domain.cluster.observation import ClusterObservation, Membership, Standing
+from quorumshift.domain.cluster.state import fingerprint
 from tests.domain.strategies import fleet
 
 WELL = fleet(3, 1)

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.cluster.look import MOST_NODES, Look, look_from
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
+from quorumshift.domain.cluster.state import MOST_NODES, Look, look_from
 from quorumshift.domain.data import to_json
 from tests.domain.strategies import fleet
 

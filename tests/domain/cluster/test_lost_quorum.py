@@ -6,9 +6,14 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.fingerprint import SAME_PROBLEM_SECONDS, fingerprint
-from quorumshift.domain.cluster.lost_quorum import LostQuorum, find_lost_quorum, log_end
 from quorumshift.domain.cluster.observation import ClusterObservation, Membership, Node
+from quorumshift.domain.cluster.state import (
+    SAME_PROBLEM_SECONDS,
+    LostQuorum,
+    find_lost_quorum,
+    fingerprint,
+    log_end,
+)
 from tests.domain.strategies import fleet
 
 

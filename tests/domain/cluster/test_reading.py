@@ -6,9 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership, Standing
-from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.reading import (
+from quorumshift.domain.cluster.health import (
     Reading,
     claimants,
     complaint,
@@ -18,6 +16,8 @@ from quorumshift.domain.cluster.reading import (
     never_confirmable,
     read,
 )
+from quorumshift.domain.cluster.observation import Membership, Standing
+from quorumshift.domain.cluster.policy import Policy
 from tests.domain.strategies import TERM, fleet, node
 
 POLICY = Policy()

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
+from quorumshift.domain.cluster.matching import CALM_SECONDS, wait_after_scale_in
 from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.restless import CALM_SECONDS, wait_after_scale_in
 from tests.domain.strategies import fleet
 
 POLICY = Policy()

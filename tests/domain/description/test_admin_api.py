@@ -6,7 +6,7 @@ import tomllib
 
 import pytest
 
-from quorumshift.domain.description.admin_api import KEYS, PAGE, AdminApi
+from quorumshift.config.tables.admin_api import KEYS, PAGE, AdminApi
 from tests.config.files import ROOT
 
 EXAMPLE = (ROOT / "examples" / "admin-apis" / "complete.toml").read_text()

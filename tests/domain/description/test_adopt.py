@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.description.adopt import Adopt
+from quorumshift.config.tables.adopt import Adopt
 
 
 def test_all_that_is_given_is_looked_for_but_the_dns_name_and_secrets() -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.description.checks import OwnCheck, analysis_minutes
+from quorumshift.config.tables.checks import OwnCheck, analysis_minutes
 
 
 def test_the_votes_wait_for_the_slowest_check_of_metrics() -> None:

@@ -18,8 +18,8 @@ from quorumshift.config import (
     Raft,
     Service,
 )
-from quorumshift.domain.description.checks import function_name
-from quorumshift.domain.rollout.appspec import Capacity
+from quorumshift.config.tables.checks import function_name
+from quorumshift.domain.deployment.appspec import Capacity
 
 ORDERS = Configuration(Service("orders"))
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, strategies
 
 from awsstage.eventbridge.cron import read_cron
-from quorumshift.domain.description.cron import check_cron
+from quorumshift.config.cron import check_cron
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
+from quorumshift.config.keys import key, one_of
 from quorumshift.config.schema import Origin, read_tables
-from quorumshift.domain.description.keys import key, one_of
 from quorumshift.domain.errors import InvalidConfiguration
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.description.plain_secrets import looks_secret
+from quorumshift.config.variables import looks_secret
 
 
 @pytest.mark.parametrize(

@@ -5,19 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.cluster.look import Look
-from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.cluster.policy import Dialect
-from quorumshift.domain.description.adopt import Adopt
-from quorumshift.domain.description.configuration import Configuration
-from quorumshift.domain.description.deployment import Notifications, Schedule
-from quorumshift.domain.description.load_balancer import LoadBalancer
-from quorumshift.domain.description.raft import Database, Discovery
-from quorumshift.domain.description.service import Service
-from quorumshift.domain.description.sources import Build, GitHub
-from quorumshift.domain.doctor.checks import Fact
-from quorumshift.domain.doctor.expected import Expected
-from quorumshift.domain.doctor.facts import (
+from quorumshift.config.configuration import Configuration
+from quorumshift.config.tables.adopt import Adopt
+from quorumshift.config.tables.deployment import Notifications, Schedule
+from quorumshift.config.tables.load_balancer import LoadBalancer
+from quorumshift.config.tables.raft import Database, Discovery
+from quorumshift.config.tables.service import Build, GitHub, Service
+from quorumshift.doctor.checks import Fact
+from quorumshift.doctor.expected import Expected
+from quorumshift.doctor.facts import (
     Balancer,
     Canary,
     ClusterFacts,
@@ -35,13 +31,16 @@ from quorumshift.domain.doctor.facts import (
     TaskSet,
     Topic,
 )
-from quorumshift.domain.doctor.network_facts import (
+from quorumshift.doctor.network_facts import (
     NetworkFacts,
     Placement,
     SecurityGroup,
     SecurityGroupRule,
     Subnet,
 )
+from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.cluster.policy import Dialect
+from quorumshift.domain.cluster.state import Look
 from tests.domain.cluster_builder import cluster
 
 OWN = "123456789012.dkr.ecr.us-east-1.amazonaws.com/app"

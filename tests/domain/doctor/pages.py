@@ -12,8 +12,8 @@ from dataclasses import fields, replace
 from itertools import groupby
 from typing import Any
 
-from quorumshift.domain.doctor import Check, Expected, Fact, Facts, Group
-from quorumshift.domain.doctor.stage import Stage, stage_of
+from quorumshift.doctor.diagnose import Check, Expected, Fact, Facts, Group
+from quorumshift.doctor.stage import Stage, stage_of
 from tests.domain.cases import TESTDATA
 from tests.domain.doctor.fit_account import EXPECTED, NETWORK, bare, expecting, fit
 from tests.domain.doctor.spoilt import SPOILT

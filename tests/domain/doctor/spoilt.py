@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.cluster.look import Look
-from quorumshift.domain.doctor import Fact
-from quorumshift.domain.doctor.facts import Function, Repository, Topic
-from quorumshift.domain.doctor.network_facts import SecurityGroupRule, Subnet
+from quorumshift.doctor.diagnose import Fact
+from quorumshift.doctor.facts import Function, Repository, Topic
+from quorumshift.doctor.network_facts import SecurityGroupRule, Subnet
+from quorumshift.domain.cluster.state import Look
 from tests.domain.cluster_builder import cluster
 from tests.domain.doctor.fit_account import (
     BALANCER,

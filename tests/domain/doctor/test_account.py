@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.doctor import Fact
-from quorumshift.domain.doctor.account import account, configuration, limits
+from quorumshift.doctor.account import account, configuration, limits
+from quorumshift.doctor.diagnose import Fact
 from tests.domain.doctor.pages import case, compare
 from tests.domain.doctor.spoilt import function
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.doctor import Fact
-from quorumshift.domain.doctor.checks import Checklist, listed
+from quorumshift.doctor.checks import Checklist, listed
+from quorumshift.doctor.diagnose import Fact
 from tests.domain.doctor.pages import DENIED
 
 

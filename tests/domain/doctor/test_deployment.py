@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.doctor import Fact, Facts, diagnose
-from quorumshift.domain.doctor.deployment import deployment
-from quorumshift.domain.doctor.stage import NOT_YET
+from quorumshift.doctor.deployment import deployment
+from quorumshift.doctor.diagnose import Fact, Facts, diagnose
+from quorumshift.doctor.stage import NOT_YET
 from tests.domain.doctor.fit_account import EXPECTED, OBSERVE, bare, fit
 from tests.domain.doctor.pages import DENIED, Case, case, compare
 from tests.domain.doctor.spoilt import function, group

@@ -11,17 +11,16 @@ from hypothesis import strategies as st
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecr import EcrImages
-from quorumshift.domain import doctor
-from quorumshift.domain.cluster.look import Look
-from quorumshift.domain.description.adopt import Adopt
-from quorumshift.domain.description.checks import OwnCheck
-from quorumshift.domain.description.deployment import Deployment
-from quorumshift.domain.description.service import Scaling
-from quorumshift.domain.description.sources import Images
-from quorumshift.domain.doctor import Check, CheckState, Fact, Facts, diagnose
-from quorumshift.domain.doctor.expected import Expected
-from quorumshift.domain.doctor.facts import DeploymentGroup, Function
-from quorumshift.domain.doctor.network import ENDPOINTS
+from quorumshift.config.tables.adopt import Adopt
+from quorumshift.config.tables.checks import OwnCheck
+from quorumshift.config.tables.deployment import Deployment
+from quorumshift.config.tables.service import Images, Scaling
+from quorumshift.doctor import diagnose as doctor
+from quorumshift.doctor.diagnose import Check, CheckState, Fact, Facts, diagnose
+from quorumshift.doctor.expected import Expected
+from quorumshift.doctor.facts import DeploymentGroup, Function
+from quorumshift.doctor.network import ENDPOINTS
+from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.errors import InvalidRequest
 from tests.adapters.aws.api import Api
 from tests.domain.cluster_builder import cluster

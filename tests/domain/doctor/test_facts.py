@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.doctor import Facts
+from quorumshift.doctor.diagnose import Facts
 from tests.domain.doctor.fit_account import fit
 from tests.domain.doctor.spoilt import container
 

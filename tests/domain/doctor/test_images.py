@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.doctor import Fact
-from quorumshift.domain.doctor.images import build, images
+from quorumshift.doctor.diagnose import Fact
+from quorumshift.doctor.images import build, images
 from tests.domain.doctor.pages import case, compare
 from tests.domain.doctor.spoilt import container
 

@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.doctor import Fact
-from quorumshift.domain.doctor.network import ENDPOINTS, network
-from quorumshift.domain.doctor.network_facts import NetworkFacts, Placement
-from quorumshift.domain.doctor.stage import NOT_YET, Stage
+from quorumshift.doctor.diagnose import Fact
+from quorumshift.doctor.network import ENDPOINTS, network
+from quorumshift.doctor.network_facts import NetworkFacts, Placement
+from quorumshift.doctor.stage import NOT_YET, Stage
 from quorumshift.function_specs import READ_SECRET, SPECS, SPECS_BY_ECS
 from tests.domain.doctor.fit_account import BALANCER, NETWORK, OBSERVE, ZONES, bare
 from tests.domain.doctor.pages import DENIED, Case, case, compare

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.doctor import Fact
-from quorumshift.domain.doctor.facts import Canary, Topic
-from quorumshift.domain.doctor.notifications import notifications, schedule
+from quorumshift.doctor.diagnose import Fact
+from quorumshift.doctor.facts import Canary, Topic
+from quorumshift.doctor.notifications import notifications, schedule
 from tests.domain.doctor.pages import case, compare
 
 

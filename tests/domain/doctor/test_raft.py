@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.cluster.look import Look
+from quorumshift.doctor.checks import Checklist
+from quorumshift.doctor.diagnose import CheckState, Fact
+from quorumshift.doctor.raft import check_nodes, raft
+from quorumshift.doctor.stage import Stage
 from quorumshift.domain.cluster.observation import ClusterObservation, Membership
-from quorumshift.domain.doctor import CheckState, Fact
-from quorumshift.domain.doctor.checks import Checklist
-from quorumshift.domain.doctor.raft import check_nodes, raft
-from quorumshift.domain.doctor.stage import Stage
+from quorumshift.domain.cluster.state import Look
 from tests.domain.cluster_builder import cluster
 from tests.domain.doctor.fit_account import EXPECTED, fit
 from tests.domain.doctor.pages import case, compare

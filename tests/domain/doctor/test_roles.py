@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.doctor import Fact
-from quorumshift.domain.doctor.facts import Role
-from quorumshift.domain.doctor.roles import hook_callers, roles
+from quorumshift.doctor.diagnose import Fact
+from quorumshift.doctor.facts import Role
+from quorumshift.doctor.roles import hook_callers, roles
 from tests.domain.doctor.fit_account import EXPECTED, GROUP, bare, fit
 from tests.domain.doctor.pages import Case, case, compare
 

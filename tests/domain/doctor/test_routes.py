@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.doctor.network_facts import Placement, SecurityGroupRule
-from quorumshift.domain.doctor.routes import Side, allows, closed, side
+from quorumshift.doctor.network_facts import Placement, SecurityGroupRule
+from quorumshift.doctor.routes import Side, allows, closed, side
 from tests.domain.doctor import spoilt
 from tests.domain.doctor.fit_account import NETWORK
 

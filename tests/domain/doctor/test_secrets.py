@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.doctor import Fact
-from quorumshift.domain.doctor.secrets import database, secrets
+from quorumshift.doctor.diagnose import Fact
+from quorumshift.doctor.secrets import database, secrets
 from tests.domain.doctor.pages import case, compare
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.doctor import Fact
-from quorumshift.domain.doctor.service import service
+from quorumshift.doctor.diagnose import Fact
+from quorumshift.doctor.service import service
 from tests.domain.doctor import spoilt
 from tests.domain.doctor.fit_account import DEFINITION, bare, fit
 from tests.domain.doctor.pages import Case, case, compare

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.doctor.stage import NOT_YET, Stage, stage_of
+from quorumshift.doctor.stage import NOT_YET, Stage, stage_of
 from tests.domain.doctor.fit_account import bare, fit
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.doctor import Fact
-from quorumshift.domain.doctor.traffic import listener_on, traffic
+from quorumshift.doctor.diagnose import Fact
+from quorumshift.doctor.traffic import listener_on, traffic
 from tests.domain.doctor.fit_account import BALANCER, BLUE, GREEN, bare, fit
 from tests.domain.doctor.pages import DENIED, Case, case, compare
 from tests.domain.doctor.spoilt import balanced, listener, task_set

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.cluster.look import Look
-from quorumshift.domain.doctor import Fact
-from quorumshift.domain.doctor.voters import voters
+from quorumshift.doctor.diagnose import Fact
+from quorumshift.doctor.voters import voters
+from quorumshift.domain.cluster.state import Look
 from tests.domain.cluster_builder import cluster
 from tests.domain.doctor import spoilt
 from tests.domain.doctor.fit_account import spread

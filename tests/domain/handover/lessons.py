@@ -13,7 +13,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 
-from quorumshift.domain.cluster.look import Look
+from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.handover.forecast import Objective, forecast, outlook
 from quorumshift.domain.handover.locks import lock_all_step, quorum_lock_step
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
@@ -17,6 +16,7 @@ from quorumshift.domain.cluster.observation import (
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.handover.between_deployments import decide_without_deployment, trouble_text
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import PlanDecision, StepKind

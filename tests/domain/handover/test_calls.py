@@ -5,14 +5,14 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.adapters.raft.dialects import dialect
-from quorumshift.domain.cluster.look import look_from
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.state import look_from
 from quorumshift.domain.handover.calls import changes
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.prospect import look_ahead
 from quorumshift.function_specs import END_THE_LEADER
+from quorumshift.servers.dialects import dialect
 from tests.crash.faults import read
 from tests.crash.recording import reads
 from tests.crash.world import World

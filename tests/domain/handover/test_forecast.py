@@ -9,11 +9,10 @@ from itertools import combinations
 import pytest
 from hypothesis import given, settings
 
-from quorumshift.domain.cluster.health import Decision
-from quorumshift.domain.cluster.look import Look
+from quorumshift.domain.cluster.health import Decision, read
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
 from quorumshift.domain.cluster.policy import Dialect, Policy
-from quorumshift.domain.cluster.reading import read
+from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.data import from_json
 from quorumshift.domain.handover.forecast import (
     Objective,

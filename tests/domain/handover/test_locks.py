@@ -8,6 +8,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Membership, Standing
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.budgets import EVENTS_A_LOOK, pace
 from quorumshift.domain.handover.locks import (
     RENEWED_TIMES,
     SHORTEST_MINUTES,
@@ -23,7 +24,6 @@ from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import Goal, PlanDecision, StepKind
 from quorumshift.domain.handover.turns import LONGEST_SECONDS
 from quorumshift.domain.request.request import BUILD_DEADLINE_SECONDS
-from quorumshift.domain.rollout.event_budget import EVENTS_A_LOOK, pace
 from tests.domain.handover import lessons
 from tests.domain.strategies import ETCD, NOW, fleet
 

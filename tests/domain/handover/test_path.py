@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from quorumshift.domain.cluster.health import read
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -19,7 +20,6 @@ from quorumshift.domain.cluster.observation import (
     Standing,
 )
 from quorumshift.domain.cluster.policy import Dialect, Policy
-from quorumshift.domain.cluster.reading import read
 from quorumshift.domain.handover.path import find_path
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.search.space import Space

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from quorumshift.domain.cluster.health import read
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.reading import read
 from quorumshift.domain.handover.path import present_row
 from quorumshift.domain.handover.situation import Situation, is_forward, last_removal_impossible
 from quorumshift.domain.handover.steps import Goal

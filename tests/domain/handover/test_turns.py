@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.handover.steps import Plan, PlanDecision
 from quorumshift.domain.handover.turns import next_turn
 from tests.domain.handover import lessons

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.messages.chronicle import Chronicle, Event, EventType, News, Visit
-from quorumshift.domain.messages.ending import Ending, ending
+from quorumshift.domain.messages.execution import Ending, ending
+from quorumshift.domain.messages.timeline import Chronicle, Event, EventType, News, Visit
 from tests.report.recorded import NAMES, entries, recording, replayed, told
 from workflows.rendered import machine
 

@@ -6,8 +6,13 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.messages.ending import Ending, ending, may_have_deployment
-from quorumshift.domain.messages.execution import Execution, Place
+from quorumshift.domain.messages.execution import (
+    Ending,
+    Execution,
+    Place,
+    ending,
+    may_have_deployment,
+)
 
 TOUCHED = {"deployment": {"id": "d-1"}}
 

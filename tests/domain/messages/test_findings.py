@@ -8,13 +8,9 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.approval import HANDOVER, answered, asking_for_handover
 from quorumshift.domain.messages import findings as read
 from quorumshift.domain.messages.findings import Finding, findings
-from quorumshift.domain.rollout.approval import (
-    HANDOVER,
-    answered,
-    asking_for_handover,
-)
 
 Made = dict[str, Any]
 

@@ -6,7 +6,7 @@ import shlex
 from dataclasses import replace
 
 from quorumshift.cli.main import parser
-from quorumshift.domain.messages.lost_quorum import quorum_lost, voter_lines
+from quorumshift.domain.messages.notice import quorum_lost, voter_lines
 from tests.domain.cluster.test_lost_quorum import lost, without_quorum
 
 LOGS = {"b1": (7, 1203), "b5": (7, 1204)}

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from quorumshift.domain.messages.next_command import after_failure
+from quorumshift.domain.messages.outcome import after_failure
 
 GOLDEN = Path(__file__).parents[2] / "testdata" / "failures.txt"
 

@@ -10,6 +10,13 @@ import pytest
 
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.poll import (
+    RolloutAssessment,
+    RolloutDecision,
+    RolloutObservation,
+    interpret,
+)
+from quorumshift.domain.deployment.progress import EndedBy, HookResult, Progress, Rollout
 from quorumshift.domain.messages.notice import started
 from quorumshift.domain.messages.outcome import (
     deployed,
@@ -19,13 +26,6 @@ from quorumshift.domain.messages.outcome import (
     rolled_back,
     rolling_back,
 )
-from quorumshift.domain.rollout.poll import (
-    RolloutAssessment,
-    RolloutDecision,
-    RolloutObservation,
-    interpret,
-)
-from quorumshift.domain.rollout.rollout import EndedBy, HookResult, Progress, Rollout
 
 ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/sample:"
 SAID_NO = HookResult("AfterInstall", False, "RuntimeError: boom")

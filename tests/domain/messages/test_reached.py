@@ -10,17 +10,16 @@ import pytest
 
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.domain.data import to_json
-from quorumshift.domain.messages.chronicle import Chronicle
-from quorumshift.domain.messages.reached import POINTS, has_reached
-from quorumshift.domain.rollout.approval import (
+from quorumshift.domain.deployment.approval import (
     HANDOVER,
     TRAFFIC,
     answered,
     asking,
     asking_for_handover,
 )
-from quorumshift.domain.rollout.rollout import HookResult
-from quorumshift.domain.rollout.service_stages import stages_at
+from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.deployment.strategy import stages_at
+from quorumshift.domain.messages.timeline import POINTS, Chronicle, has_reached
 from tests.report.recorded import NAMES, recording
 
 

@@ -9,10 +9,10 @@ import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Membership
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.progress import Progress, Rollout
 from quorumshift.domain.recovery.gaps import Gap, find_gaps, needs_hooks
-from quorumshift.domain.recovery.keeper import KeeperAction, KeeperObservation, decide, gaps_of
+from quorumshift.domain.recovery.periodic import KeeperAction, KeeperObservation, decide, gaps_of
 from quorumshift.domain.recovery.rollback import ATTEMPTS
-from quorumshift.domain.rollout.rollout import Progress, Rollout
 from tests.domain.cluster.test_lost_quorum import without_quorum
 from tests.domain.strategies import NOW, fleet
 

@@ -16,7 +16,9 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import LONGEST_SECONDS
-from quorumshift.domain.recovery.keeper import (
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.progress import Progress, Rollout, RolloutStage, StageStatus
+from quorumshift.domain.recovery.periodic import (
     EVERY_SECONDS,
     RENEW_BELOW,
     KeeperAction,
@@ -26,8 +28,6 @@ from quorumshift.domain.recovery.keeper import (
     needs_renewal,
 )
 from quorumshift.domain.recovery.rollback import ATTEMPTS
-from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
-from quorumshift.domain.rollout.rollout import Progress, Rollout, RolloutStage, StageStatus
 from tests.domain.cluster.test_lost_quorum import without_quorum
 from tests.domain.strategies import LATER, fleet
 

@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.recovery.resume import EndedHandover, Recovery, recovery_of
-from quorumshift.domain.rollout.appspec import HANDOVER_STAGE
-from quorumshift.domain.rollout.rollout import Progress, Rollout, RolloutStage, StageStatus
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.progress import Progress, Rollout, RolloutStage, StageStatus
+from quorumshift.domain.recovery.rollback import EndedHandover, Recovery, recovery_of
 
 LONGEST = 2400.0
 STOPPED = EndedHandover("arn:d-1-green", "ABORTED", stopped=True, resumed=0, age=600.0)

@@ -9,6 +9,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.progress import Progress, Rollout
 from quorumshift.domain.recovery.rollback import (
     ATTEMPTS,
     GRACE,
@@ -20,7 +21,6 @@ from quorumshift.domain.recovery.rollback import (
     members_to_remove,
     names_of_handovers,
 )
-from quorumshift.domain.rollout.rollout import Progress, Rollout
 from tests.domain.cluster_builder import cluster
 from tests.domain.strategies import fleet
 

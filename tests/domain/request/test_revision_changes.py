@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.request.revision_changes import Change, changes
-from quorumshift.domain.rollout.traffic_steps import TrafficStep, at_once, canary, linear
+from quorumshift.domain.deployment.progress import TrafficStep, at_once, canary, linear
+from quorumshift.domain.request.preview import Change, changes
 
 
 def revision(**container: Any) -> dict[str, Any]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.rollout.checks.analysis import (
+from quorumshift.domain.deployment.analysis import (
     Analysis,
     Comparison,
     LastGood,
@@ -13,8 +13,8 @@ from quorumshift.domain.rollout.checks.analysis import (
     judge,
     moved,
 )
-from quorumshift.domain.rollout.checks.own_checks import Answer
-from quorumshift.domain.rollout.rollout import HookResult, Progress, Rollout, Traffic
+from quorumshift.domain.deployment.checks import Answer
+from quorumshift.domain.deployment.progress import HookResult, Progress, Rollout, Traffic
 
 
 def said(percent: float, *, passed: bool = True, name: str = "Metrics") -> HookResult:

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.rollout.answers import answers_that_count, at_step, given_at
-from quorumshift.domain.rollout.rollout import HookResult
+from quorumshift.domain.deployment.progress import HookResult, answers_that_count, at_step, given_at
 
 
 def answer(green: float, reason: str, *, passed: bool = True) -> HookResult:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.rollout.approval import (
+from quorumshift.domain.deployment.approval import (
     HANDOVER,
     TRAFFIC,
     Approval,
@@ -11,7 +11,7 @@ from quorumshift.domain.rollout.approval import (
     asking,
     asking_for_handover,
 )
-from quorumshift.domain.rollout.rollout import HookResult
+from quorumshift.domain.deployment.progress import HookResult
 
 
 def test_the_question_and_the_answer_are_logged_as_every_release_reads_them() -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.rollout.appspec import (
+from quorumshift.domain.deployment.appspec import (
     HANDOVER_STAGE,
     ON_DEMAND,
     SPOT,

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from botocore.validate import validate_parameters
 
+from quorumshift.domain.deployment.existing_service import ExistingService, hook_roles
 from quorumshift.domain.errors import DeploymentRefused
-from quorumshift.domain.rollout.existing_service import ExistingService, hook_roles
 from quorumshift.names import HOOKS
 from tests.adapters.aws.api import model
 

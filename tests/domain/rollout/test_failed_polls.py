@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 
-from quorumshift.domain.rollout.failed_polls import (
+from quorumshift.domain.deployment.budgets import (
     MOST_FAILED,
     OF_ROLLOUT,
     error_if_given_up,

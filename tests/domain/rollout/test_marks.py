@@ -6,12 +6,8 @@ import re
 
 import pytest
 
-from quorumshift.domain.rollout.approval import (
-    HANDOVER,
-    PAUSES,
-    TRAFFIC,
-)
-from quorumshift.domain.rollout.marks import (
+from quorumshift.domain.deployment.approval import HANDOVER, PAUSES, TRAFFIC
+from quorumshift.domain.deployment.marks import (
     LONGEST_DESCRIPTION,
     build_mark,
     describe,

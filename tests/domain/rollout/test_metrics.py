@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.rollout.checks.metrics import Condition, Metric, parse_metric
+from quorumshift.domain.deployment.analysis import Condition, Metric, parse_metric
 from tests.adapters.aws.api import model
 
 GREEN = ("targetgroup/two/2", "app/lb/1", "12")

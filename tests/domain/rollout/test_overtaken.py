@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.rollout.overtaken import overtaken
-from quorumshift.domain.rollout.rollout import Progress, Rollout
+from quorumshift.domain.deployment.progress import Progress, Rollout, overtaken
 
 
 @pytest.mark.parametrize(

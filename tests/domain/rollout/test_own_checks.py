@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.rollout.checks.own_checks import (
+from quorumshift.domain.deployment.checks import (
     BETWEEN_STEPS,
     LONGEST_REASON,
     Answer,
@@ -18,7 +18,7 @@ from quorumshift.domain.rollout.checks.own_checks import (
     read_status,
     refused_by_own,
 )
-from quorumshift.domain.rollout.rollout import HookResult, Progress, Rollout, Traffic
+from quorumshift.domain.deployment.progress import HookResult, Progress, Rollout, Traffic
 
 ROLLOUT = Rollout("d-1", Progress.RUNNING, traffic=Traffic(90, 10), revision=7)
 SO_FAR = HookResult(BETWEEN_STEPS, True, "", {"kept": 1})

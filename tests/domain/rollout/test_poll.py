@@ -10,21 +10,22 @@ import pytest
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.rollout.approval import (
+from quorumshift.domain.deployment.approval import (
     HANDOVER,
     TRAFFIC,
     answered,
     asking,
     asking_for_handover,
 )
-from quorumshift.domain.rollout.poll import (
+from quorumshift.domain.deployment.marks import make_room
+from quorumshift.domain.deployment.poll import (
     RolloutDecision,
     RolloutObservation,
     assess_rollout,
     failure_limit,
     interpret,
 )
-from quorumshift.domain.rollout.rollout import (
+from quorumshift.domain.deployment.progress import (
     Alarm,
     EndedBy,
     HookResult,
@@ -35,7 +36,6 @@ from quorumshift.domain.rollout.rollout import (
     TaskFailure,
     Traffic,
 )
-from quorumshift.domain.rollout.room import make_room
 from tests.domain.cluster_builder import cluster
 
 POLICY = Policy(stabilisation_seconds=2, settle_deadline_seconds=10)

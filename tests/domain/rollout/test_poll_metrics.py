@@ -8,9 +8,8 @@ from dataclasses import replace
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.rollout.poll import RolloutObservation
-from quorumshift.domain.rollout.poll_metrics import poll_metrics
-from quorumshift.domain.rollout.rollout import Progress, Rollout, Traffic
+from quorumshift.domain.deployment.poll import RolloutObservation, poll_metrics
+from quorumshift.domain.deployment.progress import Progress, Rollout, Traffic
 from tests.domain.cluster_builder import cluster
 
 

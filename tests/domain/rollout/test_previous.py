@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.rollout.previous import Deployed, overstepped, previous
+from quorumshift.domain.deployment.serving import Deployed, overstepped, previous
 
 FIFTY = [Deployed(9, 9)] * 50
 

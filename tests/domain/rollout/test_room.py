@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.rollout.rollout import HookResult
-from quorumshift.domain.rollout.room import make_room
+from quorumshift.domain.deployment.marks import make_room
+from quorumshift.domain.deployment.progress import HookResult
 
 
 def test_it_names_the_execution_to_follow_also_if_nobody_is_known_to_have_asked() -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from awsstage.ecs.deployment_configuration import HOOK_STAGES
-from quorumshift.domain.rollout.rollout import StageStatus
-from quorumshift.domain.rollout.service_stages import GUARDED, stage_of_hook, stages_at
+from quorumshift.domain.deployment.progress import StageStatus
+from quorumshift.domain.deployment.strategy import GUARDED, stage_of_hook, stages_at
 from quorumshift.names import HOOKS
 
 ALL = (

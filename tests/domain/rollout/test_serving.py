@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.rollout.serving import ForwardedGroup, Serving, who_serves
+from quorumshift.domain.deployment.serving import ForwardedGroup, Serving, who_serves
 
 ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/app:"
 REVISIONS = {"b1": f"{ARN}7", "b2": f"{ARN}7", "g1": f"{ARN}9", "g2": f"{ARN}9"}

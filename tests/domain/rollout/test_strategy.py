@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from awsstage.ecs import deployment_configuration as configuration
-from quorumshift.domain.rollout.strategy import (
+from quorumshift.domain.deployment.strategy import (
     BLUE_GREEN,
     CANARY,
     LINEAR,

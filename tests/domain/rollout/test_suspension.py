@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.domain.rollout.suspension import TAG, Suspension, read_suspensions, suspended
+from quorumshift.domain.deployment.marks import TAG, Suspension, read_suspensions, suspended
 from tests.adapters.aws.api import model
 
 

@@ -7,8 +7,13 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.observation import Membership
-from quorumshift.domain.rollout.rollout import Progress, Rollout, RolloutStage, StageStatus
-from quorumshift.domain.rollout.way_back import is_final, is_irreversible, may_be_final, must_go_on
+from quorumshift.domain.deployment.approval import (
+    is_final,
+    is_irreversible,
+    may_be_final,
+    must_go_on,
+)
+from quorumshift.domain.deployment.progress import Progress, Rollout, RolloutStage, StageStatus
 from tests.domain.cluster_builder import cluster
 
 GREEN = ("g1", "g2", "g3")

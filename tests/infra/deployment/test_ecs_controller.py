@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.config import load
-from quorumshift.domain.rollout.service_stages import GUARDED, stage_of_hook
+from quorumshift.domain.deployment.strategy import GUARDED, stage_of_hook
 from quorumshift.names import HOOKS, Names
 from tests.infra.deployment.test_functions import functions
 from tests.infra.service.test_load_balancing import groups

@@ -10,10 +10,11 @@ from typing import Any
 import pytest
 
 from infra.packaging.imports import closure
-from infra.permissions.actions import WITHOUT_RESOURCE
+from infra.permissions.grants import WITHOUT_RESOURCE
 from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS
 from quorumshift.config import load
-from quorumshift.domain.rollout.suspension import Suspension
+from quorumshift.config.settings import Settings, evidence_group
+from quorumshift.domain.deployment.marks import Suspension
 from quorumshift.function_specs import (
     COMPARE_METRICS,
     FUNCTIONS,
@@ -36,7 +37,6 @@ from quorumshift.names import (
     module,
     snake,
 )
-from quorumshift.settings import Settings, evidence_group
 from tests.infra.template import Template, as_list, merged
 from tests.synthesized import ETCD, ROOT, WITHOUT_TRANSFER, synthesized
 from tests.workflows.interpreter import type_of
@@ -195,7 +195,7 @@ def called_by_adapters() -> set[str]:
     found = set()
     carried = {file for spec in SPECS for file in closure(ROOT, module(spec.name)).files}
     for file in carried:
-        if file.parts[:2] != ("quorumshift", "adapters"):
+        if file.parts[1] not in ("adapters", "engines", "servers"):
             continue
         for client, operation in calls.findall((ROOT / file).read_text(encoding="utf-8")):
             name = "".join(word.title() for word in operation.split("_"))

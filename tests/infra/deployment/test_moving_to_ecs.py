@@ -6,7 +6,7 @@ import json
 from typing import Any
 
 from quorumshift.domain.data import from_json
-from quorumshift.domain.rollout.existing_service import ExistingService
+from quorumshift.domain.deployment.existing_service import ExistingService
 from quorumshift.names import Names
 from tests.infra.deployment.test_functions import functions
 from tests.infra.service.test_load_balancing import groups

@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from quorumshift.config.own_checks import MOST_CHARACTERS
-from quorumshift.domain.description.checks import OwnCheck
+from quorumshift.config.check_rules import MOST_CHARACTERS
+from quorumshift.config.settings import Settings
+from quorumshift.config.tables.checks import OwnCheck
 from quorumshift.function_specs import FUNCTIONS
-from quorumshift.settings import Settings
 from tests.infra.deployment.test_functions import functions, role
 from tests.infra.template import Template, merged
 from tests.synthesized import BY_ECS, ETCD, OWN, synthesized

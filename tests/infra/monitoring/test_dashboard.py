@@ -7,7 +7,7 @@ import re
 from urllib.parse import unquote
 
 from quorumshift.cli.main import parser
-from quorumshift.settings import evidence_group
+from quorumshift.config.settings import evidence_group
 from tests.infra.template import Template
 
 

@@ -108,8 +108,7 @@ def test_packages_differ_by_what_their_functions_use(packages: dict[str, Path]) 
     def inside(state: str) -> set[str]:
         return set(zipfile.ZipFile(packages[state]).namelist())
 
-    assert "quorumshift/adapters/aws/codedeploy/deployments.py" not in inside("Plan")
-    assert "quorumshift/adapters/postgres/registry.py" not in inside("CreateDeployment")
+    assert "quorumshift/servers/snaketron/registry.py" not in inside("CreateDeployment")
     assert "quorumshift/adapters/aws/codebuild.py" not in inside("Observe")
     assert "quorumshift/adapters/aws/codebuild.py" in inside("StartBuild")
     everything = {file.as_posix() for file in sources(ROOT)}

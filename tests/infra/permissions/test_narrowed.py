@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from infra.permissions.actions import NETWORK_INTERFACES
+from infra.permissions.grants import NETWORK_INTERFACES
 from tests.config.test_adopt import ALL
 from tests.infra.template import Template, as_list, merged
 from tests.synthesized import ADOPTS_EVERYTHING, ETCD, MOVED, synthesized

@@ -9,9 +9,9 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.chronicle import Event, EventType
 from quorumshift.domain.messages.execution import Execution
-from quorumshift.report.web.story import Story
+from quorumshift.domain.messages.timeline import Event, EventType
+from quorumshift.report.web.page import Story
 from quorumshift.states import DEPLOY, HANDOVER, tasks
 from tests.crash.faults import read
 from tests.crash.recording import Invocation

@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from quorumshift.adapters.aws.service_deployments import reading
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import to_json
-from quorumshift.domain.messages.chronicle import Event, EventType
+from quorumshift.domain.messages.timeline import Event, EventType
+from quorumshift.engines.ecs import deployments as reading
 from quorumshift.names import HOOKS
-from quorumshift.report.web.film import STAGES_SAY, Film
+from quorumshift.report.web.snapshots import STAGES_SAY, Film
 from tests.report.recorded import NAMES, recording
 from tests.report.web.histories import deployment, document, turned_back
 

@@ -13,16 +13,12 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from awsstage.testing.service import until
-from quorumshift.cli.live_page import LivePage
-from quorumshift.cli.web_view import WebView
+from quorumshift.cli.live_page import LivePage, WebView
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.approval import TRAFFIC, Pause
 from quorumshift.domain.messages.findings import waits_for_approval
-from quorumshift.domain.rollout.approval import (
-    TRAFFIC,
-    Pause,
-)
-from quorumshift.report.web.film import STAGES_SAY
 from quorumshift.report.web.page import as_html
+from quorumshift.report.web.snapshots import STAGES_SAY
 from tests.browser import CHROMIUM, MISSING, chromium
 from tests.report.web.histories import deployment, document, long_story, replayed, turned_back
 from tests.report.web.test_page import HOSTILE

@@ -12,9 +12,8 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.report.web.page import as_html
+from quorumshift.report.web.page import Story, as_html
 from quorumshift.report.web.sharing import shared
-from quorumshift.report.web.story import Story
 from tests.report.web.histories import deployment, document
 
 HOSTILE = "</script><script>alert(1)</script><img src=x onerror=alert(1)>\u2028\x1b[2J"

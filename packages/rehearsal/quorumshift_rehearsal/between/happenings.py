@@ -9,13 +9,13 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
-from quorumshift.adapters.aws.ecs.service_size import EcsServiceSize
-from quorumshift.adapters.aws.function_calls import call
+from quorumshift.adapters.aws.ecs.service import EcsServiceSize
+from quorumshift.adapters.aws.functions import call
 from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.recovery.lone_restart import RecoveryDecision
 from quorumshift.states import SAVE_SNAPSHOT
-from quorumshift.usecases.replacing import Replacing
+from quorumshift.usecases.reconciling import Replacing
 from quorumshift_rehearsal.between.picture import Picture, Task
 from quorumshift_rehearsal.between.scenarios import Happening, Scenario
 from quorumshift_rehearsal.function_outage import without_functions

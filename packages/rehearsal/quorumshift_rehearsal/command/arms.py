@@ -16,11 +16,10 @@ import sys
 from typing import TYPE_CHECKING
 
 from awsstage.core.processes import die_with_parent, environment_of_child
-from quorumshift.cli.errors import add_debug, tracebacks_made_safe
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode, add_debug, tracebacks_made_safe
 from quorumshift.cli.output import put_out
 from quorumshift.cli.signals import heed
-from quorumshift.domain.shown import one_line, page
+from quorumshift.domain.text import one_line, page
 from quorumshift_rehearsal.command import arguments
 from quorumshift_rehearsal.command.endings import exit_code, explained
 

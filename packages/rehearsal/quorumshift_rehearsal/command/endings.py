@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from quorumshift.cli.errors import broke, say
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode, broke, say
 from quorumshift.cli.signals import heed
 from quorumshift.domain.errors import InvalidConfiguration
 

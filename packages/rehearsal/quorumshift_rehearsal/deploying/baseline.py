@@ -12,7 +12,7 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.service import EcsService
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.config import Configuration
-from quorumshift.domain.rollout.appspec import app_spec
+from quorumshift.domain.deployment.appspec import app_spec
 from quorumshift_rehearsal.programs.images import NEW_TAG
 from quorumshift_rehearsal.result import Hook, Outcome
 

@@ -9,9 +9,9 @@ from typing import Any
 
 from awsstage.core.world import ACCOUNT, REGION, Event, World
 from quorumshift.adapters.aws.stepfunctions.history import read_event
-from quorumshift.domain.messages.chronicle import Chronicle
-from quorumshift.domain.messages.ending import Ending, ending
+from quorumshift.domain.messages.execution import Ending, ending
 from quorumshift.domain.messages.findings import checks
+from quorumshift.domain.messages.timeline import Chronicle
 from quorumshift.names import Names
 from quorumshift.states import STATES, StateType
 from quorumshift_rehearsal.result import INITIATOR, Hook, Outcome

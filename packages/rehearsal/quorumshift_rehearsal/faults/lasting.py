@@ -14,7 +14,7 @@ from awsstage.core.processes import environment_of_child
 from awsstage.core.world import World
 from awsstage.ecs.engine import EcsEngine
 from awsstage.lambdas.engine import LambdaEngine
-from quorumshift.cli.exit_codes import ExitCode
+from quorumshift.cli.errors import ExitCode
 from quorumshift.config import Configuration
 from quorumshift.domain.recovery.lone_restart import RecoveryDecision
 from quorumshift_rehearsal.faults.victims import Victims

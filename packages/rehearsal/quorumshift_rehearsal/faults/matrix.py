@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
+from quorumshift.config.keys import CODEDEPLOY, ECS
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -20,9 +20,9 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.description.choices import CODEDEPLOY, ECS
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import StepKind
+from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift_rehearsal.faults.moments import Moment, Phase
 from quorumshift_rehearsal.faults.table import FAULTS, Deed, Fault, parse_fault
 from quorumshift_rehearsal.result import Outcome

@@ -11,10 +11,8 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.launcher.control import ControlPort
-from quorumshift.launcher.etcd.client import Gateway
-from quorumshift.launcher.etcd.member import Membership
-from quorumshift.launcher.etcd.server import Etcd
-from quorumshift.launcher.etcd.view import View
+from quorumshift.launcher.etcd.client import Gateway, View
+from quorumshift.launcher.etcd.member import Etcd, Membership
 from quorumshift.launcher.task import LaunchError
 from quorumshift_rehearsal.service.forward import Store
 from quorumshift_rehearsal.service.health import Health

@@ -8,8 +8,7 @@ import json
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.launcher.etcd.client import Gateway, NoAnswer
-from quorumshift.launcher.etcd.view import View
+from quorumshift.launcher.etcd.client import Gateway, NoAnswer, View
 
 PATIENCE_SECONDS = 8.0
 """A client is answered within this time, whatever happens to the cluster."""

@@ -13,8 +13,7 @@ import json
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from quorumshift.launcher.etcd.client import Gateway, Invalid, Member, NoAnswer
-from quorumshift.launcher.etcd.view import View
+from quorumshift.launcher.etcd.client import Gateway, Invalid, Member, NoAnswer, View
 from quorumshift_rehearsal.service.node import PEER_PORT, Node
 
 _PAUSE_SECONDS = 0.2

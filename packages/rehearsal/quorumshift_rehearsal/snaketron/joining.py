@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 
 from google.protobuf.message import Message
 
-from quorumshift.adapters.raft.snaketron import game_relay_pb2 as pb
+from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift_rehearsal.service.core import Core
 from quorumshift_rehearsal.snaketron.peers import NoPeer, Peers, Reply
 from quorumshift_rehearsal.snaketron.raft import Raft, RaftDown

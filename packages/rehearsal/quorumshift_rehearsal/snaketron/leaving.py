@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import json
 
-from quorumshift.adapters.raft.snaketron import game_relay_pb2 as pb
 from quorumshift.launcher.etcd.client import Member, NoAnswer, Status
+from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift_rehearsal.service.core import Core
 from quorumshift_rehearsal.snaketron.changes import TRANSFER
 from quorumshift_rehearsal.snaketron.peers import NoPeer, Peers

@@ -9,7 +9,7 @@ from google.protobuf.message import Message
 from grpclib.client import Channel, UnaryUnaryMethod
 from grpclib.exceptions import GRPCError, ProtocolError, StreamTerminatedError
 
-from quorumshift.adapters.raft.snaketron import game_relay_pb2 as pb
+from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift_rehearsal.snaketron.directory import Directory
 from quorumshift_rehearsal.snaketron.table import Row
 

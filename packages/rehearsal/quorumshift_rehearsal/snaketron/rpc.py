@@ -10,7 +10,7 @@ from grpclib.const import Cardinality, Handler, Status
 from grpclib.exceptions import GRPCError
 from grpclib.server import Stream
 
-from quorumshift.adapters.raft.snaketron import game_relay_pb2 as pb
+from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift_rehearsal.snaketron.changes import Changes
 from quorumshift_rehearsal.snaketron.peers import SERVICE
 from quorumshift_rehearsal.snaketron.raft import Raft, RaftDown

@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator
 from aiohttp import web
 
 from quorumshift.launcher.control import Bootstrap, Conflict, ControlPort
-from quorumshift.launcher.etcd.view import View
+from quorumshift.launcher.etcd.client import View
 from quorumshift_rehearsal.service.front import Front
 from quorumshift_rehearsal.service.health import Health
 from quorumshift_rehearsal.service.node import PEER_PORT, RELAYED_PEER_PORT, Node

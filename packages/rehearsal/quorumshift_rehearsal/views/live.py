@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, TextIO
 
 from quorumshift.cli.output import drawable
-from quorumshift.domain.shown import one_line, page
+from quorumshift.domain.text import one_line, page
 from quorumshift_rehearsal.views.lines import line, load_figures, player_figures
 from quorumshift_rehearsal.views.view import View
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from quorumshift.domain import shown
+from quorumshift.domain import text as shown
 from quorumshift.domain.data import to_json
-from quorumshift.report.folding import folded, width
+from quorumshift.report.terminal import folded, width
 from quorumshift_rehearsal.counting.failures import Overwrites
 from quorumshift_rehearsal.result import (
     INITIATOR,

@@ -12,8 +12,8 @@ from rich.table import Table
 from rich.text import Text
 
 from quorumshift.domain.cluster.observation import Standing
-from quorumshift.domain.shown import one_line
-from quorumshift.report.drawing import canvas, traffic_bar
+from quorumshift.domain.text import one_line
+from quorumshift.report.terminal import canvas, traffic_bar
 from quorumshift_rehearsal.views.lines import line, player_figures
 from quorumshift_rehearsal.views.view import View
 

@@ -7,11 +7,13 @@ import time
 from typing import TYPE_CHECKING, Any, TextIO
 
 from awsstage.stepfunctions.near import NearStepFunctions
-from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
-from quorumshift.adapters.aws.stepfunctions.handover_histories import HandoverHistories
+from quorumshift.adapters.aws.stepfunctions.executions import (
+    HandoverHistories,
+    StepFunctionsExecutions,
+)
 from quorumshift.cli.live_page import LivePage
+from quorumshift.report.web.page import Story
 from quorumshift.report.web.reading import add_handovers
-from quorumshift.report.web.story import Story
 from quorumshift_rehearsal.deploying.execution import machine_arn
 from quorumshift_rehearsal.page import seconds
 from quorumshift_rehearsal.views.view import View

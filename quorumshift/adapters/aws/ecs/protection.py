@@ -8,8 +8,9 @@ from typing import Any, NamedTuple
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import message
-from quorumshift.adapters.aws.ecs.task_locks import TaskLocks, chunks, record_of
+from quorumshift.adapters.aws.ecs.service import TaskLocks, chunks, record_of
 from quorumshift.domain.cluster.replacement import task_id
+from quorumshift.domain.data import key_at, tags_named
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.handover.lock_record import (
     TAG,
@@ -17,8 +18,7 @@ from quorumshift.domain.handover.lock_record import (
     minutes_to_restore,
     record_for_lock,
 )
-from quorumshift.domain.tags import key_at, tags_named
-from quorumshift.ports import Clock
+from quorumshift.ports.system import Clock
 
 _AT_ONCE = 10
 """The most tasks that one call takes (API reference of UpdateTaskProtection)."""

@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.adapters.aws.client import every
-from quorumshift.domain.errors import ChangeRefused
-from quorumshift.domain.rollout.suspension import (
+from quorumshift.domain.deployment.marks import (
     SUSPENSIONS,
     TAG,
     Suspension,
     read_suspensions,
     suspended,
 )
+from quorumshift.domain.errors import ChangeRefused
 
 _WHICH: dict[str, Any] = {
     "ServiceNamespace": "ecs",

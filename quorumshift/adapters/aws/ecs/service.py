@@ -1,25 +1,180 @@
-"""Which tasks a service has, from ECS: their colour, address, health and locks."""
+"""An ECS service and its tasks: colours, addresses, health, number, and vote locks."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+import math
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from quorumshift.adapters.aws.client import every
-from quorumshift.adapters.aws.ecs import active_service
-from quorumshift.adapters.aws.ecs.capacity import capacity_of
-from quorumshift.adapters.aws.ecs.service_size import record_of_replacement
-from quorumshift.adapters.aws.ecs.task_locks import TaskLocks, record_of
-from quorumshift.domain.cluster.observation import Colour, Task
+from botocore.exceptions import ClientError
+
+from quorumshift.adapters.aws.client import code, every, message
+from quorumshift.adapters.aws.ecs import service as active_service
+from quorumshift.adapters.aws.newer_fields import RAW
+from quorumshift.domain.cluster.observation import Colour, Replacement, Task
 from quorumshift.domain.cluster.replacement import TAG as REPLACEMENT_TAG
-from quorumshift.domain.cluster.replacement import mark_leaving, read_record, task_id
-from quorumshift.domain.errors import MissingResource
+from quorumshift.domain.cluster.replacement import mark_leaving, read_record, record_text, task_id
+from quorumshift.domain.data import key_at, tags_named
+from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT, Blueprint, Capacity, TaskNetwork
+from quorumshift.domain.deployment.progress import TaskFailure
+from quorumshift.domain.errors import ChangeRefused, MissingResource
+from quorumshift.domain.handover.lock_record import TAG, LockRecord, foreign_until, read_lock_record
 from quorumshift.domain.handover.lock_record import TAG as LOCK_TAG
-from quorumshift.domain.handover.lock_record import foreign_until, read_lock_record
-from quorumshift.domain.rollout.appspec import SPOT, Blueprint, TaskNetwork
-from quorumshift.domain.rollout.rollout import TaskFailure
-from quorumshift.domain.tags import tags_named
 from quorumshift.ports.tasks import GreenTask, Roster
+
+
+def find(
+    ecs: Any, cluster: str, service: str, *, whole: bool = False, **more: Any
+) -> dict[str, Any] | None:
+    """As DescribeServices tells of it; ``None`` if there is no active one. ``whole``: as JSON, with
+    the fields that the SDK does not know. ``more``: for the call."""
+    answer = ecs.describe_services(cluster=cluster, services=[service], **more)
+    found = (answer[RAW] if whole else answer)["services"]
+    return next((dict(one) for one in found if one.get("status") == "ACTIVE"), None)
+
+
+def describe(ecs: Any, cluster: str, service: str, **more: Any) -> dict[str, Any]:
+    """The same. Raises ``MissingResource`` if there is no active one."""
+    found = find(ecs, cluster, service, **more)
+    if found is None:
+        raise MissingResource(
+            f"there is no active service {service} in the cluster {cluster}; deploy the stack, or "
+            "correct the configured names"
+        )
+    return found
+
+
+# The capacity provider strategy of a service or a task set, as ECS describes it.
+
+
+def capacity_of(found: Mapping[str, Any]) -> tuple[Capacity, ...]:
+    """The strategy; empty: it has a launch type instead."""
+    return tuple(
+        Capacity(
+            str(one["capacityProvider"]), int(one.get("weight") or 0), int(one.get("base") or 0)
+        )
+        for one in found.get("capacityProviderStrategy") or ()
+    )
+
+
+def on_demand_base(capacity: Iterable[Capacity]) -> int:
+    """How many tasks run on demand before the weights count."""
+    return sum(one.base for one in capacity if one.provider == ON_DEMAND)
+
+
+# How many tasks an ECS service wants, and the record of a node that a person replaces.
+
+
+class EcsServiceSize:
+    """Implements ``ports.ServiceSize``."""
+
+    def __init__(self, ecs: Any, cluster: str, service: str) -> None:
+        self._ecs = ecs
+        self._cluster = cluster
+        self._service = service
+
+    def remember(self, replacement: Replacement) -> None:
+        """Write the record into tags of the service. Raises ``ChangeRefused``."""
+        tags = [{"key": key, "value": record_text(replacement)} for key in _keys(replacement)]
+        try:
+            self._ecs.tag_resource(resourceArn=self._described()["serviceArn"], tags=tags)
+        except ClientError as error:
+            raise ChangeRefused(
+                f"ECS refused the tag {REPLACEMENT_TAG} on the service {self._service}: "
+                f"{message(error)}. Nothing was changed"
+            ) from error
+
+    def forget(self, replacement: Replacement) -> None:
+        """Remove its tags."""
+        arn = self._described()["serviceArn"]
+        self._ecs.untag_resource(resourceArn=arn, tagKeys=_keys(replacement))
+
+    def change(self, before: int, after: int) -> None:
+        """Set ``desiredCount`` to ``after`` if it is ``before``."""
+        if int(self._described()["desiredCount"]) == before:
+            self._ecs.update_service(
+                cluster=self._cluster, service=self._service, desiredCount=after
+            )
+
+    def stop(self, task: str, reason: str) -> None:
+        """End one task."""
+        try:
+            self._ecs.stop_task(cluster=self._cluster, task=task, reason=reason)
+        except ClientError as error:
+            if code(error) != "InvalidParameterException":  # ECS has forgotten it
+                raise
+
+    def _described(self) -> dict[str, Any]:
+        found = self._ecs.describe_services(cluster=self._cluster, services=[self._service])
+        return dict(found["services"][0])
+
+
+def record_of_replacement(service: Mapping[str, Any]) -> Replacement | None:
+    """The newest record in the tags of a service, as DescribeServices tells it."""
+    records = map(read_record, tags_named(REPLACEMENT_TAG, service.get("tags")).values())
+    return max(filter(None, records), key=lambda record: record.since, default=None)
+
+
+def _keys(replacement: Replacement) -> list[str]:
+    """Its own key, and the plain one, which is all that the functions of an older stack read."""
+    return [key_at(REPLACEMENT_TAG, math.floor(replacement.since)), REPLACEMENT_TAG]
+
+
+# How the tasks of a cluster are protected, and which of these protections are ours.
+
+
+_AT_ONCE = 100
+"""The most tasks that one call of DescribeTasks or GetTaskProtection takes."""
+
+
+class TaskLocks:
+    """The tasks of one cluster.
+
+    Call ``protected_until`` before ``described`` to compare a protection with our record: if the
+    lock is renewed in between, the protection seems to end earlier than the record says, never
+    later.
+    """
+
+    def __init__(self, ecs: Any, cluster: str) -> None:
+        self._ecs = ecs
+        self._cluster = cluster
+
+    def protected_until(self, tasks: Sequence[str]) -> dict[str, float]:
+        """ARN → end of the protection (epoch seconds), for the tasks that are protected.
+
+        The ARNs in ECS's answer lack the name of the cluster, unlike those of all its other calls
+        (AWS CLI's example of ``get-task-protection``). So the ids are compared.
+        """
+        asked = {task_id(task): task for task in tasks}
+        until = {}
+        for some in chunks(tasks, _AT_ONCE):
+            found = self._ecs.get_task_protection(cluster=self._cluster, tasks=some)
+            for one in found["protectedTasks"]:
+                if one.get("protectionEnabled") and one.get("expirationDate"):
+                    until[asked[task_id(one["taskArn"])]] = one["expirationDate"].timestamp()
+        return until
+
+    def described(self, tasks: Sequence[str]) -> Iterator[dict[str, Any]]:
+        """The tasks that still exist, as ECS describes them, with their tags."""
+        for some in chunks(tasks, _AT_ONCE):
+            found = self._ecs.describe_tasks(cluster=self._cluster, tasks=some, include=["TAGS"])
+            yield from found["tasks"]
+
+
+def record_of(task: dict[str, Any]) -> LockRecord | None:
+    """The record of our last lock, from the task's tags."""
+    records = map(read_lock_record, tags_named(TAG, task.get("tags")).values())
+    return max(filter(None, records), key=lambda record: record.until, default=None)
+
+
+def chunks(items: Sequence[str], size: int) -> Iterator[list[str]]:
+    """``items`` in lists of at most ``size``."""
+    for at in range(0, len(items), size):
+        yield list(items[at : at + size])
+
+
+# Which tasks a service has, from ECS: their colour, address, health and locks.
+
 
 _PRIMARY = "PRIMARY"
 _DRAINING = "DRAINING"

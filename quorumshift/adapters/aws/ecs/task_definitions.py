@@ -11,18 +11,18 @@ from botocore.validate import ParamValidator
 
 from quorumshift.adapters.aws.client import code, every, message
 from quorumshift.adapters.aws.newer_fields import RAW, known, newer
-from quorumshift.domain.errors import InvalidRequest, MissingResource
-from quorumshift.domain.request.images import digest_of
-from quorumshift.domain.request.request import CURRENT, PREVIOUS
-from quorumshift.domain.request.revision_changes import changes
-from quorumshift.domain.request.self_promotion import why_self_promoting
-from quorumshift.domain.rollout.previous import (
+from quorumshift.domain.deployment.serving import (
     Deployed,
     before_tag_moved,
     overstepped,
     previous,
     served,
 )
+from quorumshift.domain.errors import InvalidRequest, MissingResource
+from quorumshift.domain.request.images import digest_of
+from quorumshift.domain.request.preview import changes
+from quorumshift.domain.request.request import CURRENT, PREVIOUS
+from quorumshift.domain.request.revisions import why_self_promoting
 
 
 class EcsTaskDefinitions:

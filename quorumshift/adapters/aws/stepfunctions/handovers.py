@@ -5,15 +5,19 @@ from __future__ import annotations
 import itertools
 import json
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import code, every
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.deployment.budgets import woken_after
+from quorumshift.domain.deployment.marks import mark_for
 from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.domain.recovery.rollback import HandBack, names_of_handovers
-from quorumshift.ports import RECONCILE
+from quorumshift.ports.deployments import RECONCILE
+from quorumshift.ports.system import Clock
 
 _SUCCEEDED = "SUCCEEDED"
 _TRIES = 30
@@ -217,3 +221,89 @@ class StepFunctionsHandovers:
             why=str(found.get("cause") or found["status"]),
             ended=found["stopDate"].timestamp() if found.get("stopDate") else 0.0,
         )
+
+
+# Tells whether the execution that started a deployment still follows it.
+
+
+_RUNS = ("RUNNING", "PENDING_REDRIVE")
+_MOST = 1000
+
+
+class StepFunctionsFollowers:
+    """Implements ``ports.Followers`` for one state machine (its ARN)."""
+
+    def __init__(self, stepfunctions: Any, machine: str, clock: Clock) -> None:
+        self._stepfunctions = stepfunctions
+        self._machine = machine
+        self._clock = clock
+
+    def seconds_since_end(self, mark: str) -> float | None:
+        """Searches the last thousand executions, newest first. How it stands is then read with
+        DescribeExecution, because the list may be out of date."""
+        listed = every(
+            self._stepfunctions.list_executions,
+            "executions",
+            stateMachineArn=self._machine,
+            maxResults=100,
+        )
+        for one in itertools.islice(listed, _MOST):
+            if mark_for(one["executionArn"], "none:0").execution == mark:
+                return self._seconds_since_end(one["executionArn"])
+        return None
+
+    def _seconds_since_end(self, arn: str) -> float | None:
+        found = self._stepfunctions.describe_execution(executionArn=arn)
+        if found["status"] in _RUNS:
+            return None
+        ended = found.get("stopDate")
+        return self._clock.now() - ended.timestamp() if ended else 0.0
+
+
+# Ends a wait of `deploy` before its time.
+#
+# Each wait puts `{"token", "since"}` into a queue. A token that was received stays hidden until SQS
+# deletes it, so nobody else has to.
+
+
+NEXT_WAIT_SECONDS = 4
+"""How long to wait for the next token. An execution has none while it looks, and that look may have
+begun before the event. It is shorter than the time for which a client waits for an answer."""
+_AT_ONCE = 10
+"""The most messages that one call of ReceiveMessage returns."""
+_OVER = ("TaskTimedOut", "TaskDoesNotExist", "InvalidToken")
+
+
+class Waits:
+    """The waits of one service's executions. ``queue``: its URL."""
+
+    def __init__(self, sqs: Any, stepfunctions: Any, queue: str, clock: Clock) -> None:
+        self._sqs = sqs
+        self._stepfunctions = stepfunctions
+        self._queue = queue
+        self._clock = clock
+
+    def wake(self) -> bool:
+        """End the wait that is under way, or the next one. Returns whether there was one. Raises
+        ``Transient``."""
+        while waits := self._received():
+            if any(self._end(since, token) for since, token in sorted(waits, reverse=True)):
+                return True
+        return False
+
+    def _received(self) -> list[tuple[float, str]]:
+        answer = self._sqs.receive_message(
+            QueueUrl=self._queue, MaxNumberOfMessages=_AT_ONCE, WaitTimeSeconds=NEXT_WAIT_SECONDS
+        )
+        waits = (json.loads(one["Body"]) for one in answer.get("Messages", ()))
+        return [(datetime.fromisoformat(one["since"]).timestamp(), one["token"]) for one in waits]
+
+    def _end(self, since: float, token: str) -> bool:
+        output = json.dumps(woken_after(self._clock.now() - since))
+        try:
+            self._stepfunctions.send_task_success(taskToken=token, output=output)
+        except ClientError as error:
+            if code(error) not in _OVER:
+                raise
+            return False
+        return True

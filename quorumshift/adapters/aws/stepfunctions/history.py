@@ -11,9 +11,9 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
-from quorumshift.domain.messages.chronicle import Event, EventType
 from quorumshift.domain.messages.execution import Execution
 from quorumshift.domain.messages.outcome import read_failure
+from quorumshift.domain.messages.timeline import Event, EventType
 
 _ENDS = ("ExecutionSucceeded", "ExecutionFailed", "ExecutionAborted", "ExecutionTimedOut")
 

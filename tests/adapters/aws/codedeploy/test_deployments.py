@@ -8,13 +8,19 @@ from typing import Any
 import pytest
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.aws.codedeploy.deployments import CodeDeployDeployments
+from quorumshift.domain.deployment.marks import describe, mark_for
+from quorumshift.domain.deployment.progress import (
+    EndedBy,
+    Progress,
+    RolloutStage,
+    StageStatus,
+    Traffic,
+)
+from quorumshift.domain.deployment.serving import Deployed, previous
 from quorumshift.domain.errors import (
     MissingResource,
 )
-from quorumshift.domain.rollout.marks import describe, mark_for
-from quorumshift.domain.rollout.previous import Deployed, previous
-from quorumshift.domain.rollout.rollout import EndedBy, Progress, RolloutStage, StageStatus, Traffic
+from quorumshift.engines.codedeploy.deployments import CodeDeployDeployments
 from tests.adapters.aws.api import Api, refusal
 from tests.adapters.aws.codedeploy.deployment_group import ARN, EXECUTION, Group
 

@@ -9,9 +9,9 @@ import botocore.session
 import pytest
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.aws.codedeploy.alarms import GroupAlarms
-from quorumshift.adapters.aws.codedeploy.hook_answers import CodeDeployAnswers
-from quorumshift.domain.rollout.rollout import Alarm
+from quorumshift.domain.deployment.progress import Alarm
+from quorumshift.engines.codedeploy.deployments import CodeDeployAnswers
+from quorumshift.engines.codedeploy.groups import GroupAlarms
 from tests.adapters.aws.api import Api, refusal
 
 

@@ -9,14 +9,10 @@ import botocore.exceptions
 import pytest
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.aws.codedeploy.starter import CodeDeployStarter
-from quorumshift.domain.errors import (
-    DeploymentActive,
-    DeploymentRefused,
-    Transient,
-)
-from quorumshift.domain.rollout.appspec import Blueprint
-from quorumshift.domain.rollout.marks import describe, mark_for
+from quorumshift.domain.deployment.appspec import Blueprint
+from quorumshift.domain.deployment.marks import describe, mark_for
+from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
+from quorumshift.engines.codedeploy.starter import CodeDeployStarter
 from quorumshift.ports.deployments import StartedDeployment
 from tests.adapters.aws.api import Api, refusal
 from tests.adapters.aws.codedeploy.deployment_group import ARN, EXECUTION, SINCE, Group

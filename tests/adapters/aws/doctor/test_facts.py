@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.adapters.aws.doctor import (
+from quorumshift.doctor.aws import (
     account,
     codedeploy,
     ecs,
@@ -19,8 +19,8 @@ from quorumshift.adapters.aws.doctor import (
     notifications,
     snapshot_bucket,
 )
-from quorumshift.domain.doctor.checks import Fact
-from quorumshift.domain.doctor.facts import Identity
+from quorumshift.doctor.checks import Fact
+from quorumshift.doctor.facts import Identity
 from tests.adapters.aws.api import Api
 from tests.adapters.aws.doctor.answers import REGION, answering
 from tests.domain.doctor.fit_account import EXPECTED

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from quorumshift.adapters.aws.doctor.load_balancer import targets
+from quorumshift.doctor.aws.load_balancer import targets
 from tests.adapters.aws.api import Api
 from tests.adapters.aws.doctor.answers import answering
 from tests.domain.doctor.fit_account import EXPECTED

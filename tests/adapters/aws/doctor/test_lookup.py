@@ -10,15 +10,13 @@ import pytest
 from botocore.parsers import ResponseParserError
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.aws.doctor import (
-    functions,
-)
-from quorumshift.adapters.aws.doctor.gather import gather
-from quorumshift.adapters.aws.doctor.lookup import look_up
-from quorumshift.adapters.aws.observe_function import ObserveFunction
-from quorumshift.domain.cluster.look import Look as ClusterLook
-from quorumshift.domain.doctor import CheckState, diagnose
-from quorumshift.domain.doctor.checks import Fact
+from quorumshift.adapters.aws.functions import ObserveFunction
+from quorumshift.doctor.aws import functions
+from quorumshift.doctor.checks import Fact
+from quorumshift.doctor.diagnose import CheckState, diagnose
+from quorumshift.doctor.gather import gather
+from quorumshift.doctor.lookup import look_up
+from quorumshift.domain.cluster.state import Look as ClusterLook
 from quorumshift.domain.errors import ObservationFailed, Transient
 from tests.adapters.aws.api import Api, refusal
 from tests.adapters.aws.doctor.answers import REGION

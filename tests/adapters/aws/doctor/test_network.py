@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.adapters.aws.doctor import (
-    network,
-)
-from quorumshift.domain.doctor.network_facts import Placement
+from quorumshift.doctor.aws import network
+from quorumshift.doctor.network_facts import Placement
 from tests.adapters.aws.api import Api
 from tests.adapters.aws.doctor.answers import answering
 

@@ -6,11 +6,8 @@ import json
 import types
 from typing import Any
 
-from quorumshift.adapters.aws.doctor import (
-    permissions,
-    roles,
-)
-from quorumshift.domain.doctor.facts import Identity
+from quorumshift.doctor.aws import permissions, roles
+from quorumshift.doctor.facts import Identity
 from tests.adapters.aws.api import Api
 from tests.adapters.aws.doctor.answers import REGION, answering
 from tests.domain.doctor.fit_account import DEFINITION, EXPECTED, GROUP

@@ -12,12 +12,12 @@ import pytest
 from awsstage.core.world import ACCOUNT, REGION
 from awsstage.testing.service_deployments import Shifting, service
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.aws.doctor import service_deployments
-from quorumshift.adapters.aws.doctor.gather import _Gathering
-from quorumshift.domain.doctor import CheckState
-from quorumshift.domain.doctor.facts import Identity
-from quorumshift.domain.doctor.roles import roles
-from quorumshift.domain.doctor.stage import stage_of
+from quorumshift.doctor.aws import service_deployments
+from quorumshift.doctor.diagnose import CheckState
+from quorumshift.doctor.facts import Identity
+from quorumshift.doctor.gather import _Gathering
+from quorumshift.doctor.roles import roles
+from quorumshift.doctor.stage import stage_of
 from tests.adapters.aws.api import Api
 from tests.domain.doctor.fit_account import EXPECTED, expecting, fit
 

@@ -13,8 +13,8 @@ import pytest
 from greenlet import getcurrent, greenlet
 
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
+from quorumshift.domain.deployment.marks import SUSPENSIONS, TAG, Suspension, read_suspensions
 from quorumshift.domain.errors import ChangeRefused
-from quorumshift.domain.rollout.suspension import SUSPENSIONS, TAG, Suspension, read_suspensions
 from tests.adapters.aws.ecs.one_target import OneTarget
 
 IN, OUT, SCHEDULED = SUSPENSIONS

@@ -11,9 +11,9 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.service import EcsService
 from quorumshift.domain.cluster.observation import Colour, Replacement, Task
 from quorumshift.domain.cluster.replacement import TAG as REPLACED
+from quorumshift.domain.deployment.appspec import Capacity, TaskNetwork
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.handover.lock_record import TAG, LockRecord
-from quorumshift.domain.rollout.appspec import Capacity, TaskNetwork
 from tests.adapters.aws.api import Api
 
 ARN = "arn:aws:ecs:eu-west-1:123456789012:task/c/"

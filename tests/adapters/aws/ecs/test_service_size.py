@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.aws.ecs.service_size import EcsServiceSize, record_of_replacement
+from quorumshift.adapters.aws.ecs.service import EcsServiceSize, record_of_replacement
 from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.cluster.replacement import TAG
 from quorumshift.domain.errors import ChangeRefused

@@ -10,8 +10,8 @@ from moto import mock_aws
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
+from quorumshift.domain.deployment.serving import Deployed
 from quorumshift.domain.errors import InvalidRequest, MissingResource
-from quorumshift.domain.rollout.previous import Deployed
 from tests.adapters.aws.api import Api
 from tests.adapters.aws.loopback import session
 

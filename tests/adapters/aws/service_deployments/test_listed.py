@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.aws.service_deployments.deployments import ServiceDeployments
-from quorumshift.domain.rollout.hook_call import AT, FOR
+from quorumshift.domain.deployment.hook_call import AT, FOR
+from quorumshift.engines.ecs.deployments import ServiceDeployments
 from tests.adapters.aws.api import Api
 
 PREFIX = "arn:aws:ecs:us-east-1:123456789012:service-deployment/c/s/"

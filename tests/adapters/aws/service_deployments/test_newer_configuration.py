@@ -9,10 +9,10 @@ from typing import Any
 import botocore.session
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.aws.service_deployments.listed import ListedDeployments
-from quorumshift.adapters.aws.service_deployments.starter import ServiceStarter
 from quorumshift.adapters.clock import SystemClock
-from quorumshift.domain.rollout.hook_call import AT, FOR
+from quorumshift.domain.deployment.hook_call import AT, FOR
+from quorumshift.engines.ecs.listed import ListedDeployments
+from quorumshift.engines.ecs.starter import ServiceStarter
 from tests.adapters.aws.loopback import Reply, client, serving
 
 DEPLOYMENT = "arn:aws:ecs:us-east-1:123456789012:service-deployment/c/s/one"

@@ -15,22 +15,20 @@ from awsstage.testing.service import until
 from awsstage.testing.service_deployments import Shifting, service
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.service import EcsService
-from quorumshift.adapters.aws.service_deployments.alarms import ServiceAlarms
-from quorumshift.adapters.aws.service_deployments.deployments import ServiceDeployments
-from quorumshift.adapters.aws.service_deployments.listed import ListedDeployments, id_of
-from quorumshift.adapters.aws.service_deployments.revisions import ServiceRevisions
-from quorumshift.adapters.aws.service_deployments.routes import ServiceRules
-from quorumshift.adapters.aws.service_deployments.starter import ServiceStarter
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.deployment.hook_call import FOR, HookCall
+from quorumshift.domain.deployment.progress import EndedBy, Progress, StageStatus, Traffic
 from quorumshift.domain.errors import (
     DeploymentActive,
     DeploymentRefused,
     MissingResource,
     Transient,
 )
-from quorumshift.domain.rollout.hook_call import FOR, HookCall
-from quorumshift.domain.rollout.rollout import EndedBy, Progress, StageStatus, Traffic
+from quorumshift.engines.ecs.deployments import ServiceAlarms, ServiceDeployments
+from quorumshift.engines.ecs.listed import ListedDeployments, ServiceRevisions, id_of
+from quorumshift.engines.ecs.starter import ServiceStarter
+from quorumshift.engines.ecs.traffic import ServiceRules
 
 pytestmark = pytest.mark.slow
 

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from quorumshift.adapters.aws.service_deployments import reading
-from quorumshift.domain.rollout.marks import Mark
-from quorumshift.domain.rollout.rollout import EndedBy, StageStatus
-from quorumshift.domain.rollout.way_back import is_final
+from quorumshift.domain.deployment.approval import is_final
+from quorumshift.domain.deployment.marks import Mark
+from quorumshift.domain.deployment.progress import EndedBy, StageStatus
+from quorumshift.engines.ecs import deployments as reading
 
 
 def told(stage: str, green: float) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.aws.service_deployments.revisions import ServiceRevisions
+from quorumshift.engines.ecs.listed import ServiceRevisions
 from tests.adapters.aws.api import Api
 
 ARN = "arn:aws:ecs:us-east-1:123456789012:service-{}/c/s/{}"

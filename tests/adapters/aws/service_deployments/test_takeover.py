@@ -18,18 +18,17 @@ from awsstage.testing.service import until
 from awsstage.testing.service_deployments import Shifting, service, shifting
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.service import EcsService
-from quorumshift.adapters.aws.running_service import read_running_service
-from quorumshift.adapters.aws.service_deployments.deployments import ServiceDeployments
-from quorumshift.adapters.aws.service_deployments.revisions import ServiceRevisions
-from quorumshift.adapters.aws.service_deployments.routes import ServiceRules
-from quorumshift.adapters.aws.service_deployments.starter import ServiceStarter
-from quorumshift.adapters.aws.service_deployments.takeover import ServiceTakeover
 from quorumshift.adapters.clock import SystemClock
+from quorumshift.adopt.reading import read_running_service
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.deployment.existing_service import ExistingService
+from quorumshift.domain.deployment.progress import Progress, Traffic
+from quorumshift.domain.deployment.strategy import stages_of_hooks
 from quorumshift.domain.errors import DeploymentRefused, MissingResource
-from quorumshift.domain.rollout.existing_service import ExistingService
-from quorumshift.domain.rollout.rollout import Progress, Traffic
-from quorumshift.domain.rollout.service_stages import stages_of_hooks
+from quorumshift.engines.ecs.deployments import ServiceDeployments
+from quorumshift.engines.ecs.listed import ServiceRevisions
+from quorumshift.engines.ecs.starter import ServiceStarter, ServiceTakeover
+from quorumshift.engines.ecs.traffic import ServiceRules
 from quorumshift.names import HOOKS, kebab
 
 pytestmark = pytest.mark.slow

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.adapters.aws.stepfunctions.handover_histories import HandoverHistories
+from quorumshift.adapters.aws.stepfunctions.executions import HandoverHistories
 from quorumshift.domain.errors import Transient
 from tests.adapters.aws.api import Api, refusal
 

@@ -17,10 +17,10 @@ import trustme
 
 from awsstage.core.block import take_block
 from awsstage.core.processes import Spawner
-from quorumshift.adapters.raft.calls import NoReply, NotSent
-from quorumshift.adapters.raft.etcd.client import EtcdClient
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
-from quorumshift.adapters.raft.security import Access, NodeCredentials
+from quorumshift.adapters.nodes.calls import NoReply, NotSent
+from quorumshift.adapters.nodes.security import Access, NodeCredentials
+from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift_rehearsal.programs.etcd import BUNDLED
 from tests.adapters.raft.bench import leader, until
 from tests.adapters.raft.etcd.strangers import listening, losing_grpc_replies, losing_replies

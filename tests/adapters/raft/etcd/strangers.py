@@ -14,8 +14,8 @@ from h2.config import H2Configuration
 from h2.connection import H2Connection
 from h2.events import RequestReceived
 
-from quorumshift.adapters.raft.calls import NoReply, NotSent
-from quorumshift.adapters.raft.etcd.client import EtcdClient
+from quorumshift.adapters.nodes.calls import NoReply, NotSent
+from quorumshift.servers.etcd.client import EtcdClient
 
 PORT = 2379
 

@@ -11,11 +11,7 @@ from dataclasses import dataclass, replace
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorumshift.adapters.raft.dialects import ETCD
-from quorumshift.adapters.raft.etcd.client import EtcdClient
-from quorumshift.adapters.raft.etcd.nodes import EtcdNodes
-from quorumshift.adapters.raft.etcd.view import EtcdStatus
-from quorumshift.adapters.raft.statuses import NoStatus
+from quorumshift.domain.cluster.health import read
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
@@ -28,9 +24,13 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.reading import read
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import PlanDecision
+from quorumshift.servers.dialects import ETCD
+from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift.servers.etcd.nodes import EtcdNodes
+from quorumshift.servers.etcd.view import EtcdStatus
+from quorumshift.servers.statuses import NoStatus
 from quorumshift.usecases.handover import _via
 
 ADDRESSES = tuple(f"10.0.0.{number}" for number in range(1, 7))

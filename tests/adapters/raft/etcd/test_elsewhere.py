@@ -10,15 +10,15 @@ from pathlib import Path
 import pytest
 
 from quorumshift.adapters.clock import SystemClock
-from quorumshift.adapters.raft.control import raft_control
-from quorumshift.adapters.raft.etcd.client import EtcdClient
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.progress import Progress
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.planned import TurnDecision
-from quorumshift.domain.rollout.rollout import Progress
 from quorumshift.ports.tasks import Roster
+from quorumshift.servers.control import raft_control
+from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.usecases.observer import Observer
 from tests.adapters.raft.bench import persist, until
 from tests.adapters.raft.etcd.cluster import CLIENT, EtcdBench, server_version

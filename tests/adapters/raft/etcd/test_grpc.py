@@ -11,11 +11,10 @@ from unittest import mock
 import pytest
 
 from awsstage.core.block import take_block
-from quorumshift.adapters.raft.etcd.client import EtcdClient
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
-from quorumshift.adapters.raft.etcd.snapshot import EtcdSnapshots
-from quorumshift.adapters.raft.security import Access, NodeCredentials
+from quorumshift.adapters.nodes.security import Access, NodeCredentials
 from quorumshift.domain.cluster.observation import Membership
+from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
+from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.wiring import Wiring
 from tests.adapters.raft.bench import persist, until
 from tests.adapters.raft.etcd.cluster import CLIENT, ROOT_USER, EtcdBench

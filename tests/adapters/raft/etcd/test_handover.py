@@ -8,8 +8,8 @@ import time
 import pytest
 
 from quorumshift.domain.cluster.health import Decision
-from quorumshift.domain.cluster.look import Look
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.handover.guard import termination_guard
 from quorumshift.domain.handover.turns import next_turn
 from tests.adapters.raft.bench import until

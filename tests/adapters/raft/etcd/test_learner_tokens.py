@@ -14,10 +14,10 @@ from typing import Any
 import pytest
 
 from awsstage.core.block import take_block
-from quorumshift.adapters.raft import json_http
-from quorumshift.adapters.raft.calls import NoReply
-from quorumshift.adapters.raft.etcd.client import EtcdClient
-from quorumshift.adapters.raft.security import Access, NodeCredentials
+from quorumshift.adapters.nodes import http as json_http
+from quorumshift.adapters.nodes.calls import NoReply
+from quorumshift.adapters.nodes.security import Access, NodeCredentials
+from quorumshift.servers.etcd.client import EtcdClient
 from tests.adapters.raft.http.cluster import PATIENCE, PORT, Answer, serve
 
 _STATUS, _SIGN_IN = "/v3/maintenance/status", "/v3/auth/authenticate"

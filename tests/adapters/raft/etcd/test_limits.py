@@ -13,10 +13,8 @@ from typing import Any
 import pytest
 
 from awsstage.core.block import take_block
-from quorumshift.adapters.raft.etcd.client import EtcdClient
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
-from quorumshift.adapters.raft.json_http import JsonResponse, post
-from quorumshift.adapters.raft.security import Access, NodeCredentials
+from quorumshift.adapters.nodes.http import JsonResponse, post
+from quorumshift.adapters.nodes.security import Access, NodeCredentials
 from quorumshift.domain.cluster.health import Decision, assess
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
@@ -32,6 +30,8 @@ from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.guard import termination_guard
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import PlanDecision
+from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift_rehearsal.database.authority import certificate
 from tests.adapters.raft.bench import until
 from tests.adapters.raft.etcd.cluster import CLIENT, ROOT_USER, EtcdBench, server_version

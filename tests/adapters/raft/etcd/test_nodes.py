@@ -16,10 +16,8 @@ from typing import Any
 import pytest
 
 from awsstage.core.block import Block, take_block
-from quorumshift.adapters.raft.control import raft_control
-from quorumshift.adapters.raft.etcd.client import EtcdClient
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
-from quorumshift.adapters.raft.json_http import post
+from quorumshift.adapters.nodes.http import post
+from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.health import Decision, assess
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
@@ -31,7 +29,9 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused, InvalidConfiguration, Transient
-from quorumshift.settings import Settings
+from quorumshift.servers.control import raft_control
+from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift.servers.etcd.control import EtcdRaft
 from tests.adapters.raft.bench import ids, leader, persist, until
 from tests.adapters.raft.etcd.cluster import EtcdBench
 from tests.adapters.raft.etcd.strangers import PORT, answer, listening, request

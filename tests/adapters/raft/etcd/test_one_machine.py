@@ -10,10 +10,10 @@ import time
 import pytest
 
 from awsstage.core.processes import Spawner
-from quorumshift.adapters.raft.etcd.client import EtcdClient
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
 from quorumshift.cli.main import main
-from quorumshift.usecases.probes.raft_check import NOBODY
+from quorumshift.probe.raft_check import NOBODY
+from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift.servers.etcd.control import EtcdRaft
 from tests.adapters.raft.bench import leader
 from tests.adapters.raft.etcd.cluster import ETCD, ROOT
 

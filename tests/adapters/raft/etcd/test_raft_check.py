@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
-from quorumshift.adapters.raft.security import NodeCredentials
+from quorumshift.adapters.nodes.security import NodeCredentials
 from quorumshift.cli.main import main
+from quorumshift.servers.etcd.control import EtcdRaft
 from tests.adapters.raft.bench import persist, until
 from tests.adapters.raft.etcd.cluster import CLIENT, ROOT_USER, EtcdBench
 

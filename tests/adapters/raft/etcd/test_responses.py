@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.adapters.raft.etcd.responses import is_done
-from quorumshift.adapters.raft.etcd.view import read_status
-from quorumshift.adapters.raft.json_http import JsonResponse
+from quorumshift.adapters.nodes.http import JsonResponse
 from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.servers.etcd.control import is_done
+from quorumshift.servers.etcd.view import read_status
 
 VOTES = "can only promote a learner member"
 BEHIND = f"{VOTES} which is in sync with leader"

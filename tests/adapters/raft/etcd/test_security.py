@@ -13,14 +13,13 @@ from typing import Any
 import pytest
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.raft import json_http
-from quorumshift.adapters.raft.calls import NoReply
-from quorumshift.adapters.raft.etcd.client import EtcdClient
-from quorumshift.adapters.raft.etcd.control import EtcdRaft
-from quorumshift.adapters.raft.etcd.snapshot import EtcdSnapshots
-from quorumshift.adapters.raft.security import Access, NodeCredentials
+from quorumshift.adapters.nodes import http as json_http
+from quorumshift.adapters.nodes.calls import NoReply
+from quorumshift.adapters.nodes.security import Access, NodeCredentials
 from quorumshift.domain.cluster.observation import Membership, RaftView, Standing
 from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
+from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
+from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.wiring import Wiring
 from tests.adapters.aws.api import Api, refusal
 from tests.adapters.raft.bench import persist, standings, until

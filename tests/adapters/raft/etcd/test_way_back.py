@@ -10,10 +10,10 @@ import pytest
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.progress import Progress, Rollout
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.handover.turns import next_turn
-from quorumshift.domain.rollout.rollout import Progress, Rollout
 from quorumshift.ports.tasks import Roster
 from quorumshift.usecases import handover as module
 from quorumshift.usecases.handover import Handover

@@ -12,10 +12,10 @@ from pathlib import Path
 
 from awsstage.core.block import take_block
 from awsstage.core.processes import Spawner
-from quorumshift.adapters.raft.calls import NoReply, NotSent
-from quorumshift.adapters.raft.http.control import STATUS, HttpRaft
-from quorumshift.adapters.raft.json_http import JsonResponse, post
+from quorumshift.adapters.nodes.calls import NoReply, NotSent
+from quorumshift.adapters.nodes.http import JsonResponse, post
 from quorumshift.domain.cluster.observation import Membership
+from quorumshift.servers.http.control import STATUS, HttpRaft
 from quorumshift_rehearsal.samples import ROOT
 from tests.adapters.raft.bench import leader, until
 from tests.adapters.raft.http.cluster import PATIENCE, PORT, Answer, serve

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.adapters.raft.http.control import LEADER, MEMBERS, STATUS
 from quorumshift.cli.main import main
 from quorumshift.domain.cluster.observation import Membership, Standing
 from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
 from tests.adapters.raft.bench import ids, persist, standings, until
 from tests.adapters.raft.hashicorp.cluster import HashicorpBench
 from tests.adapters.raft.http.cluster import PORT

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
-from quorumshift.adapters.raft.http.control import LEADER, MEMBERS, STATUS
-from quorumshift.adapters.raft.http.mapped import MappedRaft
 from quorumshift.config.reading import load_raft
-from quorumshift.domain.description.admin_api import AdminApi
+from quorumshift.config.tables.admin_api import AdminApi
+from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
+from quorumshift.servers.http.mapped import MappedRaft
 from tests.adapters.raft.http.cluster import PATIENCE, PORT, Answer, HttpBench
 from tests.config.files import ROOT
 

@@ -11,8 +11,8 @@ from typing import Any
 from urllib.parse import unquote
 
 from awsstage.core.block import take_block
-from quorumshift.adapters.raft.http.control import LEADER, MEMBERS, STATUS, HttpRaft
 from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS, HttpRaft
 from tests.adapters.raft.http.contract import expect_answer, expect_request
 from tests.adapters.raft.memory_raft import MemoryBench
 

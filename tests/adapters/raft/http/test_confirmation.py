@@ -9,10 +9,9 @@ from collections.abc import Sequence
 
 import pytest
 
-from quorumshift.adapters.raft.http.control import HttpRaft
-from quorumshift.adapters.raft.http.responses import HttpStatus, read_status
-from quorumshift.adapters.raft.statuses import NoStatus
 from quorumshift.domain.cluster.observation import Membership
+from quorumshift.servers.http.control import HttpRaft, HttpStatus, read_status
+from quorumshift.servers.statuses import NoStatus
 from tests.adapters.raft.http.histories import History, Member
 
 RUNS = 150

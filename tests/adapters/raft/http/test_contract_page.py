@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from openapi_spec_validator import validate
 
-from quorumshift.adapters.raft.http.control import LEADER, MEMBERS, STATUS
+from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
 from tests.adapters.raft.http.contract import document
 
 

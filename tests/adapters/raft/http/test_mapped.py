@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 
 from awsstage.core.block import take_block
-from quorumshift.adapters.raft.http.control import HttpRaft
-from quorumshift.adapters.raft.http.mapped import MappedRaft
 from quorumshift.cli.main import main
+from quorumshift.config.tables.admin_api import AdminApi
 from quorumshift.domain.cluster.observation import Membership, Standing
-from quorumshift.domain.description.admin_api import AdminApi
 from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.servers.http.control import HttpRaft
+from quorumshift.servers.http.mapped import MappedRaft
 from tests.adapters.raft.http.admin_api import COMPLETE, EXAMPLES
 from tests.adapters.raft.http.cluster import PATIENCE, PORT, Answer, serve
 from tests.config.files import ROOT

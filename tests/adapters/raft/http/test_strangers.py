@@ -9,13 +9,13 @@ from typing import Any
 import pytest
 
 from awsstage.core.block import take_block
-from quorumshift.adapters.raft.http.control import HttpRaft
-from quorumshift.adapters.raft.security import Access, NodeCredentials
+from quorumshift.adapters.nodes.security import Access, NodeCredentials
 from quorumshift.domain.cluster.health import Decision, assess
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import Colour, Membership, RaftView, Task
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused
+from quorumshift.servers.http.control import HttpRaft
 from tests.adapters.raft.http.cluster import PATIENCE, PORT, Answer, serve
 
 Start = Callable[[int, Any], str]

@@ -10,18 +10,18 @@ from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 
 from awsstage.core.block import take_block
-from quorumshift.adapters.raft.snaketron import game_relay_pb2 as pb
-from quorumshift.adapters.raft.snaketron.control import SnaketronRaft
-from quorumshift.adapters.raft.snaketron.reasons import (
+from quorumshift.domain.cluster.observation import Membership, RaftView, Report, Standing
+from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.ports.raft import Registered, Server
+from quorumshift.servers.snaketron import game_relay_pb2 as pb
+from quorumshift.servers.snaketron.changes import (
     NO_SUCH_MEMBER,
     NOT_THE_LEADER,
     NOT_YET,
     ONLY_A_VOTER,
     TOO_MANY_LEARNERS,
 )
-from quorumshift.domain.cluster.observation import Membership, RaftView, Report, Standing
-from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.ports.raft import Registered, Server
+from quorumshift.servers.snaketron.control import SnaketronRaft
 from tests.adapters.raft.memory_raft import MemoryBench
 from tests.adapters.raft.snaketron.nodes import RelayNodes
 

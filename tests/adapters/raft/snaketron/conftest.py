@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.adapters.raft.snaketron import relay
+from quorumshift.servers.snaketron import relay
 from tests.adapters.raft.snaketron.world import TIMEOUT
 
 

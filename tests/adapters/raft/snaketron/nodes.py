@@ -13,7 +13,7 @@ from grpclib.const import Cardinality, Handler
 from grpclib.exceptions import GRPCError
 from grpclib.server import Server, Stream
 
-from quorumshift.adapters.raft.snaketron import game_relay_pb2 as pb
+from quorumshift.servers.snaketron import game_relay_pb2 as pb
 
 T = TypeVar("T")
 Answer = Callable[[str, Any], Awaitable[Message | None]]

@@ -13,9 +13,9 @@ from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 
 from benchmarks.verify import blackhole
-from quorumshift.adapters.raft.snaketron import game_relay_pb2 as pb
-from quorumshift.adapters.raft.snaketron.reasons import NOT_THE_LEADER
 from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
+from quorumshift.servers.snaketron import game_relay_pb2 as pb
+from quorumshift.servers.snaketron.changes import NOT_THE_LEADER
 from tests.adapters.raft.snaketron.nodes import FIRST, Script
 from tests.adapters.raft.snaketron.world import NOT_UP, SILENT, TIMEOUT, World, new, old
 

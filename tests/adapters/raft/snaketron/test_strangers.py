@@ -17,11 +17,11 @@ from h2.events import StreamEnded
 
 from awsstage.core.block import take_block
 from benchmarks.verify import blackhole
-from quorumshift.adapters.raft.snaketron import game_relay_pb2 as pb
-from quorumshift.adapters.raft.snaketron import relay
-from quorumshift.adapters.raft.snaketron.control import SnaketronRaft
 from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.errors import Transient
+from quorumshift.servers.snaketron import game_relay_pb2 as pb
+from quorumshift.servers.snaketron import relay
+from quorumshift.servers.snaketron.control import SnaketronRaft
 from tests.adapters.raft.etcd.strangers import PORT, answer, listening
 from tests.adapters.raft.snaketron.nodes import RelayNodes, Script
 from tests.adapters.raft.snaketron.world import new

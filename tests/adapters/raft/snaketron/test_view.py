@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from benchmarks.verify import blackhole
-from quorumshift.adapters.raft.snaketron.control import SnaketronRaft
 from quorumshift.domain.cluster.health import Decision, assess
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
@@ -25,6 +24,7 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import MissingResource, Transient
+from quorumshift.servers.snaketron.control import SnaketronRaft
 from tests.adapters.raft.bench import ids, standings
 from tests.adapters.raft.snaketron.nodes import Script, member
 from tests.adapters.raft.snaketron.world import NOT_UP, SILENT, World, new, old

@@ -18,10 +18,6 @@ from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 from google.protobuf.message import Message
 from grpc_tools import protoc
 
-from quorumshift.adapters.raft.control import raft_control
-from quorumshift.adapters.raft.dialects import dialect
-from quorumshift.adapters.raft.snaketron import game_relay_pb2 as pb
-from quorumshift.adapters.raft.snaketron.control import SnaketronRaft
 from quorumshift.domain.cluster.observation import (
     Membership,
     NodeCapabilities,
@@ -30,6 +26,10 @@ from quorumshift.domain.cluster.observation import (
     Standing,
 )
 from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.servers.control import raft_control
+from quorumshift.servers.dialects import dialect
+from quorumshift.servers.snaketron import game_relay_pb2 as pb
+from quorumshift.servers.snaketron.control import SnaketronRaft
 from tests.adapters.raft.etcd.test_nodes import settings
 from tests.adapters.raft.snaketron.nodes import Script
 from tests.adapters.raft.snaketron.world import Rows, World, new
@@ -334,8 +334,8 @@ def test_the_dialect_is_chosen_by_name_and_gets_its_port_and_its_table(world: Wo
 def test_a_service_of_another_dialect_never_loads_grpc() -> None:
     program = """
 import sys
-from quorumshift.adapters.raft.control import raft_control
-from quorumshift.adapters.raft.dialects import dialect
+from quorumshift.servers.control import raft_control
+from quorumshift.servers.dialects import dialect
 assert dialect("snaketron").limited_contract.lacks
 from tests.tasks.aws import SETTINGS
 assert raft_control(SETTINGS).dialect.name == "etcd"

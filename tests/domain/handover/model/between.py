@@ -16,9 +16,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
+from quorumshift.domain.cluster.matching import wait_after_scale_in
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Dialect, Policy
-from quorumshift.domain.cluster.restless import wait_after_scale_in
 from quorumshift.domain.handover.between_deployments import with_votes_locked
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import Plan, PlanDecision, Step, StepKind

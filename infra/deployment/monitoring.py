@@ -1,0 +1,410 @@
+"""The topic, the alarms and the dashboard of a service."""
+
+from __future__ import annotations
+
+from urllib.parse import quote
+
+from aws_cdk import Aws, Duration, RemovalPolicy
+from aws_cdk import aws_cloudwatch as cloudwatch
+from aws_cdk import aws_cloudwatch_actions as actions
+from aws_cdk import aws_iam as iam
+from aws_cdk import aws_kms as kms
+from aws_cdk import aws_lambda as lambda_
+from aws_cdk import aws_sns as sns
+from aws_cdk import aws_sns_subscriptions as subscriptions
+from aws_cdk import aws_sqs as sqs
+from constructs import Construct
+
+from infra.permissions.grants import Arns
+from infra.resources import TargetGroupNames, TrafficResources
+from quorumshift.config import Configuration
+from quorumshift.config.settings import evidence_group
+from quorumshift.domain.deployment import poll as polled
+from quorumshift.domain.deployment.poll import DIMENSION, NAMESPACE
+from quorumshift.domain.recovery.gaps import METRIC
+from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift.names import KEEP, Names
+
+
+def target_metric(
+    traffic: TrafficResources,
+    group: TargetGroupNames,
+    name: str,
+    statistic: str,
+    period: Duration,
+    label: str | None = None,
+) -> cloudwatch.Metric:
+    """``name``: as in the User Guide for Application Load Balancers, "CloudWatch metrics". The
+    dimensions are the last parts of ARNs."""
+    return cloudwatch.Metric(
+        namespace="AWS/ApplicationELB",
+        metric_name=name,
+        dimensions_map={"TargetGroup": group.full_name, "LoadBalancer": traffic.balancer},
+        statistic=statistic,
+        period=period,
+        label=label,
+    )
+
+
+# The SNS topic for messages to people, and its subscriptions.
+
+
+_USE = ("kms:Decrypt", "kms:GenerateDataKey*")
+
+
+class NotificationTopic(Construct):
+    """``topic``: functions and alarms publish to it."""
+
+    def __init__(
+        self,
+        scope: Construct,
+        configuration: Configuration,
+        names: Names,
+    ) -> None:
+        super().__init__(scope, "Notifications")
+        self.topic = sns.Topic(
+            self,
+            "Topic",
+            topic_name=names.topic,
+            display_name=f"Deployments of {names.service}"[:100],  # the limit of SNS
+            enforce_ssl=True,
+            master_key=self._key(names),
+        )
+        # A policy of our own replaces the default policy, which lets the account's alarms publish.
+        self.topic.add_to_resource_policy(
+            iam.PolicyStatement(
+                sid="Alarms",
+                principals=[iam.ServicePrincipal("cloudwatch.amazonaws.com")],
+                actions=["sns:Publish"],
+                resources=[self.topic.topic_arn],
+                conditions={"StringEquals": {"aws:SourceAccount": Aws.ACCOUNT_ID}},
+            )
+        )
+        if configuration.notifications.email:
+            self.topic.add_subscription(
+                subscriptions.EmailSubscription(configuration.notifications.email)
+            )
+
+    def post_to(self, function: lambda_.IFunction, undelivered: sqs.IQueue) -> None:
+        """Call ``function`` for every message. ``undelivered``: keeps a message if that fails."""
+        self.topic.add_subscription(
+            subscriptions.LambdaSubscription(function, dead_letter_queue=undelivered)
+        )
+
+    def _key(self, names: Names) -> kms.Key:
+        """The topic's own key, which costs a dollar a month. The policy of AWS's key for SNS does
+        not allow CloudWatch to use it, and cannot be changed (Amazon SNS Developer Guide, "Enable
+        compatibility between event sources from AWS services and encrypted topics")."""
+        key = kms.Key(
+            self,
+            "Key",
+            description=f"Messages in the topic {names.topic}",
+            enable_key_rotation=True,
+            removal_policy=RemovalPolicy.DESTROY,  # a topic stores no messages
+        )
+        key.add_to_resource_policy(
+            iam.PolicyStatement(
+                sid="Publishers",
+                principals=[iam.ServicePrincipal("cloudwatch.amazonaws.com")],
+                actions=list(_USE),
+                # Without a condition, as on that page. The policy of the topic decides whose alarms
+                # may publish.
+                resources=["*"],
+            )
+        )
+        # As in AWS's key for SNS: whoever may publish to the topic needs no permission for the key.
+        key.add_to_resource_policy(
+            iam.PolicyStatement(
+                sid="ThroughTheTopic",
+                principals=[iam.AnyPrincipal()],
+                actions=list(_USE),
+                resources=["*"],
+                conditions={
+                    "StringEquals": {
+                        "kms:CallerAccount": Aws.ACCOUNT_ID,
+                        "kms:ViaService": f"sns.{Aws.REGION}.amazonaws.com",
+                    }
+                },
+            )
+        )
+        return key
+
+
+# The alarms that stop a deployment.
+#
+# Each colour has its own alarms: the two target groups swap roles with every deployment, so alarms
+# for one group would watch an empty one half of the time. An empty group sends no data, and missing
+# data raises no alarm.
+
+
+_STOPS = (
+    "A running deployment is stopped and rolled back. What runs and what serves: "
+    "`quorumshift status`."
+)
+
+
+class DeploymentAlarms(Construct):
+    """For response time, failed requests and unhealthy hosts, of blue and of green.
+
+    ``names``: theirs, and those of the team's own alarms.
+    """
+
+    def __init__(
+        self,
+        scope: Construct,
+        configuration: Configuration,
+        traffic: TrafficResources,
+        topic: sns.ITopic,
+    ) -> None:
+        super().__init__(scope, "Alarms")
+        self._configuration, self._traffic = configuration, traffic
+        self._made: list[cloudwatch.Alarm] = []
+        for colour, group in (("blue", traffic.blue), ("green", traffic.green)):
+            self._add_those_of(colour, group)
+        if configuration.notifications.alarms:
+            for alarm in self._made:
+                alarm.add_alarm_action(actions.SnsAction(topic))
+        self.names = [*(alarm.alarm_name for alarm in self._made), *configuration.alarms.own]
+
+    def _add_those_of(self, colour: str, group: TargetGroupNames) -> None:
+        settings = self._configuration.alarms
+        period = Duration.seconds(settings.period_seconds)
+        self._add(
+            f"{colour}-response-time",
+            target_metric(self._traffic, group, "TargetResponseTime", "Average", period),
+            settings.response_time_seconds,
+            f"The mean response time of {colour} is over {settings.response_time_seconds:g} s.",
+        )
+        self._add(
+            f"{colour}-failed-requests",
+            self._failed_percent(group, period),
+            settings.failed_percent,
+            f"{colour.title()} answers over {settings.failed_percent:g} % of requests with 5xx.",
+        )
+        self._add(
+            f"{colour}-unhealthy-hosts",
+            target_metric(self._traffic, group, "UnHealthyHostCount", "Maximum", period),
+            settings.unhealthy_hosts,
+            f"More than {settings.unhealthy_hosts} hosts of {colour} are unhealthy.",
+        )
+
+    def _failed_percent(self, group: TargetGroupNames, period: Duration) -> cloudwatch.IMetric:
+        """One failed request of a few is no sign of a bad version, so fewer than three count as
+        none. A measurement without any has no data: the load balancer does not report a zero."""
+        return cloudwatch.MathExpression(
+            expression="IF(failed > 2, 100 * failed / requests, 0)",
+            using_metrics={
+                name: target_metric(self._traffic, group, metric, "Sum", period)
+                for name, metric in (
+                    ("failed", "HTTPCode_Target_5XX_Count"),
+                    ("requests", "RequestCount"),
+                )
+            },
+            label="failed requests, percent",
+            period=period,
+        )
+
+    def _add(
+        self, name: str, metric: cloudwatch.IMetric, threshold: float, description: str
+    ) -> None:
+        self._made.append(
+            cloudwatch.Alarm(
+                self,
+                "".join(word.title() for word in name.split("-")),
+                alarm_name=f"{self._configuration.service.name}-{name}",
+                alarm_description=f"{description} {_STOPS}",
+                metric=metric,
+                threshold=threshold,
+                evaluation_periods=self._configuration.alarms.evaluation_periods,
+                comparison_operator=cloudwatch.ComparisonOperator.GREATER_THAN_THRESHOLD,
+                treat_missing_data=cloudwatch.TreatMissingData.NOT_BREACHING,
+            )
+        )
+
+
+# The alarms for people: an execution has failed, an event was lost, or the guard has a gap.
+#
+# They work even if our functions cannot run, and always publish to the topic. None of them stops a
+# deployment.
+
+
+_ENDS = {"ExecutionsFailed": ("failed", "has failed"), "ExecutionsTimedOut": ("late", "timed out")}
+_DEPLOY = (
+    "What happened: `quorumshift watch`. What runs and what serves: `quorumshift status`. A "
+    "deployment that was rolled back also counts as failed. If no other message explains it, the "
+    "functions cannot run."
+)
+_HANDOVER = (
+    "Where the votes are: `quorumshift plan`. How far the deployment is: `quorumshift status`. If "
+    "the deployment is not finished, it is rolled back by itself. Do not stop a task that votes."
+)
+
+
+class OperatingAlarms(Construct):
+    """For failed and timed-out executions, undelivered events, and gaps in the guard."""
+
+    def __init__(
+        self, scope: Construct, names: Names, arns: Arns, queue: sqs.IQueue, topic: sns.ITopic
+    ) -> None:
+        super().__init__(scope, "OperatingAlarms")
+        self._topic = topic
+        machines = (("Deploy", names.deploy, _DEPLOY), ("Handover", names.handover, _HANDOVER))
+        for construct, machine, next_ in machines:
+            for metric, (word, said) in _ENDS.items():
+                self._add(
+                    f"{construct}{word.title()}",
+                    f"{machine}-{word}",
+                    f"An execution of {machine} {said}. {next_}",
+                    cloudwatch.Metric(
+                        namespace="AWS/States",
+                        metric_name=metric,
+                        dimensions_map={"StateMachineArn": arns.state_machine(machine)},
+                        statistic="Sum",
+                        period=Duration.minutes(1),
+                    ),
+                )
+        self._add(
+            "Undelivered",
+            names.undelivered,
+            f"An event or a message could not be delivered. It is kept for 14 days. To read it: "
+            f"aws sqs receive-message --queue-url $(aws sqs get-queue-url --queue-name "
+            f"{names.undelivered} --query QueueUrl --output text). If the watchdog failed, "
+            "locks or votes may be left: see `quorumshift status`.",
+            queue.metric_approximate_number_of_messages_visible(
+                statistic="Maximum", period=Duration.minutes(1)
+            ),
+        )
+        unguarded = self._add(
+            "Unguarded",
+            names.unguarded,
+            "quorumshift cannot guard the quorum: `quorumshift status` and `quorumshift doctor` "
+            f"say why. Without data, {names.function(KEEP)} does not run: check its log and the "
+            f"schedule {names.keeper}. The vote locks outlast that by half of raft.lock_minutes.",
+            cloudwatch.Metric(
+                namespace=NAMESPACE,
+                metric_name=METRIC,
+                dimensions_map={DIMENSION: names.service},
+                statistic="Maximum",
+                period=Duration.seconds(EVERY_SECONDS),
+            ),
+            cloudwatch.TreatMissingData.MISSING,
+        )
+        # Not BREACHING, which would fire in each new stack. An alarm begins without data, and acts
+        # only when its state changes.
+        unguarded.add_insufficient_data_action(actions.SnsAction(topic))
+
+    def _add(
+        self,
+        construct: str,
+        name: str,
+        said: str,
+        metric: cloudwatch.Metric,
+        missing: cloudwatch.TreatMissingData = cloudwatch.TreatMissingData.NOT_BREACHING,
+    ) -> cloudwatch.Alarm:
+        alarm = cloudwatch.Alarm(
+            self,
+            construct,
+            alarm_name=name,
+            alarm_description=said,
+            metric=metric,
+            threshold=0,
+            evaluation_periods=1,
+            comparison_operator=cloudwatch.ComparisonOperator.GREATER_THAN_THRESHOLD,
+            treat_missing_data=missing,
+        )
+        alarm.add_alarm_action(actions.SnsAction(self._topic))
+        return alarm
+
+
+# The dashboard of a service: executions, traffic, and the Raft cluster.
+
+
+_PERIOD = Duration.minutes(1)
+
+
+class Dashboard(Construct):
+    """It shows metrics of the load balancer, of Step Functions, and of the polls of a
+    deployment."""
+
+    def __init__(
+        self, scope: Construct, names: Names, arns: Arns, traffic: TrafficResources
+    ) -> None:
+        super().__init__(scope, "Dashboard")
+        self._names, self._arns, self._traffic = names, arns, traffic
+        cloudwatch.Dashboard(
+            self,
+            "Page",
+            dashboard_name=names.root,
+            widgets=[
+                [cloudwatch.TextWidget(markdown=self._words(), width=24, height=3)],
+                [
+                    _graph("Executions of deploy", self._executions()),
+                    _graph(
+                        "Traffic of the green task set, percent",
+                        [self._polled(polled.GREEN_TRAFFIC, "Maximum")],
+                    ),
+                    _graph(
+                        "Requests answered with 5xx",
+                        self._of_both("HTTPCode_Target_5XX_Count", "Sum"),
+                    ),
+                ],
+                [
+                    _graph("Requests", self._of_both("RequestCount", "Sum")),
+                    _graph(
+                        "Response time, seconds", self._of_both("TargetResponseTime", "Average")
+                    ),
+                    _graph("Healthy hosts", self._of_both("HealthyHostCount", "Minimum")),
+                ],
+                [
+                    _graph("Raft voters", [self._polled(polled.VOTERS, "Minimum")]),
+                    _graph("Leader changes", [self._polled(polled.LEADER_CHANGES, "Sum")]),
+                    _graph("Lag, log entries", [self._polled(polled.LAG, "Maximum")]),
+                ],
+            ],
+        )
+
+    def _words(self) -> str:
+        """The links stay inside the CloudWatch console, so they work in every partition of AWS."""
+        group = quote(evidence_group(self._names.service), safe="").replace("%", "$25")
+        return (
+            f"**{self._names.service}**: what runs and what serves: `quorumshift status`. Follow a "
+            "deployment: `quorumshift watch`. Stop it and roll it back: `quorumshift stop`. Go "
+            "back to the previous revision: `quorumshift rollback`. Where the votes would go: "
+            f"`quorumshift plan`. State machines: `{self._names.deploy}`, "
+            f"`{self._names.handover}`. [Evidence of the hooks](#logsV2:log-groups/log-group/"
+            f"{group}), [alarms](#alarmsV2:?search={self._names.root})"
+        )
+
+    def _executions(self) -> list[cloudwatch.IMetric]:
+        machine = self._arns.state_machine(self._names.deploy)
+        return [
+            cloudwatch.Metric(
+                namespace="AWS/States",
+                metric_name=f"Executions{end}",
+                dimensions_map={"StateMachineArn": machine},
+                statistic="Sum",
+                period=_PERIOD,
+                label=end.lower(),
+            )
+            for end in ("Started", "Succeeded", "Failed", "TimedOut", "Aborted")
+        ]
+
+    def _polled(self, metric: str, statistic: str) -> cloudwatch.IMetric:
+        return cloudwatch.Metric(
+            namespace=polled.NAMESPACE,
+            metric_name=metric,
+            dimensions_map={polled.DIMENSION: self._names.service},
+            statistic=statistic,
+            period=_PERIOD,
+        )
+
+    def _of_both(self, metric: str, statistic: str) -> list[cloudwatch.IMetric]:
+        colours = {"blue": self._traffic.blue, "green": self._traffic.green}
+        return [
+            target_metric(self._traffic, group, metric, statistic, _PERIOD, label=colour)
+            for colour, group in colours.items()
+        ]
+
+
+def _graph(title: str, metrics: list[cloudwatch.IMetric]) -> cloudwatch.IWidget:
+    return cloudwatch.GraphWidget(title=title, left=metrics, width=8)

@@ -1,0 +1,61 @@
+"""The table for the bootstrap's record, and the bucket for snapshots."""
+
+from __future__ import annotations
+
+from aws_cdk import Duration, RemovalPolicy
+from aws_cdk import aws_dynamodb as dynamodb
+from aws_cdk import aws_s3 as s3
+from constructs import Construct
+
+from infra.permissions.roles import accept
+from quorumshift.config.settings import bootstrap_table
+from quorumshift.names import Names
+
+
+class BootstrapTable(Construct):
+    """It is deleted with its stack, so that a new service of the same name is bootstrapped. If the
+    service outlives the stack, the next stack's functions see its cluster and record that."""
+
+    def __init__(self, scope: Construct, names: Names) -> None:
+        super().__init__(scope, "Bootstrap")
+        kind = dynamodb.CfnTable
+        table = kind(
+            self,
+            "Table",
+            table_name=bootstrap_table(names.service),
+            billing_mode="PAY_PER_REQUEST",
+            key_schema=[kind.KeySchemaProperty(attribute_name="id", key_type="HASH")],
+            attribute_definitions=[
+                kind.AttributeDefinitionProperty(attribute_name="id", attribute_type="S")
+            ],
+        )
+        accept(table, "DDB3", "an older version of its one item must never come back")
+
+
+# The bucket for the snapshots that are saved before each deployment.
+
+
+class SnapshotBucket(Construct):
+    """It stays when its stack is deleted. So CloudFormation makes its name up, and the next stack
+    can have a new one. ``days``: how long a snapshot is kept."""
+
+    def __init__(self, scope: Construct, days: int) -> None:
+        super().__init__(scope, "SnapshotBucket")
+        bucket = s3.Bucket(
+            self,
+            "Bucket",
+            encryption=s3.BucketEncryption.S3_MANAGED,
+            block_public_access=s3.BlockPublicAccess.BLOCK_ALL,
+            enforce_ssl=True,
+            lifecycle_rules=[
+                s3.LifecycleRule(
+                    expiration=Duration.days(days),
+                    abort_incomplete_multipart_upload_after=Duration.days(1),
+                )
+            ],
+            removal_policy=RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE,
+        )
+        accept(
+            bucket, "S1", "one function writes here, another one reads; CloudTrail can log who does"
+        )
+        self.name = bucket.bucket_name

@@ -1,0 +1,249 @@
+"""The stack ``<name>-network``: the VPC, unless it is adopted, and the security groups."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from aws_cdk import CfnOutput, Fn, RemovalPolicy, Stack
+from aws_cdk import aws_ec2 as ec2
+from aws_cdk import aws_logs as logs
+from constructs import Construct
+
+from infra import resources as imported_resources
+from infra.permissions.roles import accept, narrow
+from infra.resources import NetworkResources, stack_properties
+from quorumshift.config import Configuration
+
+# With three zones, the loss of one never costs the quorum of three evenly spread voters.
+ZONES = 3
+
+
+class Vpc(Construct):
+    """VPC, subnets and NAT gateways. ``outgoing``: the public address of each gateway."""
+
+    def __init__(self, scope: Construct, configuration: Configuration) -> None:
+        super().__init__(scope, "Network")
+        gateways = configuration.environment.gateways(ZONES)
+        addresses = [
+            ec2.CfnEIP(self, f"OutgoingAddress{number or ''}", domain="vpc")
+            for number in range(gateways)
+        ]
+        self.outgoing = [address.ref for address in addresses]
+        self.vpc = ec2.Vpc(
+            self,
+            "Vpc",
+            ip_addresses=ec2.IpAddresses.cidr(configuration.environment.vpc_range),
+            availability_zones=[
+                Fn.select(zone, Fn.get_azs(Stack.of(self).region)) for zone in range(ZONES)
+            ],
+            nat_gateways=gateways,
+            nat_gateway_provider=ec2.NatProvider.gateway(
+                eip_allocation_ids=[address.attr_allocation_id for address in addresses]
+            ),
+            subnet_configuration=[
+                ec2.SubnetConfiguration(name="public", subnet_type=ec2.SubnetType.PUBLIC),
+                ec2.SubnetConfiguration(
+                    name="private", subnet_type=ec2.SubnetType.PRIVATE_WITH_EGRESS
+                ),
+            ],
+        )
+        self._flow_log(configuration)
+
+    def _flow_log(self, configuration: Configuration) -> None:
+        """Log refused packets: they are the first sign that a node cannot reach the others.
+        Accepted packets would cost a lot and say little."""
+        group = logs.LogGroup(
+            self,
+            "FlowLogs",
+            log_group_name=f"/quorumshift/{configuration.service.name}/refused-packets",
+            retention=logs.RetentionDays.ONE_MONTH,
+            removal_policy=RemovalPolicy.DESTROY,
+        )
+        log = self.vpc.add_flow_log(
+            "Refused",
+            destination=ec2.FlowLogDestination.to_cloud_watch_logs(group),
+            traffic_type=ec2.FlowLogTrafficType.REJECT,
+        )
+        narrow(log.node.find_child("IAMRole"), "ec2")
+
+
+# The security groups and their rules.
+#
+# A rule is created if at least one of its two groups is created here. If both are adopted, the rule
+# may exist already. EC2 refuses to create a rule twice (InvalidPermission.Duplicate), and the whole
+# stack would fail. So the owner of the groups has to add that rule (docs/adopting.md lists what
+# must be open).
+
+
+class SecurityGroups(Construct):
+    """The groups of the load balancer, the tasks and the functions, created in ``vpc`` or adopted.
+    ``outgoing``: the public addresses of the NAT gateways. ``ranges``: the VPC's addresses."""
+
+    def __init__(
+        self,
+        scope: Construct,
+        configuration: Configuration,
+        vpc: ec2.IVpc,
+        outgoing: Iterable[str],
+        ranges: Iterable[str],
+    ) -> None:
+        super().__init__(scope, "Groups")
+        self._vpc = vpc
+        self.made: set[str] = set()
+        adopt = configuration.adopt
+        self.balancer = self._group(
+            "Balancer", adopt.load_balancer_security_group, "load balancer", outbound=False
+        )
+        self.tasks = self._group("Tasks", adopt.tasks_security_group, "tasks")
+        self.functions = self._group(
+            "Functions", adopt.functions_security_group, "functions of the deployment"
+        )
+        self._open_tasks(configuration)
+        if configuration.load_balancer.internal:
+            self._open_to_the_vpc(configuration, ranges)
+        else:
+            self._open_listeners(configuration, outgoing)
+
+    def _group(
+        self, name: str, adopted: str, what: str, *, outbound: bool = True
+    ) -> ec2.ISecurityGroup:
+        if adopted:
+            return ec2.SecurityGroup.from_security_group_id(self, name, adopted, mutable=True)
+        group = ec2.SecurityGroup(
+            self,
+            name,
+            vpc=self._vpc,
+            description=f"{Stack.of(self).stack_name}: {what}",
+            allow_all_outbound=outbound,
+        )
+        self.made.add(group.node.id)
+        return group
+
+    def _open_tasks(self, configuration: Configuration) -> None:
+        service, raft = configuration.service, configuration.raft
+        for port in sorted({service.port, service.health[0]}):
+            self._allow(self.balancer, self.tasks, port, "load balancer")
+            self._allow(self.functions, self.tasks, port, "health checks of hooks")
+        for port in (raft.port, raft.peer_port):
+            self._allow(self.tasks, self.tasks, port, "Raft between tasks")
+        self._allow(self.functions, self.tasks, raft.port, "Raft observation and handover")
+        for port in raft.recovery_ports:
+            self._allow(self.functions, self.tasks, port, "recovery of a lost quorum")
+        if raft.bootstrap_port not in {0, raft.recovery_port}:
+            self._allow(self.functions, self.tasks, raft.bootstrap_port, "bootstrap")
+
+    def _open_listeners(self, configuration: Configuration, outgoing: Iterable[str]) -> None:
+        """Open the production listener to users, if the load balancer is created here. The owner of
+        an adopted one decides that. The test listener is only for our functions: users must not
+        reach green before its checks have passed."""
+        ports = configuration.load_balancer
+        if self._is_made(self.balancer):
+            for port in (ports.listener_port, configuration.redirecting_port):
+                if port:
+                    self.balancer.add_ingress_rule(ec2.Peer.any_ipv4(), ec2.Port.tcp(port), "users")
+            accept(self.balancer, "EC23", "users come from anywhere; the test listener is closed")
+        else:
+            # An internal load balancer sees the private addresses of the functions.
+            what = "the checks before traffic moves"
+            self._allow(self.functions, self.balancer, ports.test_listener_port, what)
+        # The DNS name of an internet-facing one resolves to public addresses, also inside the VPC.
+        # So it sees the addresses of the NAT gateways.
+        for address in outgoing:
+            self.balancer.add_ingress_rule(
+                ec2.Peer.ipv4(f"{address}/32"),
+                ec2.Port.tcp(ports.test_listener_port),
+                "the checks before traffic moves",
+            )
+
+    def _open_to_the_vpc(self, configuration: Configuration, ranges: Iterable[str]) -> None:
+        """Open an internal load balancer. Users may also go past it by the name in Cloud Map,
+        which is how gRPC reaches tasks whose target groups speak HTTP/1.1."""
+        ports = configuration.load_balancer
+        for peer in map(ec2.Peer.ipv4, ranges):
+            for port in filter(None, (ports.listener_port, configuration.redirecting_port)):
+                self.balancer.add_ingress_rule(peer, ec2.Port.tcp(port), "users")
+            if configuration.peers_name and self._is_made(self.tasks):
+                port = configuration.service.port
+                self.tasks.add_ingress_rule(peer, ec2.Port.tcp(port), "users, by Cloud Map")
+        what = "the checks before traffic moves"
+        self._allow(self.functions, self.balancer, ports.test_listener_port, what)
+
+    def _is_made(self, group: ec2.ISecurityGroup) -> bool:
+        return group.node.id in self.made
+
+    def _allow(
+        self, source: ec2.ISecurityGroup, target: ec2.ISecurityGroup, port: int, what: str
+    ) -> None:
+        if self._is_made(source) or self._is_made(target):
+            target.connections.allow_from(source, ec2.Port.tcp(port), what)
+
+
+# The stack `<name>-network`: the VPC, unless it is adopted, and the security groups.
+
+
+def is_needed(configuration: Configuration) -> bool:
+    """Whether the stack would create anything: the VPC, a security group, or a rule."""
+    adopt = configuration.adopt
+    groups = (
+        adopt.load_balancer_security_group,
+        adopt.tasks_security_group,
+        adopt.functions_security_group,
+    )
+    return not (adopt.vpc and all(groups)) or bool(adopt.outgoing_addresses)
+
+
+class NetworkStack(Stack):
+    """``resources``: what the other stacks use."""
+
+    def __init__(self, scope: Construct, configuration: Configuration) -> None:
+        super().__init__(
+            scope,
+            f"{configuration.service.name}-network",
+            **stack_properties(configuration, "network", "network and security groups"),
+        )
+        adopt = configuration.adopt
+        made = None if adopt.vpc else Vpc(self, configuration)
+        groups = SecurityGroups(
+            self,
+            configuration,
+            made.vpc if made else imported_resources.vpc(self, adopt.vpc),
+            made.outgoing if made else adopt.outgoing_addresses,
+            [configuration.environment.vpc_range] if made else adopt.vpc_ranges,
+        )
+        self.resources = NetworkResources(
+            vpc=made.vpc.vpc_id if made else adopt.vpc,
+            private_subnets=_ids(made.vpc.private_subnets) if made else adopt.private_subnets,
+            public_subnets=_ids(made.vpc.public_subnets) if made else adopt.public_subnets,
+            balancer=groups.balancer.security_group_id,
+            tasks=groups.tasks.security_group_id,
+            functions=groups.functions.security_group_id,
+        )
+        if made:
+            self._output_for_others(made.outgoing)
+        if configuration.database.secret:
+            self._output_who_connects()
+
+    def _output_for_others(self, outgoing: list[str]) -> None:
+        """The values that another service in the same network needs for its ``[adopt]``."""
+        resources = self.resources
+        values = {
+            "Vpc": resources.vpc,
+            "PrivateSubnets": ",".join(resources.private_subnets),
+            "PublicSubnets": ",".join(resources.public_subnets),
+            "OutgoingAddresses": ",".join(outgoing),
+            "OutgoingAddress": outgoing[0],  # released when there was only one
+            "LoadBalancerSecurityGroup": resources.balancer,
+        }
+        for name, value in values.items():
+            CfnOutput(self, name, value=value)
+
+    def _output_who_connects(self) -> None:
+        """The database belongs to somebody else, whose security group has to let these groups
+        in."""
+        groups = {"Tasks": self.resources.tasks, "Functions": self.resources.functions}
+        for name, group in groups.items():
+            CfnOutput(self, f"{name}SecurityGroup", value=group)
+
+
+def _ids(subnets: list[ec2.ISubnet]) -> tuple[str, ...]:
+    return tuple(subnet.subnet_id for subnet in subnets)

@@ -1,0 +1,175 @@
+"""CloudWatch Logs: the hooks' evidence, the record of sent messages, and the tasks' logs."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Any
+
+from botocore.exceptions import ClientError
+
+from quorumshift.adapters.aws.client import code, message
+from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.deployment.progress import HookResult, answers_that_count
+from quorumshift.domain.errors import Transient
+from quorumshift.ports.system import Clock
+
+_MOST_PAGES = 100
+"""A page holds 1 MB, which is more than anybody here reads."""
+
+
+def pages(
+    logs: Any, stream: str, *, oldest_first: bool, **arguments: Any
+) -> Iterator[list[dict[str, Any]]]:
+    """The events of ``stream``, a page at a time. ``arguments``: others of GetLogEvents.
+
+    An empty page is not always the last one. The last page returns the token that was sent (API
+    reference of GetLogEvents). Raises ``Transient`` if that page never comes.
+    """
+    name = "nextForwardToken" if oldest_first else "nextBackwardToken"
+    arguments |= {"logStreamName": stream, "startFromHead": oldest_first}
+    token = None
+    for _ in range(_MOST_PAGES):
+        page = logs.get_log_events(**arguments, **({"nextToken": token} if token else {}))
+        yield page["events"]
+        if page[name] == token:
+            return
+        token = page[name]
+    raise Transient(
+        f"the log stream {arguments['logGroupName']}/{stream} has not ended after {_MOST_PAGES} "
+        "pages; try again"
+    )
+
+
+# Where the hooks keep what they saw.
+#
+# CodeDeploy only keeps a hook's yes or no, and a hook runs outside of the execution. So each answer
+# is written as one JSON line to the service's log group for evidence, in a stream with the
+# deployment's name. The function that polls the deployment copies it into the execution's history.
+
+
+_LONGEST = 200_000
+"""Bytes of one event; CloudWatch Logs takes up to 256 KiB."""
+
+
+class EvidenceLog:
+    """Implements ``ports.Evidence`` with CloudWatch Logs.
+
+    An event can be read a few seconds after it was written. So the newest answer may be missing
+    now, and is there when you read again.
+    """
+
+    def __init__(self, logs: Any, group: str, clock: Clock) -> None:
+        self._logs = logs
+        self._group = group
+        self._clock = clock
+
+    def write(self, deployment: str, check: HookResult) -> None:
+        """Append one answer."""
+        try:
+            self._logs.create_log_stream(logGroupName=self._group, logStreamName=deployment)
+        except ClientError as error:
+            if code(error) != "ResourceAlreadyExistsException":
+                raise
+        line = json.dumps(to_json(check), ensure_ascii=False)
+        if len(line.encode()) > _LONGEST:
+            line = json.dumps(to_json(replace(check, reason=check.reason[:2000], evidence={})))
+        self._logs.put_log_events(
+            logGroupName=self._group,
+            logStreamName=deployment,
+            logEvents=[{"timestamp": int(self._clock.now() * 1000), "message": line}],
+        )
+
+    def read(self, deployment: str) -> tuple[HookResult, ...]:
+        """The answers so far, oldest first, one for each hook
+        (``domain/deployment/progress.py``)."""
+        checks: list[HookResult] = []
+        for line in self._lines(deployment):
+            try:
+                checks.append(from_json(HookResult, json.loads(line)))
+            except ValueError:
+                continue  # not written by us: people can write to this group too
+        return answers_that_count(checks)
+
+    def _lines(self, deployment: str) -> list[str]:
+        """In the order in which they arrived. The stream's own order is that of the writers'
+        clocks, and a person's may be behind."""
+        events: list[dict[str, Any]] = []
+        try:
+            for page in pages(self._logs, deployment, oldest_first=True, logGroupName=self._group):
+                events += page
+        except ClientError as error:
+            if code(error) != "ResourceNotFoundException":
+                raise  # else no hook has answered yet
+        events.sort(key=lambda event: event.get("ingestionTime", 0))
+        return [event["message"] for event in events]
+
+
+# Remembers what people were told, as names of empty log streams in the log group for evidence.
+
+
+class SentMessageLog:
+    """Implements ``ports.SentMessages``. A log stream can be created once, so one caller wins."""
+
+    def __init__(self, logs: Any, group: str) -> None:
+        self._logs = logs
+        self._group = group
+
+    def told(self, cause: str) -> bool:
+        """Whether the stream exists."""
+        try:
+            self._logs.get_log_events(**self._stream(cause), limit=1)
+        except ClientError as error:
+            if code(error) == "ResourceNotFoundException":
+                return False
+            raise
+        return True
+
+    def claim(self, cause: str) -> bool:
+        """Whether this call has created the stream."""
+        try:
+            self._logs.create_log_stream(**self._stream(cause))
+        except ClientError as error:
+            if code(error) == "ResourceAlreadyExistsException":
+                return False
+            raise
+        return True
+
+    def _stream(self, cause: str) -> dict[str, str]:
+        return {"logGroupName": self._group, "logStreamName": f"told-{cause}"}
+
+
+# What a task wrote before it stopped, from CloudWatch Logs. It is there long after ECS has
+# forgotten the task.
+
+
+LINES = 100
+"""How many of the last lines are read."""
+
+
+class TaskLogs:
+    """Of the tasks of one revision. ``contents``: of its task definition. ``container``: which
+    one."""
+
+    def __init__(self, logs: Any, contents: Mapping[str, Any], container: str) -> None:
+        self._logs = logs
+        self._container = container
+        (described,) = (one for one in contents["containerDefinitions"] if one["name"] == container)
+        configured = described.get("logConfiguration") or {}
+        self._driver = configured.get("logDriver")
+        self._options: Mapping[str, str] = configured.get("options") or {}
+
+    def last(self, task: str) -> str:
+        """The last lines of a task (the last part of its ARN), or why there are none."""
+        prefix = self._options.get("awslogs-stream-prefix")
+        if self._driver != "awslogs" or not prefix:
+            return f"(its log is not in CloudWatch Logs: the log driver is {self._driver})"
+        try:
+            stream = f"{prefix}/{self._container}/{task}"
+            group = self._options["awslogs-group"]
+            found = pages(self._logs, stream, oldest_first=False, logGroupName=group, limit=LINES)
+            lines = (event["message"] for event in next(filter(None, found), ()))
+            return "\n".join(lines) or "(it wrote nothing)"
+        except ClientError as error:
+            return f"(its log could not be read: {message(error)})"

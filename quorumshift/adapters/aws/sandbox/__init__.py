@@ -1,1 +1,0 @@
-"""A small service in the account, made for a question and removed afterwards."""

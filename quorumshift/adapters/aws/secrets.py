@@ -1,0 +1,120 @@
+"""Reads secrets from Secrets Manager. Errors never quote them."""
+
+from __future__ import annotations
+
+import json
+from typing import Any, NoReturn
+from urllib.parse import urlsplit
+
+from botocore.exceptions import ClientError
+
+from quorumshift.adapters.aws.client import code, message
+from quorumshift.adapters.nodes.security import SECRET_CONTENT, NodeCredentials, read_credentials
+from quorumshift.domain.errors import MissingResource
+
+
+class JsonSecret:
+    """Raises ``MissingResource`` if the secret cannot be used."""
+
+    def __init__(
+        self, secretsmanager: Any, name: str, *, whose: str, key: str, content: str
+    ) -> None:
+        """``name``: of the secret, or its ARN.
+        ``whose``: such as ``the database's secret``.
+        ``key``: names the secret in ``quorumshift.toml``.
+        ``content``: what people should write into it.
+        """
+        self._secretsmanager = secretsmanager
+        self._called = f"{whose} {name}"
+        self._name = name
+        self._key = key
+        self.content = content
+
+    def read(self) -> dict[str, Any]:
+        """What the secret says now."""
+        try:
+            found = self._secretsmanager.get_secret_value(SecretId=self._name)
+        except ClientError as error:
+            self.refuse(
+                f"cannot be read ({code(error)}: {message(error)})",
+                f"create it, or correct {self._key}, and allow the functions to read it",
+            )
+        try:
+            values = json.loads(found.get("SecretString") or "")
+        except ValueError:
+            values = None  # the error would quote the secret
+        if not isinstance(values, dict):
+            self.refuse("holds no JSON object", f"write one with {self.content} into it")
+        return values
+
+    def text(self, values: dict[str, Any], key: str) -> str:
+        """One value, which must be a string."""
+        value = values[key]
+        if not isinstance(value, str):
+            self.refuse(f"has a {key} that is not a string", "write it in quotes")
+        return value
+
+    def refuse(self, seen: str, advice: str) -> NoReturn:
+        """Say what was seen and what to do."""
+        raise MissingResource(f"{self._called} {seen}; {advice}") from None
+
+
+# What the nodes want to know of their clients, as Secrets Manager has it: a JSON object with the
+# keys of :class:`~quorumshift.adapters.nodes.security.NodeCredentials`.
+
+
+class NodeSecret:
+    """``name``: of the secret, or its ARN. Each call reads the secret again."""
+
+    def __init__(self, secretsmanager: Any, name: str) -> None:
+        self._secret = JsonSecret(
+            secretsmanager,
+            name,
+            whose="the nodes' secret",
+            key="raft.secret",
+            content=SECRET_CONTENT,
+        )
+
+    def __call__(self) -> NodeCredentials:
+        """What the secret says now. Raises ``MissingResource``; the error never quotes it."""
+        return read_credentials(self._secret.read(), self._secret.refuse)
+
+
+# The URL of a Slack webhook, which is the whole text of a secret.
+
+
+class WebhookSecret:
+    """``name``: of the secret, or its ARN. Each call reads the secret again."""
+
+    def __init__(self, secretsmanager: Any, name: str) -> None:
+        self._secretsmanager = secretsmanager
+        self._name = name
+
+    def __call__(self) -> str:
+        """The URL. Raises ``MissingResource`` if it cannot be read or is not a URL; the error never
+        quotes it."""
+        try:
+            found = self._secretsmanager.get_secret_value(SecretId=self._name)
+        except ClientError as error:
+            self._refuse(f"cannot be read ({code(error)}: {message(error)})")
+        text = str(found.get("SecretString") or "").strip()
+        if not _is_url(text):
+            self._refuse("holds no https:// URL")
+        return text
+
+    def _refuse(self, seen: str) -> NoReturn:
+        raise MissingResource(
+            f"the webhook's secret {self._name} (notifications.slack_secret) {seen}; put the URL "
+            "of an incoming webhook into it, as plain text and nothing else, and allow the "
+            "function Slack to read it"
+        ) from None
+
+
+def _is_url(text: str) -> bool:
+    try:
+        where = urlsplit(text)
+        port = where.port
+    except ValueError:
+        return False
+    plain = text.isascii() and text.isprintable() and " " not in text
+    return plain and where.scheme == "https" and bool(where.hostname) and port != 0

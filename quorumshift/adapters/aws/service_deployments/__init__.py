@@ -1,1 +1,0 @@
-"""Deployments that Amazon ECS itself makes: blue/green, linear and canary, without CodeDeploy."""

@@ -1,1 +1,0 @@
-"""Raft adapters: how each kind of service is asked about its cluster, and told to change it."""

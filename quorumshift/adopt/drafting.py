@@ -1,0 +1,259 @@
+"""Writes a first ``quorumshift.toml``, from a name or from a running service.
+
+Nothing is guessed: what could not be read becomes a comment in the draft.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+
+from quorumshift.adopt.obstacles import SECRETS_MANAGER, to_do
+from quorumshift.adopt.running_service import RunningService
+from quorumshift.config.keys import ECS, ETCD_PEER_PORT, ETCD_PORT
+from quorumshift.config.tables.deployment import LONGEST_DEADLINE, OWN_ALARMS, Deployment
+from quorumshift.config.variables import looks_secret
+from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
+from quorumshift.domain.handover.ending_voters import DEPARTURE_SECONDS
+from quorumshift.domain.releases import FORMAT
+
+_LONGEST_WAIT_BY_ECS = 1380
+_LONGEST_GRACE = 3600
+_SPARE_MINUTES = 120
+"""Of a deadline: for green to start, and for the handover."""
+
+
+def draft(name: str) -> str:
+    """A description of a new service with this name."""
+    return _FRESH.replace("NAME", name)
+
+
+def draft_of(seen: RunningService) -> str:
+    """A description of a running service."""
+    sections = [
+        (None, _opening(seen)),
+        ("service", _service(seen)),
+        ("service.environment", _environment(seen)),
+        ("adopt", _adopt(seen)),
+        ("adopt.secrets", _secrets(seen)),
+        ("names", _names(seen)),
+        ("raft", _raft(seen)),
+        ("load_balancer", _balancer(seen)),
+        ("images", _images(seen)),
+        ("deployment", _deployment(seen)),
+        ("alarms", [_key("own", seen.own_alarms[:OWN_ALARMS])] if seen.own_alarms else []),
+    ]
+    return (
+        "\n\n".join(
+            "\n".join([*([f"[{title}]"] if title else []), *lines])
+            for title, lines in ((title, list(lines)) for title, lines in sections)
+            if lines
+        )
+        + "\n"
+    )
+
+
+def _opening(seen: RunningService) -> Iterator[str]:
+    yield f"# Drafted by `quorumshift init --from-service {seen.cluster}/{seen.service}`."
+    yield "# docs/configuration.md explains every key. `quorumshift doctor` says what is missing."
+    for sentence in to_do(seen):
+        yield f"# TO DO: {' '.join(sentence.split())}"
+    yield _key("format", FORMAT)
+
+
+def _service(seen: RunningService) -> Iterator[str]:
+    yield _key("name", seen.name)
+    if seen.app is not None:
+        yield _key("container", seen.app.name)
+    if seen.container is not None:
+        yield _key("port", seen.container.port)
+    if seen.health_path and not seen.grpc:
+        yield _key("health_path", seen.health_path)
+    if seen.health_elsewhere:
+        yield _key("health_port", seen.health_port)
+        yield '# trial_path = "/"'
+    yield _key("desired_count", seen.desired)
+    if seen.cpu and seen.memory:
+        yield _key("cpu", seen.cpu)
+        yield _key("memory", seen.memory)
+    if seen.app is not None and seen.app.stop_seconds:
+        yield _key("stop_timeout_seconds", min(max(seen.app.stop_seconds, DEPARTURE_SECONDS), 120))
+    if seen.grace_seconds:
+        yield _key("health_grace_seconds", min(seen.grace_seconds, _LONGEST_GRACE))
+    if seen.capacity and seen.capacity.keys() <= {ON_DEMAND, SPOT}:
+        shares = ", ".join(f"{name} = {weight}" for name, weight in sorted(seen.capacity.items()))
+        yield f"capacity_providers = {{ {shares} }}"
+        if seen.on_demand_base and SPOT in seen.capacity:
+            yield _key("on_demand_base", min(seen.on_demand_base, 9))
+
+
+def _environment(seen: RunningService) -> Iterator[str]:
+    """An adopted service has its variables in its live revision."""
+    if seen.app is None or seen.is_ours_to_deploy:
+        return
+    for name, value in seen.app.environment.items():
+        if not looks_secret(name, value):
+            yield _key(name, value)
+
+
+def _adopt(seen: RunningService) -> Iterator[str]:
+    for name, value in (("vpc", seen.vpc), ("private_subnets", seen.subnets)):
+        if value:
+            yield _key(name, value)
+    if seen.security_groups:
+        yield _key("tasks_security_group", seen.security_groups[0])
+    yield _key("cluster", True)
+    if seen.balancer:
+        yield _key("load_balancer", seen.balancer)
+        yield _key("load_balancer_dns_name", seen.balancer_dns)
+        if seen.balancer_groups:
+            yield _key("load_balancer_security_group", seen.balancer_groups[0])
+    if len(seen.groups) == 2 and seen.is_ours_to_deploy:
+        yield _key("blue_target_group", seen.groups[0])
+        yield _key("green_target_group", seen.groups[1])
+        if seen.production is not None:
+            yield _key("production_listener", seen.production.arn)
+        if seen.test is not None:
+            yield _key("test_listener", seen.test.arn)
+    if seen.is_ours_to_deploy:
+        yield _key("service", True)
+        if seen.has_group:
+            yield _key("deployment_group", True)
+        if seen.task_role:
+            yield _key("task_role", seen.task_role)
+        if seen.execution_role:
+            yield _key("execution_role", seen.execution_role)
+        if roles := {role for _, role in seen.safeguards.hook_roles}:
+            yield _key("hook_roles", tuple(sorted(roles)))
+
+
+def _secrets_to_copy(seen: RunningService) -> Mapping[str, str]:
+    return {} if seen.app is None or seen.is_ours_to_deploy else seen.app.secrets
+
+
+def _secrets(seen: RunningService) -> Iterator[str]:
+    for name, given in _secrets_to_copy(seen).items():
+        if SECRETS_MANAGER in given:
+            arn, part = _split_secret(given)
+            yield _key(name, f"{arn}#{part}" if part else arn)
+
+
+def _names(seen: RunningService) -> Iterator[str]:
+    yield _key("cluster", seen.cluster)
+    if seen.is_ours_to_deploy:
+        yield _key("service", seen.service)
+    for name, value in (
+        ("family", seen.family),
+        ("application", seen.has_group and seen.application),
+        ("deployment_group", seen.has_group and seen.deployment_group),
+        ("repository", seen.has_own_repository and seen.repository.partition("/")[2]),
+    ):
+        if value:
+            yield _key(name, value)
+
+
+def _images(seen: RunningService) -> Iterator[str]:
+    if seen.repository and not seen.has_own_repository:
+        yield _key("allow", (seen.repository,))
+
+
+def _raft(seen: RunningService) -> Iterator[str]:
+    if seen.speaks_etcd:
+        yield _key("dialect", "etcd")
+        yield _key("port", ETCD_PORT)
+        yield _key("peer_port", ETCD_PEER_PORT)
+    else:
+        yield '# dialect = "etcd" # or "http", for a Raft of your own'
+        yield "# port = 2379"
+
+
+def _balancer(seen: RunningService) -> Iterator[str]:
+    if seen.production is None:
+        return
+    yield _key("listener_port", seen.production.port)
+    if seen.grpc:
+        yield _key("grpc", True)
+    if seen.test is not None and seen.is_ours_to_deploy:
+        yield _key("test_listener_port", seen.test.port)
+    if not seen.secured:
+        yield _key("plain_http", True)
+    else:
+        yield '# host = "service.example.com"'
+        if seen.production.certificate and not seen.is_ours_to_deploy:
+            yield _key("certificate", seen.production.certificate)
+
+
+def _deployment(seen: RunningService) -> Iterator[str]:
+    has, usual = seen.safeguards, Deployment()
+    by_ecs = seen.controller == "ECS" and len(seen.groups) == 2
+    if by_ecs:
+        yield _key("engine", ECS)
+    if has.config and (by_ecs or seen.controller != "ECS"):
+        yield _key("config", has.config)
+    stays = usual.termination_wait_minutes if has.wait_minutes is None else has.wait_minutes
+    # ECS's bake time is the time to go back, so blue keeps its votes for as much of it as it can.
+    wait = min(stays, _LONGEST_WAIT_BY_ECS) if by_ecs else stays
+    if has.wait_minutes is not None:
+        yield _key("termination_wait_minutes", wait)
+    if wait < stays:
+        yield _key("bake_minutes", stays - wait)
+    needed = has.manual_minutes + has.traffic_minutes + stays + _SPARE_MINUTES
+    if needed > usual.deadline_minutes:
+        yield _key("deadline_minutes", min(needed, LONGEST_DEADLINE))
+
+
+def _split_secret(given: str) -> tuple[str, str]:
+    """``arn:…:secret:name-abc123:key::`` → ARN and key."""
+    parts = given.split(":")
+    return ":".join(parts[:7]), parts[7] if len(parts) > 7 else ""
+
+
+def _key(name: str, value: str | int | bool | tuple[str, ...]) -> str:
+    key = name if re.fullmatch(r"[A-Za-z0-9_-]+", name) else json.dumps(name, ensure_ascii=False)
+    return f"{key} = {json.dumps(value, ensure_ascii=False)}"
+
+
+_FRESH = """\
+# The service, its tasks, and how it is deployed. docs/configuration.md explains every key.
+# `quorumshift doctor` says what is missing.
+format = 3
+
+[service]
+# All other names are made from this one.
+name = "NAME"
+# The container that the load balancer talks to, and its port.
+container = "app"
+port = 8080
+# Answers 200 to 299 when the task may get traffic.
+health_path = "/health"
+# The number of tasks, each with a voter: 3, 5, 7 or 9.
+desired_count = 3
+cpu = 256
+memory = 512
+# The image of the first revision: a tag in the ECR repository NAME, which must exist.
+image_tag = "v1"
+
+# Variables of the container that are not secret.
+[service.environment]
+
+# Variable = the name of a secret that is generated for it.
+[service.secrets]
+
+# The Raft that the nodes speak, and their ports. "http" is for a Raft that is built into your
+# service: docs/your-own-raft.md.
+[raft]
+dialect = "etcd"
+port = 2379
+peer_port = 2380
+
+[load_balancer]
+# Your certificate in AWS Certificate Manager, and the name that it is for:
+# certificate = "arn:aws:acm:REGION:ACCOUNT:certificate/ID"
+# host = "NAME.example.com"
+# Without a certificate users connect by HTTP, which everybody on the way can read:
+plain_http = true
+
+[deployment]
+config = "CodeDeployDefault.ECSLinear10PercentEvery1Minutes"
+"""

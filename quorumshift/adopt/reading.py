@@ -1,0 +1,382 @@
+"""Reads a running service part by part. A part that cannot be read is reported, and the rest is
+used."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any, TypeVar
+
+from botocore.exceptions import BotoCoreError, ClientError
+
+from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.ecs.service import capacity_of, on_demand_base
+from quorumshift.adapters.aws.listeners import weights
+from quorumshift.adopt.running_service import (
+    RunningContainer,
+    RunningListener,
+    RunningService,
+    Safeguards,
+    short_name,
+)
+from quorumshift.doctor.aws.ecs import mapped_ports
+from quorumshift.doctor.aws.load_balancer import catches_all, used_groups
+from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY, hook_roles, listener_of
+from quorumshift.domain.deployment.strategy import minutes_in_all, strategy_of
+from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.request.images import EcrRegistry
+from quorumshift.engines.codedeploy.groups import (
+    TrafficShifts,
+    alarm_configuration,
+    appspec_hooks,
+    blue_green,
+    group_of,
+)
+
+T = TypeVar("T")
+Json = Mapping[str, Any]
+Ask = Callable[[str], Any]
+"""AWS service → its client."""
+
+_KINDS = {"app": "application", "net": "network", "gwy": "gateway"}
+"""In the ARN of a load balancer → its type."""
+_STACKS = ("deployment", "network", "service")
+
+
+def read_running_service(ask: Ask, cluster: str, service: str) -> RunningService:
+    """Read one service. Raises ``InvalidRequest`` if it does not exist."""
+    return _ServiceReader(ask, cluster, service).result()
+
+
+class _ServiceReader:
+    def __init__(self, ask: Ask, cluster: str, service: str) -> None:
+        self._ask, self._cluster, self._name = ask, cluster, service
+        self._unseen: list[str] = []
+
+    def result(self) -> RunningService:
+        service = self._described()
+        sets = service.get("taskSets") or []
+        live = next((one for one in sets if one.get("status") == "PRIMARY"), service)
+        targets = live.get("loadBalancers") or service.get("loadBalancers") or []
+        seen = _service(service, live, self._cluster, self._name, len(targets))
+        if seen.express or not targets:
+            return seen
+        target = targets[0]
+        if not target.get("targetGroupArn"):
+            return replace(seen, balancer_kind="classic")
+        seen = self._with_definition(seen, live, target)
+        seen = self._with_balancer(seen, str(target["targetGroupArn"]))
+        if seen.controller == OF_CODEDEPLOY:
+            seen = self._of_codedeploy(seen)
+        else:
+            seen = self._of_ecs(seen, service, target.get("advancedConfiguration") or {})
+        seen = self._try("the names of the stacks", lambda: self._with_namesakes(seen), seen)
+        return replace(seen, unseen=tuple(self._unseen))
+
+    def _described(self) -> Json:
+        try:
+            found = self._ask("ecs").describe_services(cluster=self._cluster, services=[self._name])
+        except ClientError as error:
+            if code(error) != "ClusterNotFoundException":
+                raise
+            raise InvalidRequest(
+                f"there is no cluster {self._cluster}; check the name, the account and the region"
+            ) from error
+        if not found["services"] or found["services"][0].get("status", "ACTIVE") != "ACTIVE":
+            raise InvalidRequest(
+                f"there is no service {self._name} in the cluster {self._cluster}; check the name, "
+                "the account and the region"
+            )
+        return dict(found["services"][0])
+
+    def _with_definition(self, seen: RunningService, live: Json, target: Json) -> RunningService:
+        def read() -> Json:
+            asked = self._ask("ecs").describe_task_definition(taskDefinition=live["taskDefinition"])
+            return dict(asked["taskDefinition"])
+
+        found = self._try("its task definition", read, {})
+        containers = [_container(one, target) for one in found.get("containerDefinitions") or ()]
+        return replace(
+            seen,
+            family=str(found.get("family") or ""),
+            network_mode=str(found.get("networkMode") or "bridge") if found else "",
+            cpu=_number(found.get("cpu")),
+            memory=_number(found.get("memory")),
+            task_role=str(found.get("taskRoleArn") or ""),
+            execution_role=str(found.get("executionRoleArn") or ""),
+            container=next((one for one in containers if one.port), None),
+            others=tuple(one for one in containers if not one.port),
+        )
+
+    def _with_balancer(self, seen: RunningService, serving: str) -> RunningService:
+        elbv2 = self._ask("elbv2")
+        group: Json = self._try(
+            "its target group",
+            lambda: elbv2.describe_target_groups(TargetGroupArns=[serving])["TargetGroups"][0],
+            {},
+        )
+        arn = str(next(iter(group.get("LoadBalancerArns") or []), ""))
+        if group and not arn:
+            self._unseen.append("adopt.load_balancer: no listener forwards to its target group")
+
+        def read() -> Json:
+            return dict(elbv2.describe_load_balancers(LoadBalancerArns=[arn])["LoadBalancers"][0])
+
+        balancer = self._try("its load balancer", read, {}) if arn else {}
+        return replace(
+            seen,
+            vpc=str(group.get("VpcId") or ""),
+            health_path=str(group.get("HealthCheckPath") or ""),
+            health_port=_number(group.get("HealthCheckPort")),
+            health_codes=str((group.get("Matcher") or {}).get("HttpCode") or ""),
+            health_secured=group.get("HealthCheckProtocol") == "HTTPS",
+            protocol=str(group.get("ProtocolVersion") or "").upper(),
+            ipv6=group.get("IpAddressType") == "ipv6",
+            groups=(serving,),
+            balancer=arn,
+            balancer_kind=_KINDS.get(arn.partition(":loadbalancer/")[2].partition("/")[0], ""),
+            balancer_dns=str(balancer.get("DNSName") or ""),
+            balancer_groups=tuple(balancer.get("SecurityGroups") or ()),
+        )
+
+    def _of_ecs(self, seen: RunningService, service: Json, advanced: Json) -> RunningService:
+        rules = [advanced.get(key) or "" for key in ("productionListenerRule", "testListenerRule")]
+        other = advanced.get("alternateTargetGroupArn")
+        seen = replace(
+            seen,
+            groups=(*seen.groups, str(other)) if other else seen.groups,
+            safeguards=_safeguards(service.get("deploymentConfiguration") or {}),
+        )
+        production, test = (listener_of(one) if ":listener-rule/" in one else one for one in rules)
+        return self._with_listeners(seen, production, test, {one for one in rules if one})
+
+    def _of_codedeploy(self, seen: RunningService) -> RunningService:
+        codedeploy = self._ask("codedeploy")
+        group = self._try(
+            "its deployment group", lambda: group_of(codedeploy, self._cluster, self._name), {}
+        )
+        if not group:
+            return self._with_listeners(replace(seen, without_group=group is None), "", "", set())
+        (pair, *_) = (group.get("loadBalancerInfo") or {}).get("targetGroupPairInfoList") or [{}]
+        production, test = (
+            next(iter((pair.get(key) or {}).get("listenerArns") or ()), "")
+            for key in ("prodTrafficRoute", "testTrafficRoute")
+        )
+        seen = replace(
+            seen,
+            application=str(group["applicationName"]),
+            deployment_group=str(group["deploymentGroupName"]),
+            groups=self._try("the other target group", lambda: self._both(seen, pair), seen.groups),
+            safeguards=self._safeguards(group),
+        )
+        return self._with_listeners(seen, production, test, set())
+
+    def _both(self, seen: RunningService, pair: Json) -> tuple[str, ...]:
+        names = [str(one["name"]) for one in pair["targetGroups"]]
+        found = self._ask("elbv2").describe_target_groups(Names=names)["TargetGroups"]
+        return tuple(dict.fromkeys((*seen.groups, *(str(one["TargetGroupArn"]) for one in found))))
+
+    def _safeguards(self, group: Json) -> Safeguards:
+        codedeploy, config = self._ask("codedeploy"), str(group.get("deploymentConfigName") or "")
+        minutes = minutes_in_all(config)
+        if config and not config.startswith("CodeDeployDefault."):
+            steps = TrafficShifts(codedeploy, "", "").steps
+            minutes = self._try(f"the steps of {config}", lambda: steps(config)[-1].minute, 0)
+        hooks = self._try("the hooks of its AppSpec", lambda: appspec_hooks(codedeploy, group), ())
+        if hooks is None:
+            self._unseen.append(
+                "[[checks]]: its AppSpec is in S3, and was not read; quorumshift writes its own, "
+                "so make a check of each hook there (docs/checks.md)"
+            )
+        alarms, (ready, ends) = alarm_configuration(group), blue_green(group)
+        manual = ready.get("actionOnTimeout") == "STOP_DEPLOYMENT"
+        return Safeguards(
+            config=config,
+            traffic_minutes=minutes,
+            wait_minutes=ends.get("terminationWaitTimeInMinutes"),
+            manual_minutes=max(1, ready.get("waitTimeInMinutes") or 0) if manual else 0,
+            keeps_blue=ends.get("action") == "KEEP_ALIVE",
+            alarms=() if alarms.off else alarms.names,
+            alarms_off=alarms.names if alarms.off else (),
+            appspec_hooks=hooks or (),
+        )
+
+    def _with_listeners(
+        self, seen: RunningService, production: str, test: str, rules: set[str]
+    ) -> RunningService:
+        """``production``, ``test``: the listeners that deployments change; empty: none is named.
+        ``rules``: those that ECS changes. CodeDeploy changes the default actions."""
+        if not seen.balancer or seen.balancer_kind != "application":
+            return seen
+        listeners = self._try("its listeners", lambda: self._listeners(seen.balancer), {})
+        if not production:
+            leading = (arn for arn, one in listeners.items() if seen.groups[0] in _named(one))
+            production = max(leading, key=lambda arn: listeners[arn]["Protocol"], default="")
+        if seen.without_group and production in listeners:
+            groups = tuple(dict.fromkeys((*seen.groups, *_named(listeners[production]))))
+            seen = replace(seen, groups=groups if len(groups) == 2 else seen.groups)
+        routes = {
+            arn: self._try(f"the rules of port {one['Port']}", lambda a=arn: self._rules(a), [])
+            for arn, one in listeners.items()
+        }
+
+        def moved(listener: str, rule: Json) -> bool:
+            if rules:
+                return rule["RuleArn"] in rules
+            return listener in (production, test) and bool(rule.get("IsDefault"))
+
+        def described(arn: str) -> RunningListener | None:
+            if arn not in listeners:
+                return None
+            rule = next((one for one in routes[arn] if moved(arn, one)), {})
+            by_rule = not rules and not {*seen.groups} & {*_named(listeners[arn])}
+            return _listener(listeners[arn], rule, by_rule)
+
+        ours = {arn: one for arn in (production, test) if (one := described(arn))}
+        behind = [
+            route
+            for arn, listener in listeners.items()
+            if not (arn in ours and ours[arn].by_rule)
+            for route in _left_behind(listener, routes[arn], {*seen.groups}, moved)
+        ]
+        return replace(
+            seen, production=ours.get(production), test=ours.get(test), left_behind=tuple(behind)
+        )
+
+    def _listeners(self, balancer: str) -> dict[str, Json]:
+        asked = self._ask("elbv2").describe_listeners
+        found = every(asked, "Listeners", "NextMarker", "Marker", LoadBalancerArn=balancer)
+        return {str(one["ListenerArn"]): one for one in found}
+
+    def _rules(self, listener: str) -> list[Json]:
+        asked = self._ask("elbv2").describe_rules
+        return list(every(asked, "Rules", "NextMarker", "Marker", ListenerArn=listener))
+
+    def _with_namesakes(self, seen: RunningService) -> RunningService:
+        """``cdk deploy`` would replace the resources of a stack that is named like one of ours."""
+        name = short_name(self._name)
+        for stack in (f"{name}-{part}" for part in _STACKS):
+            try:
+                (found,) = self._ask("cloudformation").describe_stacks(StackName=stack)["Stacks"]
+            except ClientError as error:
+                if code(error) != "ValidationError":  # which means that there is none
+                    raise
+                continue
+            if not str(found.get("Description")).startswith(f"Service {name}: "):
+                return replace(seen, namesake=f"the stack {stack}")
+            seen = replace(seen, our_stack=seen.our_stack or stack)
+        if seen.without_group and not seen.our_stack:
+            listing = self._ask("codedeploy").list_applications
+            if name in every(listing, "applications"):
+                return replace(seen, namesake=f"CodeDeploy's application {name}")
+        return seen
+
+    def _try(self, what: str, do: Callable[[], T], otherwise: T) -> T:
+        try:
+            return do()
+        except (ClientError, BotoCoreError, InvalidRequest, KeyError, IndexError) as error:
+            why = "AWS names none"
+            if isinstance(error, ClientError):
+                why = f"{error.operation_name}: {code(error)}"
+            elif isinstance(error, BotoCoreError):
+                why = type(error).__name__
+            self._unseen.append(f"{what} could not be read ({why})")
+            return otherwise
+
+
+def _service(service: Json, live: Json, cluster: str, name: str, targets: int) -> RunningService:
+    """What DescribeServices says. ``live``: the task set that serves, or the service."""
+    network = (live.get("networkConfiguration") or {}).get("awsvpcConfiguration") or {}
+    region, account = str(service["serviceArn"]).split(":")[3:5]
+    parts = service.get("taskSets") or service.get("deployments") or ()
+    return RunningService(
+        cluster=cluster,
+        service=name,
+        controller=str((service.get("deploymentController") or {}).get("type") or "ECS"),
+        desired=int(service.get("desiredCount") or 0),
+        registry=EcrRegistry(account, region),
+        express=service.get("resourceManagementType") == "ECS",
+        daemon=service.get("schedulingStrategy") == "DAEMON",
+        deploying=any(one.get("status") == "ACTIVE" for one in parts) and len(parts) > 1,
+        launch_type=str(live.get("launchType") or ""),
+        capacity={one.provider: one.weight for one in capacity_of(live) if one.weight},
+        on_demand_base=on_demand_base(capacity_of(live)),
+        grace_seconds=int(service.get("healthCheckGracePeriodSeconds") or 0),
+        subnets=tuple(network.get("subnets") or ()),
+        public_ip=network.get("assignPublicIp") == "ENABLED",
+        security_groups=tuple(network.get("securityGroups") or ()),
+        targets=targets,
+    )
+
+
+def _safeguards(has: Json) -> Safeguards:
+    """Of a service's ``deploymentConfiguration``."""
+    config, rounded = strategy_of(has)
+    alarms = has.get("alarms") or {}
+    names = tuple(alarms.get("alarmNames") or ())
+    pauses = (one for one in has.get("lifecycleHooks") or () if one.get("targetType") == "PAUSE")
+    return Safeguards(
+        config=config,
+        traffic_minutes=minutes_in_all(config),
+        rounded=rounded,
+        wait_minutes=has.get("bakeTimeInMinutes") if config else None,
+        alarms=names if alarms.get("enable") else (),
+        alarms_off=() if alarms.get("enable") else names,
+        hook_roles=hook_roles(has),
+        pauses=tuple(stage for one in pauses for stage in one.get("lifecycleStages") or ()),
+    )
+
+
+def _named(listener: Json) -> Mapping[str, int]:
+    return weights(listener.get("DefaultActions") or ())
+
+
+def _listener(found: Json, rule: Json, by_rule: bool) -> RunningListener:
+    """``rule``: the one that deployments change."""
+    actions = rule.get("Actions") or ()
+    conditions = () if catches_all(rule) else rule.get("Conditions") or ()
+    certificates = found.get("Certificates") or [{}]
+    return RunningListener(
+        arn=str(found["ListenerArn"]),
+        port=int(found["Port"]),
+        secured=found.get("Protocol") == "HTTPS",
+        certificate=str(certificates[0].get("CertificateArn") or ""),
+        authenticates=(found.get("MutualAuthentication") or {}).get("Mode") == "verify"
+        or any(str(one["Type"]).startswith(("authenticate", "jwt")) for one in actions),
+        by_rule=by_rule,
+        conditions=tuple(str(one["Field"]) for one in conditions),
+    )
+
+
+def _left_behind(
+    listener: Json, rules: list[Json], groups: set[str], moved: Callable[[str, Json], bool]
+) -> Iterator[str]:
+    """The rules of one listener that send requests to ``groups``, and that no deployment moves."""
+    arn, where = listener["ListenerArn"], f"the listener on port {listener['Port']}"
+    hidden = any(map(catches_all, rules))
+    for rule in rules:
+        if moved(arn, rule) or not groups & used_groups(rule):
+            continue
+        if not rule.get("IsDefault"):
+            yield f"rule {rule['Priority']} of {where}"
+        elif not hidden:
+            yield where
+
+
+def _container(found: Json, target: Json) -> RunningContainer:
+    gets_requests = found["name"] == target.get("containerName")
+    return RunningContainer(
+        name=str(found["name"]),
+        port=int(target.get("containerPort") or 0) if gets_requests else 0,
+        image=str(found.get("image") or ""),
+        ports=tuple(sorted(mapped_ports(found))),
+        environment={one["name"]: one.get("value", "") for one in found.get("environment") or ()},
+        secrets={one["name"]: one["valueFrom"] for one in found.get("secrets") or ()},
+        stop_seconds=int(found.get("stopTimeout") or 0),
+        optional=found.get("essential") is False,
+    )
+
+
+def _number(text: object) -> int:
+    """0 for what is no number, such as ``traffic-port``."""
+    return int(str(text)) if str(text).isdecimal() else 0

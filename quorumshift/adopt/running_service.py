@@ -1,0 +1,315 @@
+"""What ``init --from-service`` has read of a running service, and what follows from it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from quorumshift.config.keys import ETCD_PORT
+from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
+from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
+from quorumshift.domain.request.images import EcrRegistry, private_registry, repository_of
+from quorumshift.names import HOOKS, Names, kebab
+
+_LONGEST_NAME = 25
+_SIDECAR = re.compile(
+    r"nginx|envoy|haproxy|traefik|caddy|httpd|proxy|fluent|firelens|log.?router|datadog|newrelic"
+    r"|xray|otel|collector|cloudwatch|sidecar",
+    re.I,
+)
+"""In the name of a container or of its image: it serves another container of the task."""
+
+
+@dataclass(frozen=True, slots=True)
+class RunningContainer:
+    """A container of the revision that serves.
+
+    ``name``: the container's.
+    ``port``: the port on which it gets the load balancer's requests; 0: it gets none.
+    ``image``: its image.
+    ``ports``: all ports that it maps.
+    ``environment``: its plain variables.
+    ``secrets``: variable → name, ARN, or ARN and key as ECS writes them.
+    ``stop_seconds``: from SIGTERM to SIGKILL; 0: not set.
+    ``optional``: the task goes on when it exits.
+    """
+
+    name: str
+    port: int
+    image: str = ""
+    ports: tuple[int, ...] = ()
+    environment: Mapping[str, str] = field(default_factory=dict)
+    secrets: Mapping[str, str] = field(default_factory=dict)
+    stop_seconds: int = 0
+    optional: bool = False
+
+    @property
+    def registry(self) -> EcrRegistry | None:
+        """Of its image; ``None``: it is no private registry of ECR."""
+        return private_registry(self.image.partition("/")[0])
+
+    @property
+    def is_sidecar(self) -> bool:
+        """Whether it looks like a proxy, an agent or a job."""
+        return self.optional or bool(_SIDECAR.search(f"{self.name} {self.image.split('/')[-1]}"))
+
+
+@dataclass(frozen=True, slots=True)
+class RunningListener:
+    """A listener of the load balancer.
+
+    ``arn``: the listener's.
+    ``port``: where it listens.
+    ``secured``: it speaks HTTPS.
+    ``certificate``: ARN of its certificate.
+    ``authenticates``: it wants a login, a token or a client's certificate.
+    ``by_rule``: CodeDeploy deploys the service, and the default action leads elsewhere.
+    ``conditions``: what the rule that ECS changes asks of a request, such as ``host-header``.
+    """
+
+    arn: str
+    port: int
+    secured: bool = False
+    certificate: str = ""
+    authenticates: bool = False
+    by_rule: bool = False
+    conditions: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Safeguards:
+    """How the team's deployments go today.
+
+    ``config``: how traffic moves, as ``deployment.config`` writes it.
+    ``traffic_minutes``: how long that takes.
+    ``rounded``: the percentage of ECS that ``config`` has rounded; 0: it is exact.
+    ``wait_minutes``: how long blue stays afterwards; ``None``: not known.
+    ``manual_minutes``: how long CodeDeploy waits for the operator before it moves traffic.
+    ``keeps_blue``: CodeDeploy never stops the old tasks.
+    ``alarms``: names of those that stop a deployment.
+    ``alarms_off``: names of those that would, but are switched off.
+    ``appspec_hooks``: event and function of each hook in the last AppSpec.
+    ``hook_roles``: name of each function that ECS invokes, and ARN of the role that calls it.
+    ``pauses``: the stages at which ECS waits for the operator.
+    """
+
+    config: str = ""
+    traffic_minutes: int = 0
+    rounded: float = 0
+    wait_minutes: int | None = None
+    manual_minutes: int = 0
+    keeps_blue: bool = False
+    alarms: tuple[str, ...] = ()
+    alarms_off: tuple[str, ...] = ()
+    appspec_hooks: tuple[tuple[str, str], ...] = ()
+    hook_roles: frozenset[tuple[str, str]] = frozenset()
+    pauses: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class RunningService:
+    """What was read of a service. An empty field was not read, or does not exist.
+
+    ``cluster``: its name.
+    ``service``: its name.
+    ``controller``: the type of its deployment controller.
+    ``desired``: how many tasks it should have.
+    ``registry``: the one of its account and region.
+    ``express``: ECS Express Mode manages it.
+    ``daemon``: it runs one task on each instance.
+    ``deploying``: a deployment is running.
+    ``family``: of its task definitions.
+    ``network_mode``: of its task definition.
+    ``cpu``: of a task, in units of 1/1,024 vCPU.
+    ``memory``: of a task, in MiB.
+    ``task_role``: ARN.
+    ``execution_role``: ARN.
+    ``container``: the one that the load balancer talks to.
+    ``others``: the other containers.
+    ``launch_type``: in ECS's word.
+    ``capacity``: capacity provider → weight.
+    ``on_demand_base``: how many tasks run on demand before the weights count.
+    ``grace_seconds``: how long a new task may fail its health check.
+    ``vpc``: id.
+    ``subnets``: ids of the tasks' subnets.
+    ``public_ip``: each task has a public address.
+    ``security_groups``: ids of the tasks' security groups.
+    ``health_path``: of the health check.
+    ``health_port``: of the health check.
+    ``health_codes``: the statuses that pass it, such as ``200,302``.
+    ``health_secured``: it speaks HTTPS.
+    ``protocol``: what the target groups speak: ``HTTP1``, ``HTTP2`` or ``GRPC``.
+    ``ipv6``: the target groups take IPv6 addresses.
+    ``targets``: in how many target groups each task is.
+    ``balancer``: ARN of the load balancer.
+    ``balancer_kind``: ``application``, ``network``, ``gateway`` or ``classic``.
+    ``balancer_dns``: its DNS name.
+    ``balancer_groups``: ids of its security groups.
+    ``groups``: ARNs of the target groups; the one that serves comes first.
+    ``production``: the production listener.
+    ``test``: the test listener.
+    ``left_behind``: the listeners and rules that forward to ``groups``, and that no deployment
+    moves.
+    ``application``: its name in CodeDeploy.
+    ``deployment_group``: its name in CodeDeploy.
+    ``without_group``: all deployment groups were read, and none deploys it.
+    ``safeguards``: of its deployments.
+    ``namesake``: somebody else's stack or application with a name that ours would have.
+    ``our_stack``: a stack of quorumshift with such a name.
+    ``unseen``: what could not be read, one sentence each.
+    """
+
+    cluster: str
+    service: str
+    controller: str
+    desired: int = 0
+    registry: EcrRegistry | None = None
+    express: bool = False
+    daemon: bool = False
+    deploying: bool = False
+    family: str = ""
+    network_mode: str = ""
+    cpu: int = 0
+    memory: int = 0
+    task_role: str = ""
+    execution_role: str = ""
+    container: RunningContainer | None = None
+    others: tuple[RunningContainer, ...] = ()
+    launch_type: str = ""
+    capacity: Mapping[str, int] = field(default_factory=dict)
+    on_demand_base: int = 0
+    grace_seconds: int = 0
+    vpc: str = ""
+    subnets: tuple[str, ...] = ()
+    public_ip: bool = False
+    security_groups: tuple[str, ...] = ()
+    health_path: str = ""
+    health_port: int = 0
+    health_codes: str = ""
+    health_secured: bool = False
+    protocol: str = ""
+    ipv6: bool = False
+    targets: int = 0
+    balancer: str = ""
+    balancer_kind: str = ""
+    balancer_dns: str = ""
+    balancer_groups: tuple[str, ...] = ()
+    groups: tuple[str, ...] = ()
+    production: RunningListener | None = None
+    test: RunningListener | None = None
+    left_behind: tuple[str, ...] = ()
+    application: str = ""
+    deployment_group: str = ""
+    without_group: bool = False
+    safeguards: Safeguards = Safeguards()
+    namesake: str = ""
+    our_stack: str = ""
+    unseen: tuple[str, ...] = ()
+
+    @property
+    def name(self) -> str:
+        """For ``service.name``."""
+        name = short_name(self.service)
+        return f"{name[: _LONGEST_NAME - 3].rstrip('-')}-qs" if self.namesake else name
+
+    @property
+    def obstacle(self) -> str:
+        """Why a second service must be created beside this one (docs/adopting.md); empty: this one
+        can be deployed."""
+        if foreign := {self.launch_type, *self.capacity} - {"", ON_DEMAND, SPOT}:
+            return f"its tasks run on {', '.join(sorted(foreign))}, not on Fargate"
+        if self.targets > 1:
+            return f"its tasks are in {self.targets} target groups, and a deployment moves one"
+        if self.controller not in ("ECS", OF_CODEDEPLOY):
+            return f"it has the controller {self.controller}"
+        if self.controller == "ECS" and len(self.groups) < 2:
+            return "it has rolling deployments"
+        if self.test is not None and self.production and self.test.arn == self.production.arn:
+            return "its test rule is on the users' listener"
+        return ""
+
+    @property
+    def is_ours_to_deploy(self) -> bool:
+        """Whether this service can be deployed as it is."""
+        return not self.obstacle
+
+    @property
+    def has_group(self) -> bool:
+        """Whether it is adopted with a deployment group. One that could not be read counts."""
+        by_codedeploy = self.controller == OF_CODEDEPLOY
+        return self.is_ours_to_deploy and by_codedeploy and not self.without_group
+
+    @property
+    def is_guarded(self) -> bool:
+        """Whether ECS invokes functions that are named as all of our hooks are."""
+        names = [name for name, _ in self.safeguards.hook_roles]
+        return all(any(name.endswith(kebab(hook)) for name in names) for hook in HOOKS)
+
+    @property
+    def own_alarms(self) -> tuple[str, ...]:
+        """The team's alarms, without those that a stack of ours has made."""
+        ours = Names(self.name).alarms if self.our_stack else ()
+        return tuple(name for name in dict.fromkeys(self.safeguards.alarms) if name not in ours)
+
+    @property
+    def containers(self) -> tuple[RunningContainer, ...]:
+        """All of them, the load balancer's first."""
+        return (self.container, *self.others) if self.container else self.others
+
+    @property
+    def app(self) -> RunningContainer | None:
+        """The container whose image a deployment most likely replaces: no sidecar, with an image
+        from ECR, and of those the load balancer's, or else etcd's."""
+        return min(
+            self.containers,
+            key=lambda one: (one.is_sidecar, not one.registry, not one.port, not _is_etcd(one)),
+            default=None,
+        )
+
+    @property
+    def speaks_etcd(self) -> bool:
+        """Whether a container maps etcd's port. All containers of a task share its address."""
+        return any(map(_is_etcd, self.containers))
+
+    @property
+    def grpc(self) -> bool:
+        """Whether the health check is a gRPC method."""
+        return self.protocol == "GRPC"
+
+    @property
+    def health_elsewhere(self) -> bool:
+        """Whether the health check is on another port than the users' requests."""
+        if self.grpc or self.container is None:
+            return False
+        return self.health_port not in {0, self.container.port}
+
+    @property
+    def secured(self) -> bool:
+        """Whether the hooks must speak HTTPS."""
+        listener = (self.is_ours_to_deploy and self.test) or self.production
+        return listener is not None and listener.secured
+
+    @property
+    def repository(self) -> str:
+        """``host/name`` of the image of ``app``."""
+        return repository_of(self.app.image) if self.app else ""
+
+    @property
+    def has_own_repository(self) -> bool:
+        """Whether that is a repository of the service's account and region."""
+        found = self.app.registry if self.app else None
+        return found is not None and self.registry in (None, found)
+
+
+def _is_etcd(container: RunningContainer) -> bool:
+    return ETCD_PORT in container.ports
+
+
+def short_name(service: str) -> str:
+    """A name for ``service.name``: up to 25 small letters, digits and hyphens. AWS reserves
+    ``internal-`` in the name of a load balancer."""
+    name = re.sub(r"[^a-z0-9-]+", "-", service.lower()).strip("-") or "service"
+    if not name[0].isalpha() or len(name) == 1 or name.startswith("internal-"):
+        name = f"s-{name}"
+    return name[:_LONGEST_NAME].rstrip("-")

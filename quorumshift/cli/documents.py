@@ -1,0 +1,416 @@
+"""What each command prints with ``--output json``, as types and as JSON Schemas.
+
+A dataclass is described as ``quorumshift/domain/data.py`` writes it, and a ``TypedDict`` as it
+stands. Descriptions come from the docstrings, in both forms that we use: a paragraph with the
+field's name, or a text below the field.
+
+A key that is not required has a ``default``: what its absence means. A document may be made from
+what an earlier version wrote. Other keys may be added later, so no object forbids them.
+"""
+
+from __future__ import annotations
+
+import ast
+import dataclasses
+import enum
+import inspect
+import itertools
+import re
+import textwrap
+import types
+import typing
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Annotated, Any, TypedDict
+
+from quorumshift.doctor.diagnose import Check, CheckState
+from quorumshift.domain.cluster.health import Verdict
+from quorumshift.domain.data import aliases, camel, to_json
+from quorumshift.domain.deployment.progress import HookResult, Rollout, Traffic
+from quorumshift.domain.handover.prospect import Prospect
+from quorumshift.domain.messages.execution import Ending
+from quorumshift.domain.messages.timeline import News
+from quorumshift.domain.recovery.gaps import Gap
+from quorumshift.domain.recovery.lone_restart import Recovered
+from quorumshift.domain.request.preview import Preview
+from quorumshift.probe.questions import Finding, Left, Question
+from quorumshift.report.nodes import NodeRow
+from quorumshift.usecases.stopping import Stopped
+
+DIALECT = "https://json-schema.org/draft/2020-12/schema"
+_PLAIN = {str: "string", int: "integer", float: "number", bool: "boolean", type(None): "null"}
+_NAMES = r"(?:``\w+``(?:, )?)+: "
+_FIELD = re.compile(rf"^({_NAMES})(.*?)(?=^{_NAMES}|\Z|\n\n)", re.M | re.S)
+
+Schema = dict[str, Any]
+_NONE = object()
+"""Nothing follows from the absence of the key."""
+
+
+@dataclass(frozen=True, slots=True)
+class Together:
+    """One object with the keys of several types. Stands in ``Annotated``."""
+
+    kinds: tuple[Any, ...]
+
+
+def schema_of(kind: Any, title: str, description: str) -> Schema:
+    """The schema of a whole document. Raises ``TypeError`` for a type that has no JSON form."""
+    defs: dict[str, Schema] = {}
+    found = _schema(kind, defs)
+    about = {"$schema": DIALECT, "title": title, "description": description}
+    return {**about, **found, "$defs": dict(sorted(defs.items()))}
+
+
+def _schema(kind: Any, defs: dict[str, Schema]) -> Schema:
+    origin, arguments = typing.get_origin(kind), typing.get_args(kind)
+    if kind is Any:
+        return {}
+    if kind in _PLAIN:
+        return {"type": _PLAIN[kind]}
+    if origin in (types.UnionType, typing.Union):
+        return _either([_schema(each, defs) for each in arguments])
+    if origin is typing.Annotated:
+        return _joined([_object(each, defs) for each in arguments[1].kinds])
+    if origin in (tuple, frozenset, list):
+        return {"type": "array", "items": _schema(arguments[0], defs)}
+    if origin in (dict, Mapping):
+        return {"type": "object", "additionalProperties": _schema(arguments[1], defs)}
+    if not isinstance(kind, type):
+        raise TypeError(f"{kind} has no JSON form here")
+    name = kind.__name__
+    if name not in defs:
+        defs[name] = {}  # a type may hold itself
+        defs[name] = _member(kind) if issubclass(kind, enum.Enum) else _object(kind, defs)
+    return {"$ref": f"#/$defs/{name}"}
+
+
+def _either(several: list[Schema]) -> Schema:
+    plain = [each["type"] for each in several if each.keys() == {"type"}]
+    return {"type": plain} if len(plain) == len(several) else {"anyOf": several}
+
+
+def _joined(parts: list[Schema]) -> Schema:
+    return {
+        "type": "object",
+        "properties": {key: value for part in parts for key, value in part["properties"].items()},
+        "required": [key for part in parts for key in part["required"]],
+    }
+
+
+def _member(kind: type[enum.Enum]) -> Schema:
+    said = _text(kind.__doc__)
+    for each in kind:
+        said = said.replace(f"`{each.name}`", f"`{each.value}`")
+    return {"description": said, "enum": [each.value for each in kind]}
+
+
+def _object(kind: Any, defs: dict[str, Schema]) -> Schema:
+    """Of a dataclass or a ``TypedDict``."""
+    hints, said = typing.get_type_hints(kind, include_extras=True), _about_fields(kind)
+    optional = _defaults(kind)
+    properties: dict[str, Schema] = {}
+    for name, hint in hints.items():
+        about = {"description": said[name]} if name in said else {}
+        default = {"default": optional[name]} if optional.get(name, _NONE) is not _NONE else {}
+        key = camel(name) if dataclasses.is_dataclass(kind) else name
+        properties[key] = {**about, **_schema(hint, defs), **default}
+    needed = [key for key, name in zip(properties, hints, strict=True) if name not in optional]
+    for alias, name in aliases(kind) if dataclasses.is_dataclass(kind) else ():
+        earlier = f"An earlier name of `{camel(name)}`."
+        properties[alias] = {**properties[camel(name)], "description": earlier}
+        needed += [alias] if name not in optional else []
+    summary = _text((kind.__doc__ or "").partition("\n\n")[0])
+    about = {} if summary.startswith("`") else {"description": summary}
+    return {**about, "type": "object", "properties": properties, "required": needed}
+
+
+def _defaults(kind: Any) -> dict[str, Any]:
+    """The names of the keys that may be missing, each with what that means, if anything."""
+    if not dataclasses.is_dataclass(kind):
+        return dict.fromkeys(kind.__optional_keys__, _NONE)
+    found = {}
+    for each in dataclasses.fields(kind):
+        if each.default_factory is not dataclasses.MISSING:
+            found[each.name] = to_json(each.default_factory())
+        elif each.default is not dataclasses.MISSING:
+            found[each.name] = to_json(each.default)
+    return found
+
+
+def _about_fields(kind: Any) -> dict[str, str]:
+    """What the docstrings say about each field."""
+    found = {}
+    for several, text in _FIELD.findall(inspect.cleandoc(kind.__doc__ or "")):
+        found.update(dict.fromkeys(re.findall(r"\w+", several), _text(text)))
+    if not dataclasses.is_dataclass(kind):
+        return found
+    (body,) = ast.parse(textwrap.dedent(inspect.getsource(kind))).body
+    for field, below in itertools.pairwise(getattr(body, "body", ())):
+        if isinstance(field, ast.AnnAssign) and isinstance(below, ast.Expr):
+            name, text = typing.cast(ast.Name, field.target).id, ast.literal_eval(below.value)
+            found[name] = _text(text)
+    return found
+
+
+def _text(written: str | None) -> str:
+    """A docstring on one line, in the words of JSON and without the marks of Sphinx."""
+    plain = re.sub(r":\w+:`[~.]?([^`]+)`", r"`\1`", written or "").replace("``", "`")
+    return " ".join(plain.replace("`None`", "`null`").split())
+
+
+# What each verb prints with `--output json`, as types (`quorumshift schema` shows them).
+#
+# What is not here is a dataclass of the domain. Tests hold real outputs against the schemas.
+
+
+_Revision = TypedDict("_Revision", {"from": str, "to": str, "image": str, "registered": bool})
+
+
+class Revision(_Revision, total=False):
+    """The revisions of the task definition.
+
+    ``from``: the ARN of the one before.
+    ``to``: the ARN of the new one.
+    ``image``: its image.
+    ``registered``: whether it was registered for this deployment.
+    ``serves``: the digest that served before, if that revision names its image by a tag.
+    ``moved``: the same revision is deployed again, but its tag names another image by now.
+    ``warnings``: where it may differ from what was meant.
+    """
+
+    serves: str
+    moved: bool
+    warnings: list[str]
+
+
+class Record(TypedDict):
+    """One execution of the state machine ``deploy``, and what it deploys.
+
+    ``execution``: its name.
+    ``executionArn``: its ARN.
+    ``ending``: how it ended.
+    ``status``: the same in the words of Step Functions.
+    ``state``: the last state that it entered.
+    ``error``: the name of the error that ended it (docs/troubleshooting.md), or empty.
+    ``cause``: why it did not succeed, or empty.
+    ``request``: what was asked for, with the keys of a request.
+    ``revision``: the ARNs of the task definition before and after, and the image.
+    ``replaces``: the id of the deployment that was stopped to make room for this one.
+    ``deployment``: the id of its deployment.
+    ``rollback``: the id of the deployment that rolls it back.
+    ``traffic``: how the traffic is split now, in percent; only while it runs.
+    ``checks``: what the hooks, and a person who was asked, have said.
+    ``started``: ISO 8601, in UTC.
+    ``seconds``: how long it took, or has taken so far.
+    ``next``: the command that a person most likely needs now.
+    """
+
+    execution: str
+    executionArn: str
+    ending: Ending
+    status: str
+    state: str
+    error: str
+    cause: str
+    request: dict[str, Any]
+    revision: Revision | None
+    replaces: str | None
+    deployment: str | None
+    rollback: str | None
+    traffic: Traffic | None
+    checks: list[HookResult]
+    started: str
+    seconds: float
+    next: str
+
+
+class _Followed(TypedDict, total=False):
+    """``timeline``: everything that happened, if the command has followed it."""
+
+    timeline: list[News]
+
+
+class Declined(TypedDict):
+    """Nothing was started.
+
+    ``execution``: there is none.
+    ``ending``: ``refused``, or ``skipped`` for a dry run that nothing would refuse.
+    ``preview``: what would have happened, and what refuses it.
+    """
+
+    execution: None
+    ending: Ending
+    preview: Preview
+
+
+class _Named(TypedDict):
+    """``execution``: its name."""
+
+    execution: str
+
+
+class Serving(TypedDict):
+    """What serves.
+
+    ``taskDefinition``: the ARN of the revision.
+    ``image``: its image.
+    ``users``: where users are led, as measured now.
+    """
+
+    taskDefinition: str
+    image: str
+    users: str
+
+
+class _Stage(TypedDict):
+    """``stage``: the last stage that it has begun.
+    ``waits``: where it waits for an approval now; empty: it does not.
+    """
+
+    stage: str | None
+    waits: str
+
+
+class Status(TypedDict):
+    """What serves, what is being deployed, how the cluster stands.
+
+    ``service``: its name.
+    ``serving``: what serves.
+    ``deployment``: the one that is under way.
+    ``execution``: the one that is under way.
+    ``last``: the last execution, if none is under way.
+    ``cluster``: whether the Raft cluster is healthy. ``null``: see ``trouble``.
+    ``tasks``: how many tasks there are, and how many vote, in a sentence.
+    ``nodes``: the tasks and the members of the cluster.
+    ``gaps``: why the quorum is not guarded.
+    ``trouble``: why the cluster could not be looked at, or empty.
+    """
+
+    service: str
+    serving: Serving
+    deployment: Annotated[dict[str, Any], Together((Rollout, _Stage))] | None
+    execution: Record | None
+    last: Record | None
+    cluster: Verdict | None
+    tasks: str
+    nodes: list[NodeRow] | None
+    gaps: list[Gap]
+    trouble: str
+
+
+class _Busy(TypedDict):
+    """``busy``: the id of the deployment that is under way, or empty."""
+
+    busy: str
+
+
+class CheckedGroup(TypedDict):
+    """The checks of one subject.
+
+    ``name``: the subject.
+    ``state``: the worst of the checks that could be made.
+    ``checks``: each check.
+    """
+
+    name: str
+    state: CheckState
+    checks: list[Check]
+
+
+class Diagnosis(TypedDict):
+    """What was checked.
+
+    ``state``: ``ng`` if anything is wrong.
+    ``counts``: how many checks have each state.
+    ``groups``: the checks by subject.
+    """
+
+    state: CheckState
+    counts: dict[str, int]
+    groups: list[CheckedGroup]
+
+
+class Answer(TypedDict):
+    """What a person said.
+
+    ``deployment``: its id.
+    ``at``: where it waited: ``before-traffic`` or ``before-handover``.
+    ``approved``: whether it goes on.
+    ``reason``: who said it, and why.
+    """
+
+    deployment: str
+    at: str
+    approved: bool
+    reason: str
+
+
+class Written(TypedDict):
+    """The page that was written.
+
+    ``file``: its path.
+    ``execution``: the name of the execution that it shows.
+    ``ending``: how that ended.
+    """
+
+    file: str
+    execution: str
+    ending: Ending
+
+
+class Replaced(TypedDict):
+    """A node that is replaced.
+
+    ``task``: the ARN of its task.
+    ``tasks``: how many tasks the service wants afterwards.
+    ``ending``: ``running`` or ``replaced``.
+    """
+
+    task: str
+    tasks: int
+    ending: str
+
+
+class Questions(TypedDict):
+    """What an account can be asked.
+
+    ``questions``: each with its possible answers.
+    """
+
+    questions: list[Question]
+
+
+class _Left(TypedDict):
+    """``left``: what was made for it and could not be removed."""
+
+    left: list[Left]
+
+
+_EXECUTION = Annotated[dict[str, Any], Together((Record, _Followed))]
+DOCUMENTS: Mapping[str, Any] = {
+    "doctor": Diagnosis,
+    "deploy": _EXECUTION | Declined,
+    "status": Status,
+    "watch": _EXECUTION,
+    "report": Written,
+    "approve": Answer,
+    "reject": Answer,
+    "verify": Annotated[dict[str, Any], Together((Verdict, _Busy))],
+    "stop": _EXECUTION | Annotated[dict[str, Any], Together((_Named, Stopped))],
+    "rollback": _EXECUTION | Declined,
+    "replace": Replaced,
+    "recover": Recovered,
+    "history": list[Record],
+    "plan": Prospect,
+    "probe": Annotated[dict[str, Any], Together((Finding, _Left))] | Questions,
+    "raft": Diagnosis,
+}
+"""Verb → the type of what it prints."""
+
+
+def schema(verb: str, document: Any) -> Schema:
+    """The JSON Schema of what a verb prints. ``document``: the type of that."""
+    title = f"quorumshift {verb} --output json"
+    about = "A later version may add keys, and values to an enum. Ignore what you do not know."
+    return schema_of(document, title, about)

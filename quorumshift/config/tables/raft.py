@@ -1,0 +1,169 @@
+"""The tables about the Raft cluster. Their docstrings become docs/configuration.md."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, fields
+
+from quorumshift.config.keys import (
+    DIALECTS,
+    DISCOVERIES,
+    ETCD_PEER_PORT,
+    ETCD_PORT,
+    OPTIONAL,
+    OPTIONAL_SECRET,
+    PORT,
+    TLS,
+    TLS_OFF,
+    VARIABLE,
+    key,
+    keyword,
+    one_of,
+)
+from quorumshift.config.tables.admin_api import KEYS
+from quorumshift.domain.cluster.policy import Policy
+
+_POLICY = Policy()
+
+
+@dataclass(frozen=True, slots=True)
+class Raft:
+    """``[raft]``: how the nodes are queried, and what must always hold."""
+
+    dialect: str = key(DIALECTS[0], **one_of(DIALECTS))
+    """The kind of server; ``http`` is a Raft of your own."""
+    without: tuple[str, ...] = key(
+        (),
+        pattern="|".join(OPTIONAL),
+        says="learners or transfer (without removal the old votes would stay for ever)",
+    )
+    """What a Raft of your own lacks."""
+    port: int = key(ETCD_PORT, **PORT)
+    """Where a node reports its Raft status. It may equal ``service.port``; then whoever reaches the
+    load balancer reaches the membership API too."""
+    peer_port: int = key(ETCD_PEER_PORT, **PORT)
+    """Where the nodes talk to each other."""
+    recovery_port: int = key(0, least=0, most=65535)
+    """Where a task can be asked to restart its member (docs/recovery.md); 0: nowhere."""
+    bootstrap_port: int = keyword(0, least=0, most=65535)
+    """Where a task is told that it is a bootstrap node; 0: the service bootstraps itself. It may
+    equal ``recovery_port``."""
+    launcher: bool = keyword(False)
+    """The image runs quorumshift's launcher, which starts etcd."""
+    grpc: bool = key(False)
+    """Query etcd over gRPC, not through its JSON gateway (docs/etcd.md)."""
+    max_learners: int = key(1, least=1, most=99)
+    """What every member of etcd has as ``--max-learners``."""
+    tls: str = key(TLS_OFF, **one_of(TLS))
+    """How the functions connect to the nodes; ``off`` also sends a password unencrypted. Not for
+    ``snaketron``."""
+    tls_name: str = key("", pattern=r"|[A-Za-z0-9*.-]{1,253}", says="a host name, or empty")
+    """What the nodes' certificates must name; empty: the node's address."""
+    secret: str = key("", **OPTIONAL_SECRET)
+    """JSON with any of ``ca``, ``certificate`` and ``key`` (PEM, no passphrase); ``username`` and
+    ``password`` (etcd, role ``root``); ``token`` (``http``, bearer). Without ``ca``, the system's
+    authorities are trusted. You create the secret; it is read again every five minutes."""
+    http: Mapping[str, str] = key({}, names="|".join(KEYS))
+    """Maps an existing admin API to the dialect ``http`` (docs/your-own-raft.md)."""
+    waits_with: str = key(
+        "",
+        pattern=rf"|(?=.{{,80}}$){VARIABLE}=.+",
+        says="NAME=value in up to 80 characters, or empty",
+    )
+    """The variable without which a new node takes a vote by itself. A revision that lacks it is
+    refused."""
+    # A key without a docstring has it in Policy.
+    tolerance: int = key(_POLICY.tolerance, least=0, most=4)
+    minimum_voters: int = key(_POLICY.minimum_voters, least=1, most=9)
+    voters: str = key(
+        _POLICY.voters, pattern="all|odd|[1-9]", says='"all", "odd" or 1 to 9', numbers=True
+    )
+    trailing_entries: int = key(_POLICY.trailing_entries, least=0, most=1_000_000)
+    stabilisation_seconds: float = key(_POLICY.stabilisation_seconds, least=0, most=300)
+    settle_deadline_seconds: float = key(_POLICY.settle_deadline_seconds, least=1, most=600)
+    lock_minutes: int = key(_POLICY.lock_minutes, least=1, most=2880, says="60 to 2,880")
+    bake_before_majority: bool = key(_POLICY.bake_before_majority)
+    allow_unlocked: bool = key(_POLICY.allow_unlocked)
+    allow_inferred: bool = key(_POLICY.allow_inferred)
+    drain_connections: int = key(_POLICY.drain_connections, least=0, most=1_000_000)
+    drain_minutes: int = key(_POLICY.drain_minutes, least=0, most=30)
+    reconcile: bool = key(_POLICY.reconcile)
+    snapshot_days: int = key(0, least=0, most=3650)
+    """Save a snapshot of etcd before each deployment, and keep it so long; 0: save none."""
+
+    @property
+    def recovery_ports(self) -> tuple[int, ...]:
+        """``recovery_port``, if there is one."""
+        return (self.recovery_port,) if self.recovery_port else ()
+
+    @property
+    def control_ports(self) -> tuple[int, ...]:
+        """``recovery_port`` and ``bootstrap_port``, each once: only the functions may reach
+        them."""
+        return tuple(sorted({self.recovery_port, self.bootstrap_port} - {0}))
+
+    @property
+    def admin_api(self) -> Mapping[str, str] | None:
+        """``http``, if there is such a table."""
+        return dict(self.http) or None
+
+    @property
+    def policy(self) -> Policy:
+        """The keys that the domain decides by."""
+        return Policy(**{one.name: getattr(self, one.name) for one in fields(Policy)})
+
+
+@dataclass(frozen=True, slots=True)
+class Discovery:
+    """``[discovery]``: who knows each node's Raft id, and how the tasks find each other. The
+    functions always get the tasks from ECS."""
+
+    kind: str = key(DISCOVERIES[0], **one_of(DISCOVERIES))
+    """``ecs``: the node itself. ``postgres``: SnakeTron's table ``servers`` in ``[database]``."""
+    cloud_map: str = keyword(
+        "",
+        pattern=r"|(?=.{1,227}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z]([a-z0-9-]{0,61}[a-z0-9])?",
+        says="a domain name in small letters, such as orders.internal, or empty",
+    )
+    """A private DNS namespace that the stacks create. ``<name>.<namespace>`` resolves to up to
+    eight healthy tasks, blue and green, and the container has that name in ``QUORUMSHIFT_PEERS``.
+    With the engine ``codedeploy``, choose it before the service is created."""
+    list_tasks: bool = keyword(False)
+    """The task role may call ``ecs:ListTasks`` and ``ecs:DescribeTasks`` in its own cluster."""
+
+
+@dataclass(frozen=True, slots=True)
+class Database:
+    """``[database]``: the service's existing PostgreSQL. It must admit the security groups
+    ``TasksSecurityGroup`` and ``FunctionsSecurityGroup``, outputs of the network stack."""
+
+    secret: str = key("", **OPTIONAL_SECRET)
+    """JSON with ``host``, ``port``, ``username``, ``password`` and ``dbname``. Prefer the whole
+    ARN; a name must not end with a hyphen and six characters."""
+    reader_secret: str = key("", **OPTIONAL_SECRET)
+    """The same for a user with only ``SELECT`` on ``servers``; the functions then cannot read
+    ``secret``."""
+    tls: str = key(TLS[0], **one_of(TLS))
+    """How the functions connect."""
+    ca_file: str = key("")
+    """A file (PEM or DER) with the authorities to trust, relative to the configuration. Empty:
+    the system's, which lack those of RDS."""
+    region: str = key("", pattern=r"|[A-Za-z0-9._-]{1,50}", says="up to 50 letters, or empty")
+    """Only rows with this ``region`` count; required with ``postgres``."""
+    environment: Mapping[str, str] = key(
+        {},
+        names=VARIABLE,
+        pattern="host|port|username|password|dbname",
+        says="host, port, username, password or dbname",
+    )
+    """Variable of the container → key of ``secret``."""
+
+    @property
+    def certificates(self) -> str:
+        """The file with the authorities to trust; empty when it is not needed."""
+        return self.ca_file if self.tls == TLS[0] else ""
+
+    @property
+    def secret_of_functions(self) -> str:
+        """The secret that the functions sign in with."""
+        return self.reader_secret or self.secret

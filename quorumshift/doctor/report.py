@@ -1,0 +1,97 @@
+"""The results of ``quorumshift doctor``, as a tree and as JSON."""
+
+from __future__ import annotations
+
+import itertools
+import os
+import sys
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any
+
+from quorumshift.doctor.diagnose import Check, CheckState, Group
+from quorumshift.domain.data import to_json
+from quorumshift.report.terminal import folded
+
+_COLOURS = {CheckState.OK: "32", CheckState.SKIP: "33", CheckState.NG: "31;1"}
+
+
+def as_json(groups: Sequence[Group]) -> dict[str, Any]:
+    """``{"state", "counts", "groups": [{"name", "state", "checks": […]}]}``."""
+    counts = _counts(groups)
+    return {
+        "state": CheckState.NG if counts[CheckState.NG] else CheckState.OK,
+        "counts": {state.value: counts[state] for state in CheckState},
+        "groups": [
+            {"name": group.name, "state": group.state, "checks": to_json(group.checks)}
+            for group in groups
+        ],
+    }
+
+
+def as_text(groups: Sequence[Group], colour: bool = False, *, brief: bool = False) -> str:
+    """A line for each group and each check. A check that is NG has its fix below. Neighbours with
+    the same checks share their lines. ``brief``: only groups that are NG list their checks."""
+    lines = []
+    for same, alike in itertools.groupby(groups, lambda group: (group.state, group.checks)):
+        state, checks = same
+        names = ", ".join(group.name for group in alike)
+        if brief and state is not CheckState.NG:
+            lines.append(f"{_word(state, colour)} {names}: {_summary(checks)}")
+            continue
+        head = f"{_word(state, colour=False)} "
+        first, *rest = folded(head, names)
+        lines += [f"{_word(state, colour)}{first[len(head) - 1 :]}", *rest]
+        for check in _gathered(checks):
+            lines += _check(check, colour)
+    counts = _counts(groups)
+    lines.append(", ".join(f"{counts[state]} {state.upper()}" for state in CheckState))
+    return "\n".join(lines)
+
+
+def coloured() -> bool:
+    """Whether to use colours: standard output is a terminal, and nobody has switched them off
+    (https://no-color.org)."""
+    plain = os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb"
+    return sys.stdout.isatty() and not plain
+
+
+def _summary(checks: Sequence[Check]) -> str:
+    """How many passed, and why the others were skipped: a missing permission before all else."""
+    reasons = [check.seen for check in checks if check.state is CheckState.SKIP]
+    passed = f"{len(checks) - len(reasons)} OK"
+    if not reasons:
+        return passed
+    why = min(reasons, key=lambda reason: not reason.startswith("not allowed"))
+    return why if len(reasons) == len(checks) else f"{passed}, {len(reasons)} SKIP ({why})"
+
+
+def _gathered(checks: Sequence[Check]) -> list[Check]:
+    """Put neighbours that were skipped for the same reason into one line."""
+    lines: list[Check] = []
+    for check in checks:
+        last = lines[-1] if lines else check
+        if lines and check.state is last.state is CheckState.SKIP and check.seen == last.seen:
+            lines[-1] = replace(last, name=f"{last.name}, {check.name}")
+        else:
+            lines.append(check)
+    return lines
+
+
+def _check(check: Check, colour: bool) -> list[str]:
+    head = f"  {check.state.upper():<4} "
+    first, *rest = folded(head, f"{check.name}: {check.seen}")
+    lines = [f"  {_word(check.state, colour)}{first[len(head) - 1 :]}", *rest]
+    if check.fix:
+        lines += folded(f"{'':{len(head)}}fix: ", check.fix)
+    return lines
+
+
+def _word(state: CheckState, colour: bool) -> str:
+    word = f"{state.upper():<4}"
+    return f"\x1b[{_COLOURS[state]}m{word}\x1b[0m" if colour else word
+
+
+def _counts(groups: Sequence[Group]) -> Counter[CheckState]:
+    return Counter(check.state for group in groups for check in group.checks)

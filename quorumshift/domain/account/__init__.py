@@ -1,1 +1,0 @@
-"""What AWS does not document, and an account can tell."""

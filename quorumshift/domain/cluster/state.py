@@ -1,0 +1,170 @@
+"""The state of a cluster at one poll: its observation, its health, and whether its quorum is
+lost.
+
+Without a quorum nobody can write, and no member can be added or removed. The quorum may come back
+by itself if enough silent voters still have a task. A voter whose task has ended does not come
+back, because its disk ends with the task.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Any
+
+from quorumshift.domain.cluster.observation import (
+    ClusterObservation,
+    Colour,
+    Membership,
+    Node,
+    quorum,
+)
+from quorumshift.domain.data import from_json
+from quorumshift.domain.releases import StackRelease
+
+
+@dataclass(frozen=True, slots=True)
+class LostQuorum:
+    """What is left of a cluster without a quorum. The nodes are its voters."""
+
+    quorum: int
+    """How many voters must agree."""
+    answering: tuple[Node, ...]
+    """The voters that answer, the one with the longest log first: by term, then by index."""
+    silent: tuple[Node, ...]
+    """The voters that do not answer, though their task runs or is about to start."""
+    gone: tuple[Node, ...]
+    """The voters whose task has ended."""
+
+    @property
+    def voters(self) -> int:
+        """How many voters the cluster has."""
+        return len(self.answering) + len(self.silent) + len(self.gone)
+
+    @property
+    def may_come_back(self) -> bool:
+        """Whether the voters that have a task would be a quorum if all of them answered."""
+        return len(self.answering) + len(self.silent) >= self.quorum
+
+
+def find_lost_quorum(seen: ClusterObservation) -> LostQuorum | None:
+    """What is left if fewer voters answer than must agree; ``None``: enough answer, or nobody tells
+    who votes."""
+    voters = seen.voters
+    answering = [node for node in voters if node.report]
+    confirmed = seen.membership is Membership.CONFIRMED
+    if not voters or confirmed or len(answering) >= quorum(len(voters)):
+        return None
+    others = [node for node in voters if not node.report]
+    return LostQuorum(
+        quorum=quorum(len(voters)),
+        answering=tuple(sorted(answering, key=_shortness)),
+        silent=tuple(node for node in others if node.task or node.stopping),
+        gone=tuple(node for node in others if not node.task and not node.stopping),
+    )
+
+
+def log_end(node: Node) -> str:
+    """The term and the index of the last entry that a node reports."""
+    return f"term {node.report.term}, index {node.report.last_index:,}" if node.report else "?"
+
+
+def _shortness(node: Node) -> tuple[int, int, str]:
+    """Sorts the longest log first. A log with a later term has the entries that count
+    (dissertation, section 3.6.1)."""
+    report = node.report
+    return (-report.term, -report.last_index, node.address) if report else (0, 0, node.address)
+
+
+# What the state `Observe` saw.
+#
+# The function `Observe` writes it. The other states of the handover read it, and so does everybody
+# who calls the function from outside.
+
+
+MOST_NODES = 36
+"""How many nodes are planned for: twice what the largest service has during a deployment."""
+
+
+@dataclass(frozen=True, slots=True)
+class Look:
+    """The cluster, and how its deployment stands."""
+
+    cluster: ClusterObservation
+    """Nodes, votes and locks."""
+    stopped: bool
+    """Whether the deployment has stopped, so that green is about to end."""
+    busy: str = ""
+    """If the look was for no deployment: the one that is under way."""
+    overtaken: str = ""
+    """Why the votes no longer belong to this deployment (``rollout.overtaken``); empty: they do."""
+    unguarded: str = ""
+    """If only a look was wanted: the deployment's id if it runs without our hooks."""
+    release: StackRelease | None = None
+    """If only a look was wanted: the release of the function that answers."""
+
+    @property
+    def goal(self) -> Colour:
+        """The colour that should vote: green, or blue if the deployment stopped and blue exists."""
+        blue = any(node.colour is Colour.BLUE for node in self.cluster.nodes)
+        return Colour.BLUE if self.stopped and blue else Colour.GREEN
+
+
+def look_from(value: Any) -> Look:
+    """Read a look from a file or a function's answer, and check that it can be planned for.
+
+    ``value`` is what the state ``Observe`` writes, or the value of its ``cluster`` alone. Raises
+    ``ValueError`` that names the place.
+    """
+    if isinstance(value, dict) and "cluster" in value:
+        look = from_json(Look, value)
+    else:
+        look = Look(from_json(ClusterObservation, value), stopped=False)
+    nodes = look.cluster.nodes
+    _check_unique("address", (node.address for node in nodes))
+    _check_unique("raftId", (node.raft_id for node in nodes if node.raft_id is not None))
+    if len(nodes) > MOST_NODES or not 0 <= look.cluster.desired <= MOST_NODES:
+        raise ValueError(f"a service has at most {MOST_NODES} tasks here")
+    return look
+
+
+def _check_unique(key: str, values: Iterable[str]) -> None:
+    known = set()
+    for value in values:
+        if value in known:
+            raise ValueError(f"two nodes have the {key} {value!r}")
+        known.add(value)
+
+
+# A name for what is seen, so that the same is started once and told once.
+
+
+SAME_CAUSE_SECONDS = 600
+"""If the same is seen within this time, no second execution is started for it."""
+SAME_PROBLEM_SECONDS = 86_400
+"""People are told of the same problem once a day."""
+
+
+def fingerprint(cluster: ClusterObservation, seconds: int = SAME_CAUSE_SECONDS) -> str:
+    """A name that stays the same while the same is seen, for ``seconds`` at most. It covers every
+    node, the silent ones included; without a quorum only what tells one loss from another."""
+    lost = find_lost_quorum(cluster)
+    seen = _of_loss(lost) if lost else _of_nodes(cluster)
+    text = repr((seen, int(cluster.at // seconds)))
+    return hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
+def _of_nodes(cluster: ClusterObservation) -> object:
+    return sorted(
+        (node.address, node.standing, node.raft_id or "", node.task or "", node.report is None)
+        for node in cluster.nodes
+    )
+
+
+def _of_loss(lost: LostQuorum) -> object:
+    """The voters and the longest log. ECS replaces tasks that cannot join again and again, so other
+    nodes do not count. A quorum that came back and is lost again has a longer log."""
+    voters = sorted(node.raft_id or "" for node in (*lost.answering, *lost.silent, *lost.gone))
+    longest = next((node.report.last_index for node in lost.answering if node.report), 0)
+    return voters, sorted(node.raft_id or "" for node in lost.gone), longest

@@ -1,0 +1,413 @@
+"""Decides after each look at a rollout: wait, it has succeeded, it has failed, or stop it now."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from enum import StrEnum
+from typing import Any
+
+from quorumshift.domain.cluster.health import Decision, Verdict
+from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.analysis import METRICS, Analysis
+from quorumshift.domain.deployment.approval import (
+    HANDOVER,
+    HANDOVER_MINUTES,
+    TRAFFIC,
+    approval_of,
+    must_go_on,
+)
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.checks import BETWEEN_STEPS, refused_by_own
+from quorumshift.domain.deployment.marks import CONTINUE, find_stop
+from quorumshift.domain.deployment.progress import (
+    Alarm,
+    EndedBy,
+    HookResult,
+    Progress,
+    Rollout,
+    StageStatus,
+    TaskFailure,
+)
+
+REPLACED = "ReplacedByAnother"
+"""The error of a rollout that ended because another one took its place."""
+PATIENCE = 60
+"""Seconds that the engine gets to act on an alarm or a failed hook by itself."""
+
+
+@dataclass(frozen=True, slots=True)
+class OngoingProblem:
+    """Something that every look has seen since then, so that it is more than a moment's trouble.
+
+    ``what``: the failed hook, the alarm, the cluster, or the approval that nobody gives.
+    ``waited``: seconds of waiting when it was first seen.
+    ``at``: the same in epoch seconds.
+    """
+
+    what: str
+    waited: int
+    at: float
+
+
+class RolloutDecision(StrEnum):
+    """``DANGER``: the rollout still runs and must be stopped. ``FAILED``: it has ended by
+    itself."""
+
+    WAIT = "wait"
+    SUCCEEDED = "succeeded"
+    FAILED = "failed"
+    DANGER = "danger"
+
+
+@dataclass(frozen=True, slots=True)
+class RolloutAssessment:
+    """What a look at a rollout means.
+
+    ``decision``: what happens next.
+    ``error``: one word that names the trouble; workflows and programs read it.
+    ``cause``: what was seen.
+    ``advice``: what a person should do.
+    """
+
+    decision: RolloutDecision
+    error: str = ""
+    cause: str = ""
+    advice: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class RolloutObservation:
+    """Everything known of a rollout at one time.
+
+    ``at``: epoch seconds.
+    ``waited``: seconds that the state machine has spent in its waits. They are counted instead of
+    reading a clock, so a slow function does not use up the deadline.
+    ``deadline``: the most that ``waited`` may become.
+    ``rollout``: what the engine says.
+    ``alarms``: those of the deployment group.
+    ``failures``: green tasks that stopped.
+    ``checks``: the results of the hooks so far.
+    ``cluster``: the Raft cluster, ``None`` if it was not looked at.
+    ``verdict``: whether that cluster is healthy.
+    ``worries``: trouble that lasts.
+    ``meaning``: what follows from all this.
+    ``unseen``: why AWS could not be asked this time. If it is not empty, everything except ``at``
+    and ``waited`` is from the look before.
+    ``missed``: how many looks have failed so far (``domain/deployment/budgets.py``).
+    ``early``: how many looks came before their time, because of an event.
+    ``renewed``: ``waited`` when the vote locks were last renewed.
+    ``analysis``: of the metrics, while the team's checks compare some.
+    """
+
+    at: float
+    waited: int
+    deadline: int
+    rollout: Rollout
+    alarms: tuple[Alarm, ...] = ()
+    failures: tuple[TaskFailure, ...] = ()
+    checks: tuple[HookResult, ...] = ()
+    cluster: ClusterObservation | None = None
+    verdict: Verdict | None = None
+    worries: tuple[OngoingProblem, ...] = ()
+    meaning: RolloutAssessment | None = None
+    unseen: str = ""
+    missed: int = 0
+    renewed: int = 0
+    analysis: Analysis | None = None
+    early: int = 0
+
+
+def interpret(
+    fresh: RolloutObservation, previous: RolloutObservation | None, policy: Policy
+) -> RolloutObservation:
+    """``fresh``, with the trouble that lasts since the look before, and with what follows from
+    it."""
+    before = {worry.what: worry for worry in previous.worries} if previous else {}
+    worries = tuple(
+        before.get(what, OngoingProblem(what, fresh.waited, fresh.at)) for what in _worries(fresh)
+    )
+    carried = replace(fresh, worries=worries)
+    return replace(carried, meaning=assess_rollout(carried, policy))
+
+
+def assess_rollout(seen: RolloutObservation, policy: Policy) -> RolloutAssessment:
+    """What follows from the observation. Never raises.
+
+    If AWS could not be asked, the answer is to wait: an older observation decides nothing. Once
+    blue is being ended, or cannot take its votes back, only the deadline stops the rollout.
+    """
+    if seen.unseen:
+        return _late(seen) or RolloutAssessment(RolloutDecision.WAIT)
+    if seen.rollout.progress is Progress.SUCCEEDED:
+        return RolloutAssessment(RolloutDecision.SUCCEEDED)
+    if seen.rollout.progress is Progress.RUNNING:
+        final = must_go_on(seen.rollout, seen.cluster)
+        found = _late(seen) if final else _danger(seen, policy)
+        return found or RolloutAssessment(RolloutDecision.WAIT)
+    return _ending(seen)
+
+
+def failure_limit(desired: int) -> int:
+    """How many green tasks may stop before the rollout is stopped: half of them, but at least
+    three. The circuit breaker of Amazon ECS counts the same way. CodeDeploy itself would wait an
+    hour."""
+    return max(3, math.ceil(desired / 2))
+
+
+def _danger(seen: RolloutObservation, policy: Policy) -> RolloutAssessment | None:
+    desired = seen.cluster.desired if seen.cluster else 0
+    if len(seen.failures) >= failure_limit(desired):
+        return _tasks_do_not_start(seen)
+    worries = {worry.what: worry for worry in seen.worries}
+    for check in seen.checks:
+        worry = worries.get(f"check {check.name}")
+        # The engine knows nothing of what a poll found.
+        patience = 0 if check.name in (BETWEEN_STEPS, METRICS) else PATIENCE
+        if worry and seen.waited - worry.waited >= patience:
+            return _check_failed(check)
+    patience = 0 if seen.rollout.irreversible else PATIENCE  # then the engine heeds no alarm
+    for alarm in seen.alarms:
+        worry = worries.get(f"alarm {alarm.name}")
+        if worry and seen.waited - worry.waited >= patience:
+            return _alarm(seen)
+    if (worry := worries.get("cluster")) and seen.at - worry.at >= _cluster_patience(seen, policy):
+        return _cluster(seen, worry)
+    if (worry := worries.get(HANDOVER.name)) and (
+        seen.waited - worry.waited >= HANDOVER_MINUTES * 60
+        or approval_of(seen.checks).is_late(seen.at)
+    ):
+        return _not_approved(seen)
+    return _late(seen)
+
+
+def _late(seen: RolloutObservation) -> RolloutAssessment | None:
+    if seen.waited < seen.deadline:
+        return None
+    where = _where(seen)
+    if seen.unseen:
+        where = f"last seen {where}; after that AWS could not be asked: {seen.unseen}"
+    return RolloutAssessment(
+        RolloutDecision.DANGER,
+        "DeadlinePassed",
+        f"the rollout was still running after {seen.deadline // 60} minutes ({where})",
+        "Find out why it took so long at that stage. If it only needs more time, raise the "
+        "deadline.",
+    )
+
+
+def _ending(seen: RolloutObservation) -> RolloutAssessment:
+    if seen.rollout.replaced_by:
+        return RolloutAssessment(
+            RolloutDecision.FAILED,
+            REPLACED,
+            f"somebody else deployed the service, so {seen.rollout.replaced_by} took the place of "
+            f"this rollout ({_where(seen)})",
+            "Find out who deploys past quorumshift. Wait for the end of that deployment "
+            "(`quorumshift status`), then deploy again.",
+        )
+    failed = [check for check in seen.checks if check.refused]
+    if seen.rollout.ended_by is EndedBy.ALARM:
+        return replace(_alarm(seen), decision=RolloutDecision.FAILED)
+    if failed and seen.rollout.ended_by is not EndedBy.REQUEST:
+        return replace(_check_failed(failed[0]), decision=RolloutDecision.FAILED)
+    if seen.rollout.ended_by is EndedBy.REQUEST:
+        for check in failed:
+            if check.name == CONTINUE:
+                return replace(_check_failed(check), decision=RolloutDecision.FAILED)
+        return _stopped(seen)
+    if seen.rollout.ended_by is EndedBy.CHECK and approval_of(seen.checks).is_open:
+        return replace(_not_approved(seen), decision=RolloutDecision.FAILED)
+    if seen.failures:
+        return replace(_tasks_do_not_start(seen), decision=RolloutDecision.FAILED)
+    broken = [stage for stage in seen.rollout.stages if stage.status is StageStatus.FAILED]
+    where = "; ".join(f"stage {one.name} failed: {one.message or 'no reason'}" for one in broken)
+    said = seen.rollout.message or "the engine gave no reason"
+    return RolloutAssessment(
+        RolloutDecision.FAILED,
+        "RolloutFailed",
+        f"{where}: {said}" if where else said,
+        "A hook left no reason. Read the log of its function in CloudWatch Logs."
+        if seen.rollout.ended_by is EndedBy.CHECK
+        else "Read that message. If it is not about the image, deploy again.",
+    )
+
+
+def _stopped(seen: RolloutObservation) -> RolloutAssessment:
+    if request := find_stop(seen.checks):
+        cause = f"the deployment was {request.text(f' ({_where(seen)})')}"
+        advice = "Deploy again when the reason for the stop is gone."
+    else:
+        cause = f"somebody stopped the rollout ({_where(seen)})"
+        advice = "No name was recorded; CloudTrail shows who stopped it. Then deploy again."
+    return RolloutAssessment(RolloutDecision.FAILED, "StoppedByRequest", cause, advice)
+
+
+def _not_approved(seen: RolloutObservation) -> RolloutAssessment:
+    if approval_of(seen.checks).pause is HANDOVER:
+        cause = f"nobody approved the handover within {HANDOVER_MINUTES} minutes"
+        look = "watch green while it serves the users"
+    else:
+        cause = "nobody approved the deployment in time, so users never got the new version"
+        look = "look at green through the test listener"
+    advice = f"Deploy again, {look}, and then use `quorumshift approve`."
+    return RolloutAssessment(RolloutDecision.DANGER, "NotApproved", cause, advice)
+
+
+def _tasks_do_not_start(seen: RolloutObservation) -> RolloutAssessment:
+    last = seen.failures[-1]
+    code = f", exit code {last.exit_code}" if last.exit_code is not None else ""
+    return RolloutAssessment(
+        RolloutDecision.DANGER,
+        "TasksDoNotStart",
+        f"{len(seen.failures)} green tasks stopped; the last one: {last.reason}{code}",
+        "Read what the tasks wrote (`quorumshift report`), fix the image, and deploy it again.",
+    )
+
+
+def _check_failed(check: HookResult) -> RolloutAssessment:
+    if check.name in (TRAFFIC.answer, HANDOVER.answer):
+        return RolloutAssessment(
+            RolloutDecision.DANGER,
+            "Rejected",
+            f"the deployment was {check.reason}",
+            "Ask them what is wrong, fix it, and deploy again.",
+        )
+    if check.name == CONTINUE:
+        return RolloutAssessment(
+            RolloutDecision.DANGER,
+            "StoppedForAnother",
+            f"the rollout was stopped to make room for another one: {check.reason}",
+            f"Follow that one: `quorumshift watch {check.evidence.get('execution', '')}`.",
+        )
+    if check.unmade:
+        return RolloutAssessment(
+            RolloutDecision.DANGER,
+            "CheckNotMade",
+            f"{check.name} could not check anything: {check.reason}",
+            "Deploy again when AWS answers (see https://health.aws.amazon.com). As far as we know, "
+            "nothing is wrong with green.",
+        )
+    if refused_by_own(check):
+        return RolloutAssessment(
+            RolloutDecision.DANGER,
+            "OwnCheckFailed",
+            check.reason,
+            "Fix what it found, or the check itself, then deploy again.",
+        )
+    return RolloutAssessment(
+        RolloutDecision.DANGER,
+        "CheckFailed",
+        f"{check.name} said no: {check.reason}",
+        f"Fix what {check.name} found, then deploy again.",
+    )
+
+
+def _alarm(seen: RolloutObservation) -> RolloutAssessment:
+    ringing = [alarm for alarm in seen.alarms if alarm.ringing]
+    names = "; ".join(f"{alarm.name} ({alarm.reason})" for alarm in ringing)
+    return RolloutAssessment(
+        RolloutDecision.DANGER,
+        "AlarmRang",
+        f"an alarm went into ALARM state: {names or seen.rollout.message}",
+        "Compare the alarm's metric for the old and the new version, then fix the image or the "
+        "threshold. The alarm is named after its target group, and either version may be in that.",
+    )
+
+
+def _cluster(seen: RolloutObservation, worry: OngoingProblem) -> RolloutAssessment:
+    reasons = seen.verdict.sentence if seen.verdict else ""
+    return RolloutAssessment(
+        RolloutDecision.DANGER,
+        "ClusterInDanger",
+        f"the Raft cluster has not been healthy for {seen.at - worry.at:.0f} s: {reasons}",
+        "Bring the voters of the cluster back before you deploy again.",
+    )
+
+
+def _cluster_patience(seen: RolloutObservation, policy: Policy) -> float:
+    """How many seconds the cluster may be unhealthy. A handover changes votes and leader on purpose
+    and checks every step itself, so it gets as long as an election may take."""
+    handing_over = seen.rollout.stage(HANDOVER_STAGE) is StageStatus.RUNNING
+    known_bad = seen.verdict is not None and seen.verdict.decision is Decision.ABORT
+    if known_bad and not handing_over:
+        return policy.stabilisation_seconds
+    return policy.settle_deadline_seconds
+
+
+def _worries(seen: RolloutObservation) -> Iterator[str]:
+    for check in seen.checks:
+        if check.refused:
+            yield f"check {check.name}"
+    for alarm in seen.alarms:
+        if alarm.ringing and not seen.rollout.ignores_alarms:
+            yield f"alarm {alarm.name}"
+    if seen.verdict is not None and seen.verdict.decision is not Decision.PROCEED:
+        yield "cluster"
+    if approval_of(seen.checks, HANDOVER).is_open:
+        yield HANDOVER.name
+
+
+def _where(seen: RolloutObservation) -> str:
+    running = [one.name for one in seen.rollout.stages if one.status is StageStatus.RUNNING]
+    done = [one.name for one in seen.rollout.stages if one.status is StageStatus.DONE]
+    done = done or [check.name for check in seen.checks if check.passed]  # ECS forgets its stages
+    place = f"in {running[0]}" if running else f"after {done[-1]}" if done else "before it began"
+    if seen.rollout.traffic is None:
+        return place
+    return f"{place}, {seen.rollout.traffic.green:g} % of the traffic on green"
+
+
+# The metrics that each poll of a deployment writes for the dashboard.
+#
+# They are written in CloudWatch's embedded metric format: a line in the function's log that
+# CloudWatch turns into metrics by itself.
+
+
+NAMESPACE = "quorumshift"
+DIMENSION = "Service"
+VOTERS, LEADER_CHANGES, LAG, GREEN_TRAFFIC = "Voters", "LeaderChanges", "Lag", "GreenTraffic"
+_UNITS = {GREEN_TRAFFIC: "Percent"}
+
+
+def poll_metrics(
+    service: str, seen: RolloutObservation, previous: RolloutObservation | None
+) -> dict[str, Any]:
+    """The metrics of one poll. What was not seen is left out.
+
+    ``LeaderChanges``: by how much the term has grown since the poll before, because a term has at
+    most one leader (Raft dissertation, section 3.4). ``Lag``: how many log entries the slowest
+    healthy voter is behind the leader.
+    """
+    values: dict[str, float] = {}
+    if seen.cluster is not None:
+        values[VOTERS] = len(seen.cluster.voters)
+        term = _term(seen.cluster)
+        before = _term(previous.cluster) if previous and previous.cluster else None
+        if term is not None and before is not None:
+            values[LEADER_CHANGES] = max(0, term - before)
+    if seen.verdict is not None and seen.verdict.evidence.lag is not None:
+        values[LAG] = seen.verdict.evidence.lag
+    if seen.rollout.traffic is not None:
+        values[GREEN_TRAFFIC] = seen.rollout.traffic.green
+    return {**embedded(service, seen.at, values), "Deployment": seen.rollout.id}
+
+
+def embedded(service: str, at: float, values: Mapping[str, float]) -> dict[str, Any]:
+    """Return the log line for these metrics of a service. ``at``: epoch seconds."""
+    described = {
+        "Namespace": NAMESPACE,
+        "Dimensions": [[DIMENSION]],
+        "Metrics": [{"Name": name, "Unit": _UNITS.get(name, "Count")} for name in values],
+    }
+    return {
+        "_aws": {"Timestamp": round(at * 1000), "CloudWatchMetrics": [described]},
+        DIMENSION: service,
+        **values,
+    }
+
+
+def _term(cluster: ClusterObservation) -> int | None:
+    return max((node.report.term for node in cluster.nodes if node.report), default=None)

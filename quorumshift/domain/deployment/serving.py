@@ -1,0 +1,140 @@
+"""Which revision serves the users, as measured, and which one served before it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+
+
+@dataclass(frozen=True, slots=True)
+class ForwardedGroup:
+    """A target group that the production listener forwards to.
+
+    ``group``: its name.
+    ``weight``: its share of the traffic.
+    ``healthy``: the addresses of its healthy targets.
+    """
+
+    group: str
+    weight: int
+    healthy: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Serving:
+    """``sentence``: which revision serves, in words. ``revision``: ``family:number`` if one
+    revision serves all traffic, otherwise empty."""
+
+    sentence: str
+    revision: str = ""
+
+
+def who_serves(led: tuple[ForwardedGroup, ...], revisions: Mapping[str, str]) -> Serving:
+    """``revisions``: the address of each task → the ARN of its revision. Groups with weight 0 do
+    not count."""
+    used = [one for one in led if one.weight > 0]
+    if not used:
+        return Serving("nobody serves: the production listener forwards to no target group")
+    empty = [one.group for one in used if not one.healthy]
+    if empty:
+        whole = len(empty) == len(used)
+        share = 100 * sum(one.weight for one in used if not one.healthy)
+        share //= sum(one.weight for one in used)
+        who = "nobody serves" if whole else f"nobody serves {share} % of the traffic"
+        return Serving(
+            f"{who}: the production listener forwards to {' and '.join(empty)}, which has no "
+            "healthy target"
+        )
+    counts: dict[str, int] = {}
+    for one in used:
+        for address in one.healthy:
+            name = (
+                revisions.get(address, "").rpartition("/")[2]
+                or "a target that is no task of the service"
+            )
+            counts[name] = counts.get(name, 0) + 1
+    if len(counts) == 1:
+        ((name, count),) = counts.items()
+        known = name if ":" in name else ""
+        return Serving(f"{name} serves all traffic: {_targets(count)}", known)
+    shares = " and ".join(f"{name} ({_targets(count)})" for name, count in sorted(counts.items()))
+    return Serving(f"{shares} share the traffic")
+
+
+def _targets(count: int) -> str:
+    return f"{count} healthy target{'' if count == 1 else 's'}"
+
+
+# Finds the previous revision: the one that served before the live one.
+#
+# It is not simply the number before: that revision may never have served, or was rolled back.
+
+
+@dataclass(frozen=True, slots=True)
+class Deployed:
+    """A deployment that succeeded.
+
+    ``revision``: the number that it deployed.
+    ``over``: the number that served before, if it is known.
+    ``irreversible``: the revision that served before cannot read what is stored since.
+    ``was``: the digest that served before, if that revision names its image by a tag.
+    """
+
+    revision: int
+    over: int | None = None
+    irreversible: bool = False
+    was: str = ""
+
+
+def previous(serving: int, deployed: Iterable[Deployed], digest: str = "") -> int | None:
+    """The number of the previous revision, or ``None`` if it is not known. ``deployed``: newest
+    first. ``digest``: what serves, if the live revision names a tag.
+
+    The live revision may have been deployed many times in a row. The answer is what it replaced the
+    first time, or the live revision itself if its tag named another image in one of them.
+    """
+    for one in deployed:
+        if one.revision != serving:
+            return one.revision
+        if one.over not in (None, serving):
+            return one.over
+        if digest and one.was not in ("", digest):
+            return serving
+    return None
+
+
+def served(target: int, deployed: Iterable[Deployed]) -> str:
+    """The digest that a revision which does not serve now ran last; empty: it is not known."""
+    for one in deployed:
+        if one.revision == target:  # something else than we replaced it
+            break
+        if one.over == target:
+            return one.was
+    return ""
+
+
+def before_tag_moved(serving: int, deployed: Iterable[Deployed], digest: str) -> Deployed | None:
+    """The deployment with which the live revision got ``digest`` in place of another one. It is
+    irreversible if a later one is."""
+    irreversible = False
+    for one in deployed:
+        if (one.revision, one.over) != (serving, serving):
+            break
+        irreversible |= one.irreversible
+        if digest and one.was not in ("", digest):
+            return replace(one, irreversible=irreversible)
+    return None
+
+
+def overstepped(target: int, deployed: Iterable[Deployed]) -> int | None:
+    """The revision whose irreversible deployment lies between ``target`` and now; ``None``: there
+    is none. ``deployed``: newest first.
+
+    A revision that has served since can read the data, and so can one that was registered later.
+    """
+    for one in deployed:
+        if one.revision == target:
+            return None
+        if one.irreversible:
+            return one.revision if target < one.revision or target == one.over else None
+    return None

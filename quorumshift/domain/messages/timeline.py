@@ -1,0 +1,199 @@
+"""Reads an execution's history into a timeline of states and events.
+
+The history is the only store. Watching, reports and later questions all read the same events.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
+from typing import Any
+
+from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC
+from quorumshift.domain.deployment.poll import RolloutDecision
+from quorumshift.domain.deployment.progress import StageStatus
+from quorumshift.domain.deployment.strategy import STAGES
+from quorumshift.domain.messages.execution import Place
+from quorumshift.domain.messages.findings import Document, approval, findings, stages, table
+from quorumshift.states import DEPLOYMENT, STATES, WAITS
+
+
+class EventType(StrEnum):
+    """What happened. ``FAILED``: a try of a state failed; others may follow. ``REDRIVEN``: an
+    execution that had ended goes on."""
+
+    STARTED = "started"
+    ENTERED = "entered"
+    LEFT = "left"
+    FAILED = "failed"
+    ENDED = "ended"
+    REDRIVEN = "redriven"
+
+
+@dataclass(frozen=True, slots=True)
+class Event:
+    """One event of the history.
+
+    ``number``: its id.
+    ``at``: epoch seconds.
+    ``type``: what happened.
+    ``state``: where it happened.
+    ``document``: the execution's data after the state.
+    ``error``, ``cause``: of a failure.
+    ``count``: how often the execution has been redriven.
+    """
+
+    number: int
+    at: float
+    type: EventType
+    state: str = ""
+    document: Mapping[str, Any] = field(default_factory=dict)
+    error: str = ""
+    cause: str = ""
+    count: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class News:
+    """Something that people may want to know.
+
+    ``at``: epoch seconds.
+    ``kind``: ``state``, ``request``, ``build``, ``revision``, ``raft``, ``deployment``, ``stage``,
+    ``traffic``, ``hook``, ``alarm``, ``task``, ``votes``, ``error``, ``stop``, ``rollback``,
+    ``metrics``, ``outcome``, ``redrive`` or ``end``.
+    ``text``: one line.
+    ``data``: the same as JSON values.
+    ``chapter``: the part of the deployment that it belongs to, such as ``Deployment: Install``.
+    """
+
+    at: float
+    kind: str
+    text: str
+    data: dict[str, Any] = field(default_factory=dict)
+    chapter: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Visit:
+    """One stay in a state.
+
+    ``state``: its name.
+    ``entered``: epoch seconds.
+    ``left``: epoch seconds, or ``None`` if the execution is still there.
+    ``failures``: how many tries have failed.
+    """
+
+    state: str
+    entered: float
+    left: float | None = None
+    failures: int = 0
+
+
+class Chronicle:
+    """What the events so far add up to. They are taken oldest first.
+
+    ``visits``: the stays in states, in their order.
+    ``news``: all news so far.
+    ``document``: the execution's data, as far as it is known.
+    """
+
+    def __init__(self) -> None:
+        self.visits: list[Visit] = []
+        self.news: list[News] = []
+        self.document: Mapping[str, Any] = {}
+        self._part = ""
+        self._stage = ""
+        self._told: dict[str, str] = {}
+
+    @property
+    def state(self) -> str:
+        """The last state that was entered."""
+        return self.visits[-1].state if self.visits else ""
+
+    @property
+    def place(self) -> Place:
+        """Where the execution is."""
+        return Place(self.state, dict(self.document))
+
+    @property
+    def chapter(self) -> str:
+        """The chapter of the current state."""
+        staged = self._part == DEPLOYMENT and self._stage
+        return f"{DEPLOYMENT}: {self._stage}" if staged else self._part
+
+    def take(self, event: Event) -> list[News]:
+        """Add one event, and return its news."""
+        if event.type is EventType.FAILED and self.state in WAITS:
+            return []  # no event has come, or none could: the next look follows anyway
+        self._visit(event)
+        found = [
+            News(event.at, kind, " ".join(text.split()), data, self.chapter)
+            for kind, text, data in self._read(event)
+        ]
+        self.news += found
+        return found
+
+    def _visit(self, event: Event) -> None:
+        # Another version may have had other states; they belong to the chapter before.
+        if event.type in (EventType.ENTERED, EventType.LEFT) and event.state in STATES:
+            self._part = STATES[event.state].chapter
+        here = self.visits[-1] if self.visits else None
+        known = here is not None and here.state == event.state and here.left is None
+        if event.type is EventType.FAILED and here is not None:
+            self.visits[-1] = replace(here, failures=here.failures + 1)
+        # A redriven execution goes on in the state where it had ended, whether it enters it again
+        # or not (Step Functions Developer Guide, "Redriving executions").
+        if event.type in (EventType.ENTERED, EventType.LEFT) and not known:
+            self.visits.append(Visit(event.state, event.at))
+        if event.type is EventType.LEFT:
+            self.visits[-1] = replace(self.visits[-1], left=event.at)
+
+    def _read(self, event: Event) -> Iterator[tuple[str, str, dict[str, Any]]]:
+        if event.type is EventType.ENTERED:
+            yield "state", event.state, {"state": event.state}
+        if event.type is EventType.FAILED:
+            text = ": ".join(part for part in (event.error, event.cause) if part)
+            yield "error", f"{self.state} failed: {text}", {"error": event.error}
+        if event.type is EventType.REDRIVEN:
+            text = f"redrive {event.count}: the execution goes on where it had ended"
+            yield "redrive", text, {"count": event.count}
+        if event.type is EventType.ENDED:
+            yield "end", event.error, {"error": event.error, "cause": event.cause}
+        if event.type is EventType.LEFT and event.document:
+            self.document = event.document
+            yield from self._changes()
+
+    def _changes(self) -> Iterator[tuple[str, str, dict[str, Any]]]:
+        for finding in findings(self.document):
+            before = self._told.get(finding.about)
+            self._told[finding.about] = finding.text
+            if before == finding.text or (before is None and finding.quiet_at_first):
+                continue
+            if finding.kind == "stage":
+                self._stage = str(finding.data["name"])
+            yield finding.kind, finding.text, finding.data
+
+
+# How far a deployment has come, for whoever waits for a part of it and not for its end.
+
+
+ASKS = {"approval": TRAFFIC, "handover-approval": HANDOVER}
+POINTS = (*STAGES, *ASKS)
+"""What can be waited for: that a stage has begun, or that a person can approve the deployment."""
+_GOES_ON = (RolloutDecision.WAIT, RolloutDecision.SUCCEEDED)
+_BEGUN = (StageStatus.RUNNING, StageStatus.DONE)
+
+
+def has_reached(document: Document, point: str) -> bool:
+    """Whether the deployment of an execution with this data has reached ``point`` or has passed it,
+    and goes on. One that is being stopped has reached nothing, however far it came."""
+    meaning = table(table(document, "observation"), "meaning")
+    if "stop" in document or meaning.get("decision") not in _GOES_ON:
+        return False
+    begun = {stage["name"] for stage in stages(document) if stage["status"] in _BEGUN}
+    if point not in ASKS:
+        return not begun.isdisjoint(STAGES[STAGES.index(point) :])
+    known = approval(document, ASKS[point])
+    done = [stage["name"] for stage in stages(document) if stage["status"] == StageStatus.DONE]
+    return known.answer.passed if known.answer else known.is_open or known.pause.stage in done

@@ -1,0 +1,255 @@
+"""Decides what the periodic reconciler does.
+
+Executions, the watchdog and ``Reconcile`` act at once, and give up within an hour. The keeper looks
+every ten minutes and never gives up. It leaves alone what a running execution looks after. Each
+of its actions may be repeated, and does no harm if the execution comes back meanwhile.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.replacement import ReplacementProgress, progress_of
+from quorumshift.domain.cluster.state import find_lost_quorum
+from quorumshift.domain.deployment.approval import must_go_on
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.progress import Progress, Rollout, StageStatus
+from quorumshift.domain.handover.between_deployments import votes_in_place
+from quorumshift.domain.handover.locks import is_locked, our_locks, unneeded_locks
+from quorumshift.domain.recovery.gaps import Gap, find_gaps, first_expiry
+from quorumshift.domain.recovery.rollback import ATTEMPTS, members_to_remove
+from quorumshift.domain.text import and_list
+
+EVERY_SECONDS = 600
+"""How often the schedule calls the keeper."""
+RENEW_BELOW = 0.75
+"""A lock is renewed when less than this share of its time is left. So half of its time is left at
+any moment, also just before the next call, and outlasts an outage in which nobody can renew it."""
+GRACE_SECONDS = 120.0
+"""How long the keeper leaves an ended execution to the watchdog, which resumes what somebody
+stopped, and can tell people more."""
+
+
+class KeeperAction(StrEnum):
+    """What the keeper can do.
+
+    ``HOLD``: lock a quorum of the votes.
+    ``RENEW``: renew the locks of the voters.
+    ``STOP``: stop a rollout that no execution follows, and have it rolled back.
+    ``STOP_UNGUARDED``: the same for one that somebody else started without our hooks.
+    ``ANSWER``: tell CodeDeploy no for a handover that has died.
+    ``HAND_BACK``: start a handover that brings the votes back to blue.
+    ``RECONCILE``: move the votes to where the tasks are.
+    ``LET_GO``: remove locks that nothing needs.
+    ``FINISH_REPLACEMENT``: end the task that a person replaced, and want as many as before.
+    ``CLEAN_UP``: resume scaling, and remove all locks.
+    """
+
+    HOLD = "hold"
+    RENEW = "renew"
+    STOP = "stop"
+    STOP_UNGUARDED = "stopUnguarded"
+    ANSWER = "answer"
+    HAND_BACK = "handBack"
+    RECONCILE = "reconcile"
+    LET_GO = "letGo"
+    FINISH_REPLACEMENT = "finishReplacement"
+    CLEAN_UP = "cleanUp"
+
+
+_PURPOSES = {
+    KeeperAction.HOLD: "lock a quorum",
+    KeeperAction.RENEW: "renew the vote locks",
+    KeeperAction.STOP: "stop a deployment whose execution has ended",
+    KeeperAction.STOP_UNGUARDED: "stop a deployment without hooks",
+    KeeperAction.ANSWER: "answer for a handover that has died",
+    KeeperAction.HAND_BACK: "start a reverse handover",
+    KeeperAction.RECONCILE: "move the votes to the tasks",
+    KeeperAction.LET_GO: "release locks that nothing needs",
+    KeeperAction.FINISH_REPLACEMENT: "finish a replacement",
+    KeeperAction.CLEAN_UP: "resume automatic scaling",
+}
+"""Each action in the words of a message."""
+
+
+@dataclass(frozen=True, slots=True)
+class KeeperObservation:
+    """Everything that the keeper knows when it decides.
+
+    ``cluster``: the Raft cluster.
+    ``rollout``: the last one that an execution of ours started, if there is one.
+    ``undoing``: the rollback of that rollout is under way.
+    ``other``: the id of any other rollout that is under way, or empty.
+    ``followed``: the rollout's execution runs, has only just ended, or is not known.
+    ``moving``: a handover runs.
+    ``called``: how many handovers have already tried to bring the rollout's votes back to blue.
+    ``question``: the hook call that the rollout's handover left without an answer when it died.
+    ``suspended_for``: the id of the rollout that scaling is suspended for.
+    ``foreign``: the rollout of somebody else that runs or is being rolled back. ``cluster`` and
+    ``called`` are then about this one.
+    ``unguarded``: its id if it runs without our hooks, or empty.
+    """
+
+    cluster: ClusterObservation
+    rollout: Rollout | None = None
+    undoing: bool = False
+    other: str = ""
+    followed: bool = True
+    moving: bool = False
+    called: int = 0
+    question: str = ""
+    suspended_for: str | None = None
+    foreign: Rollout | None = None
+    unguarded: str = ""
+
+    @property
+    def deployment(self) -> str:
+        """The id of the rollout that the actions are about, or empty."""
+        about = self.foreign or self.rollout
+        return about.id if about else ""
+
+    @property
+    def running(self) -> bool:
+        """Whether the rollout is under way."""
+        return self.rollout is not None and self.rollout.progress is Progress.RUNNING
+
+    @property
+    def final(self) -> bool:
+        """Whether the rollout must go on to its end, because it cannot be undone any more."""
+        return self.rollout is not None and must_go_on(self.rollout, self.cluster)
+
+    @property
+    def under_way(self) -> bool:
+        """Whether any rollout or rollback is under way."""
+        return self.running or self.undoing or bool(self.other)
+
+    @property
+    def alone(self) -> bool:
+        """Whether no execution and no other rollout is at work."""
+        return not (self.followed or self.moving or self.other)
+
+    @property
+    def known(self) -> bool:
+        """Whether a quorum confirms who votes."""
+        return not self.cluster.blind
+
+
+def decide(facts: KeeperObservation, policy: Policy) -> tuple[KeeperAction, ...]:
+    """What to do now, in this order. Never raises."""
+    votes = members_to_remove(facts.cluster)
+    known, under_way, alone = facts.known, facts.under_way, facts.alone
+    found = []
+    endangered = under_way or votes or not known  # losing a task now may cost a vote that is needed
+    if endangered and alone and known:
+        found.append(KeeperAction.HOLD)
+    if (endangered or policy.reconcile) and needs_renewal(facts.cluster, policy):
+        found.append(KeeperAction.RENEW)
+    if locks_to_release(facts, policy):
+        found.append(KeeperAction.LET_GO)
+    if facts.question and not facts.moving and _waits(facts):
+        found.append(KeeperAction.ANSWER)
+    if facts.running and alone and not facts.final:
+        found.append(KeeperAction.STOP)
+    found += _foreign(facts, votes)
+    if alone and known:
+        found += _votes(facts, votes, policy)
+    elif alone and not under_way and find_lost_quorum(facts.cluster):
+        found.append(KeeperAction.RECONCILE)  # which tells people
+    replacement = facts.cluster.replacement
+    if replacement and not (under_way or facts.moving):
+        if progress_of(replacement, facts.cluster, policy) is not ReplacementProgress.MOVING:
+            found.append(KeeperAction.FINISH_REPLACEMENT)
+    elif alone and known and not votes and not under_way and facts.suspended_for:
+        found.append(KeeperAction.CLEAN_UP)
+    return tuple(found)
+
+
+def gaps_of(facts: KeeperObservation, policy: Policy) -> tuple[Gap, ...]:
+    """Return the gaps in the guard, with a rollback that waits for votes which nobody moves."""
+    found = find_gaps(facts.cluster, policy, facts.unguarded)
+    given_up = facts.called >= ATTEMPTS and not facts.moving
+    votes = members_to_remove(facts.cluster)
+    if not (given_up and votes and (facts.undoing or facts.foreign)):
+        return found
+    cause = (
+        f"The rollback of {facts.deployment} cannot end: {ATTEMPTS} reverse handovers have not "
+        f"removed {and_list(votes)} from the cluster"
+    )
+    fix = "stop no task that votes; `quorumshift plan` shows what is in the way"
+    return (*found, Gap(f"stranded-{facts.deployment}", cause, fix))
+
+
+def failure_code(action: KeeperAction) -> str:
+    """Return the code of the gap that this action leaves if it fails."""
+    return f"cannot-{action.value}"
+
+
+def action_failed(action: KeeperAction, error: str, seen: ClusterObservation) -> Gap:
+    """Return the gap for an action that has failed."""
+    cause = f"The periodic reconciler cannot {_PURPOSES[action]}: {error.rstrip('. ')}"
+    fix = "remove that cause; `quorumshift doctor` and `quorumshift plan` show more"
+    return Gap(failure_code(action), cause, fix, first_expiry(seen))
+
+
+def needs_renewal(cluster: ClusterObservation, policy: Policy) -> bool:
+    """Whether a voter's lock must be renewed now."""
+    least = policy.lock_minutes * 60 * RENEW_BELOW
+    left = [
+        node.locked_until - cluster.at
+        for node in cluster.voters
+        if node.locked_until is not None and is_locked(node, cluster.at)
+    ]
+    return bool(left) and min(left) <= least
+
+
+def locks_to_release(facts: KeeperObservation, policy: Policy) -> tuple[Node, ...]:
+    """Nodes with a lock of ours that nothing needs.
+
+    While no handover runs, these are the nodes that are no members: a lock would only keep their
+    tasks from ending. Once every vote is where it should be and nothing is under way, these are all
+    that ``unneeded_locks`` names. A lock that is younger than the time between two calls of the
+    keeper stays: the execution that made it may not be visible yet.
+    """
+    if facts.moving or not facts.known:
+        return ()
+    seen = facts.cluster
+    young = seen.at + policy.lock_minutes * 60 - EVERY_SECONDS
+    old = [node for node in our_locks(seen) if (node.locked_until or 0) <= young]
+    if facts.alone and not facts.under_way and votes_in_place(seen):
+        unneeded = unneeded_locks(seen, policy)
+        return tuple(node for node in old if node in unneeded)
+    return tuple(node for node in old if node.standing is Standing.OUTSIDE)
+
+
+def _waits(facts: KeeperObservation) -> bool:
+    return (
+        facts.running
+        and facts.rollout is not None
+        and facts.rollout.stage(HANDOVER_STAGE) is StageStatus.RUNNING
+    )
+
+
+def _foreign(facts: KeeperObservation, votes: tuple[str, ...]) -> list[KeeperAction]:
+    """No execution follows somebody else's rollout. With our hooks it needs nothing unless it is
+    rolled back. Without them it can never end, and a rollback is safe while green has no vote."""
+    if facts.foreign is None or facts.moving or not facts.known:
+        return []
+    if facts.foreign.progress in (Progress.FAILED, Progress.STOPPED):
+        return [KeeperAction.HAND_BACK] if votes and facts.called < ATTEMPTS else []
+    green_votes = any(node.colour is Colour.GREEN for node in facts.cluster.voters)
+    stops = facts.unguarded and not green_votes and not facts.foreign.unstoppable
+    return [KeeperAction.STOP_UNGUARDED] if stops else []
+
+
+def _votes(facts: KeeperObservation, votes: tuple[str, ...], policy: Policy) -> list[KeeperAction]:
+    """During a rollback the votes go back to blue. After it they follow the tasks."""
+    undone = facts.rollout is not None and facts.rollout.progress is not Progress.SUCCEEDED
+    if votes and undone and not facts.final and facts.called < ATTEMPTS:
+        return [KeeperAction.HAND_BACK]
+    if facts.running or facts.undoing:
+        return []
+    living = any(node.address in votes and node.task for node in facts.cluster.nodes)
+    return [KeeperAction.RECONCILE] if policy.reconcile or living else []

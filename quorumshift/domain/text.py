@@ -1,0 +1,89 @@
+"""Text for people: names in a sentence, and outside text made safe for each kind of output.
+
+A refused request, an alarm's reason or a node's answer may hold characters that control a
+terminal (ECMA-48: the C0 and C1 controls, of which ESC begins most sequences, and DEL), that
+reorder a line for the eye (Unicode Annex 9: the explicit directional formatting characters and
+marks; Trojan Source, CVE-2021-42574), that end a line, or half of a surrogate pair, which cannot
+be encoded. They are shown as escapes, so that a reader sees that something was there, and what.
+
+There is one function for each kind of output. It is called where text leaves, not where it comes
+in, so what is stored stays as it was.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+_UNSAFE = re.compile(
+    "[\x00-\x08\x0b-\x1f\x7f-\x9f"  # controls but tab and newline
+    "\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069"  # bidirectional
+    "\u2028\u2029"  # ends of a line and of a paragraph
+    "\ud800-\udfff]"  # half a pair
+)
+_BREAKS = re.compile(r"(?<!\s)\s*[\n\r\x0b\x0c\x85\u2028\u2029]\s*")
+_COMMAND = re.compile(r"^(\s*)::")
+_MEANT_BY_MARKDOWN = re.compile(r"[\\`*\[\]|]")
+
+
+def page(text: str) -> str:
+    """Text on a terminal or in a message. Newlines and tabs stay."""
+    return _UNSAFE.sub(_escape, text.replace("\r\n", "\n"))
+
+
+def one_line(text: object) -> str:
+    """One line on a terminal, in a table, or in a function's log. A line break becomes a space."""
+    return page(_BREAKS.sub(" ", str(text))).replace("\t", " ")
+
+
+def as_json(document: Any, indent: int | None = 2) -> str:
+    """JSON that can be read back without loss. ``json`` escapes C0 controls by itself. The other
+    characters can only be inside strings, so they may be escaped there."""
+    return _UNSAFE.sub(_json_escape, json.dumps(document, indent=indent, ensure_ascii=False))
+
+
+def job_line(text: object) -> str:
+    """One line in a job's log that GitHub's runner does not take for a command. A command begins
+    with ``::`` after any space (actions/runner, ``ActionCommand.TryParseV2``), or contains the
+    older ``##[``."""
+    return _COMMAND.sub(r"\1: :", one_line(text).replace("##[", "# #["))
+
+
+def job_data(text: str, more: str = "") -> str:
+    """Data of a workflow command (GitHub Actions documentation, "Workflow commands"). ``more``:
+    further characters that have a meaning where the data stands."""
+    shown = page(text)
+    for special in ("%", "\r", "\n", *more):
+        shown = shown.replace(special, f"%{ord(special):02X}")
+    return shown
+
+
+def markdown(text: object) -> str:
+    """Text on GitHub that stays in its cell of a table, and is no HTML, link or mention."""
+    shown = _MEANT_BY_MARKDOWN.sub(r"\\\g<0>", one_line(text))
+    return shown.replace("&", "&amp;").replace("<", "&lt;").replace("@", "&#64;")
+
+
+def _escape(found: re.Match[str]) -> str:
+    number = ord(found[0])
+    return f"\\x{number:02x}" if number < 0x100 else f"\\u{number:04x}"
+
+
+def _json_escape(found: re.Match[str]) -> str:
+    return f"\\u{ord(found[0]):04x}"
+
+
+# Names in a sentence.
+
+
+def comma_list(names: Iterable[str]) -> str:
+    """``a, b, c``; ``none`` where there are none."""
+    return ", ".join(names) or "none"
+
+
+def and_list(names: Sequence[str]) -> str:
+    """``a, b and c``. There must be at least one."""
+    *others, last = names
+    return f"{', '.join(others)} and {last}" if others else last

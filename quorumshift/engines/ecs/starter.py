@@ -1,0 +1,269 @@
+"""Starts deployments that ECS itself makes, each of them once.
+
+ECS refuses no second deployment: it would stop the first one. And UpdateService has no idempotency
+token. So a step that is repeated first looks for what the earlier try started, and for any other
+deployment that is under way. ECS may list a deployment late, but the service has its mark at once.
+
+Two executions may both look before either starts. Then ECS stops the first deployment, before any
+vote has moved, and its execution must not take the second one for its own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from botocore.exceptions import ClientError
+
+from quorumshift.adapters.aws.client import code, every, message
+from quorumshift.adapters.aws.listeners import weights
+from quorumshift.adapters.aws.newer_fields import RAW
+from quorumshift.domain.deployment.existing_service import ExistingService, is_of_codedeploy
+from quorumshift.domain.deployment.hook_call import AT, FOR
+from quorumshift.domain.deployment.marks import describe, mark_for
+from quorumshift.domain.deployment.strategy import RECONCILE, parse_strategy, stage_of_hook
+from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
+from quorumshift.engines.ecs.listed import ACTIVE, Asked, ListedDeployments, id_of
+from quorumshift.ports.deployments import StartedDeployment
+from quorumshift.ports.system import Clock
+
+_FIRST = stage_of_hook("BeforeInstall")
+_NOT_ASKED_YET = ("", RECONCILE, _FIRST)
+_OF_STRATEGY = ("linearConfiguration", "canaryConfiguration")
+_LISTED_LATE = "ECS has begun the deployment, and does not list it yet; try again"
+
+
+class ServiceStarter:
+    """Implements ``ports.DeploymentStarter`` for one service under the ECS controller."""
+
+    def __init__(
+        self,
+        ecs: Any,
+        cluster: str,
+        service: str,
+        asked: Asked,
+        clock: Clock,
+        *,
+        bake_minutes: int = 0,
+        takeover: ServiceTakeover | None = None,
+    ) -> None:
+        """``bake_minutes``: how long blue stays after the votes have left it. Blue of a deployment
+        that cannot be undone is of no use, and ends at once. ``takeover``: for a service that
+        gets our hooks from no stack."""
+        self._bake_minutes = bake_minutes
+        self._takeover = takeover
+        self._ecs = ecs
+        self._which = {"cluster": cluster, "service": service}
+        self._listed = ListedDeployments(ecs, cluster, service, asked)
+        self._clock = clock
+
+    def start(
+        self,
+        task_definition: str,
+        config: str,
+        description: str,
+        execution: str,
+        since: str,
+        *,
+        replaces: str = "",
+        ignore_alarms: bool = False,
+        irreversible: bool = False,
+        approve: tuple[str, ...] = (),
+        was: str = "",
+    ) -> StartedDeployment:
+        """Update the service, or adopt the deployment that an earlier try of this execution began.
+        See ``ports.DeploymentStarter``.
+
+        The service keeps everything else that its stack says about deployments, so that the hooks
+        also guard deployments that somebody else starts.
+        """
+        mark = mark_for(
+            execution,
+            task_definition,
+            replaces,
+            irreversible=irreversible,
+            approve=approve,
+            was=was,
+        )
+        if mine := self._find(mark.execution, since):
+            return StartedDeployment(mine, adopted=True)
+        earlier = self._ids(since)
+        self._refuse_other()
+        details = {FOR: describe(description, mark), AT: self._clock.now()}
+        service = self._listed.service(whole=True)
+        lacking = self._takeover.lacking(service, task_definition) if self._takeover else {}
+        configuration = self._configuration(
+            service.get("deploymentConfiguration") or {},
+            details,
+            parse_strategy(config).settings(0 if irreversible else self._bake_minutes),
+            watched=not (ignore_alarms or irreversible),
+        )
+        update = {
+            **self._which,
+            "taskDefinition": task_definition,
+            "deploymentConfiguration": configuration,
+            "forceNewDeployment": True,  # also for the revision that serves
+            **lacking,
+        }
+        try:
+            self._ecs.update_service(**self._which, **{RAW: update})
+        except ClientError as error:
+            raise DeploymentRefused(
+                f"ECS refused to deploy {self._which['service']}: {message(error)} "
+                f"({code(error)}); nothing was deployed. `quorumshift doctor` checks the service"
+            ) from error
+        begun = sorted(self._ids(since) - earlier)
+        return StartedDeployment(self._own(begun, mark.execution, since), adopted=False)
+
+    def _ids(self, since: str) -> set[str]:
+        return set(map(id_of, self._listed.briefs(createdAt={"after": since})))
+
+    def _own(self, begun: list[str], execution: str, since: str) -> str:
+        """Which of the deployments that have just begun is this execution's. ECS may not show a
+        mark before the first hook was called; one that has begun alone needs none."""
+        if not begun:
+            raise Transient(_LISTED_LATE)
+        marked = self._listed.ours(createdAt={"after": since})
+        whose = {id_of(one): mark.execution for one, mark in marked}
+        alone = execution if len(begun) == 1 else None
+        if mine := [one for one in begun if whose.get(one, alone) == execution]:
+            return mine[0]
+        raise Transient(
+            f"somebody else has deployed {self._which['service']} in the same moment, and ECS does "
+            f"not tell yet which deployment is ours (it lists {', '.join(begun)}); try again"
+        )
+
+    def _find(self, execution: str, since: str) -> str:
+        for one, mark in self._listed.ours(createdAt={"after": since}):
+            if mark.execution == execution:
+                return id_of(one)
+        return ""
+
+    def _refuse_other(self) -> None:
+        running = self._listed.briefs(status=list(ACTIVE))
+        for one in self._listed.described([each["serviceDeploymentArn"] for each in running]):
+            whose = self._listed.purpose(one)
+            if not whose and str(one.get("lifecycleStage") or "") in _NOT_ASKED_YET:
+                raise Transient(
+                    f"ECS has just begun the deployment {id_of(one)}; whose it is will be known "
+                    "when its first hook has been called"
+                )
+            whose = whose or "not started by quorumshift"
+            raise DeploymentActive(
+                f"deployment {id_of(one)} of {self._which['service']} is running "
+                f"({one['status']}: {whose}); wait for its end, or stop it, and start again"
+            )
+
+    def _configuration(
+        self,
+        has: Mapping[str, Any],
+        details: Mapping[str, Any],
+        shift: Mapping[str, Any],
+        *,
+        watched: bool,
+    ) -> dict[str, Any]:
+        """What the service says about its deployments (``has``), with our mark, this deployment's
+        way to move traffic, and its alarms on or off. Raises ``DeploymentRefused`` if it has no
+        hook of ours, and ``Transient`` if it has our mark already."""
+        if any(_details(one).get(FOR) == details[FOR] for one in has.get("lifecycleHooks") or ()):
+            raise Transient(_LISTED_LATE)
+        if self._takeover:
+            has = self._takeover.guarded(has)
+        hooks = [dict(one) for one in has.get("lifecycleHooks") or ()]
+        first = _first_hook(hooks)
+        if first is None:
+            raise DeploymentRefused(
+                f"the service {self._which['service']} has no lifecycle hook at {_FIRST}, so "
+                "nothing would guard its Raft cluster; deploy the stack again. Nothing was deployed"
+            )
+        first["hookDetails"] = {**_details(first), **details}
+        kept = {name: value for name, value in has.items() if name not in _OF_STRATEGY}
+        if (alarms := has.get("alarms") or {}).get("alarmNames"):
+            kept["alarms"] = {**alarms, "enable": watched}
+        return {**kept, **shift, "lifecycleHooks": hooks}
+
+
+def _details(hook: Mapping[str, Any]) -> dict[str, Any]:
+    told = hook.get("hookDetails")
+    return told if isinstance(told, dict) else {}
+
+
+def _first_hook(hooks: Iterable[dict[str, Any]]) -> dict[str, Any] | None:
+    return next((one for one in hooks if _FIRST in one.get("lifecycleStages", ())), None)
+
+
+# Gives an existing service what ECS needs to deploy it under the guard of our hooks.
+
+
+class ServiceTakeover:
+    """Completes the calls that start deployments of such a service."""
+
+    def __init__(
+        self, elbv2: Any, existing: ExistingService, hook_prefix: str, *, moves: bool
+    ) -> None:
+        """``hook_prefix``: the function of a hook is called ``<hook_prefix><hook-name>``.
+        ``moves``: the team wants it taken from CodeDeploy, which cannot be undone."""
+        self._elbv2 = elbv2
+        self._existing = existing
+        self._moves = moves
+        self._hook_prefix = hook_prefix
+
+    def lacking(self, service: Mapping[str, Any], task_definition: str) -> dict[str, Any]:
+        """More for UpdateService: what the service does not have yet. ``service``: as
+        DescribeServices returns it.
+
+        Raises ``DeploymentRefused`` if CodeDeploy still deploys it and ``task_definition`` is not
+        the one that serves. AWS does not say how such a deployment is rolled back, so there must be
+        no version to take back.
+        """
+        if is_of_codedeploy(service):
+            if not self._moves:
+                raise DeploymentRefused(
+                    "CodeDeploy deploys the service, and ECS would keep it for good; if you want "
+                    "that, set deployment.moved_from_codedeploy = true (docs/engines.md). Nothing "
+                    "was deployed"
+                )
+            sets = service.get("taskSets") or ()
+            if len(sets) != 1:
+                raise DeploymentRefused(
+                    f"CodeDeploy has left {len(sets)} task sets, and ECS takes a service over that "
+                    "has one; wait until the old tasks have ended, and start again. Nothing was "
+                    "deployed"
+                )
+            if sets[0]["taskDefinition"] != task_definition:
+                raise DeploymentRefused(
+                    "the deployment that moves the service from CodeDeploy to ECS must not change "
+                    "the version; run `quorumshift deploy` without an image, and deploy this one "
+                    "afterwards. Nothing was deployed"
+                )
+            self._refuse_unnamed_group()
+        return self._existing.routes(service, self._rules)
+
+    def guarded(self, has: Mapping[str, Any]) -> dict[str, Any]:
+        """See ``ExistingService.guarded``."""
+        return self._existing.guarded(has, self._hook_prefix)
+
+    def _refuse_unnamed_group(self) -> None:
+        """ECS would find that out only when it has the service (Amazon ECS Developer Guide,
+        "Troubleshooting Amazon ECS blue/green deployments"). CodeDeploy needs no such thing."""
+        listeners = (self._existing.production, self._existing.test)
+        named = {group for one in listeners for its in self._groups(one).values() for group in its}
+        for group in self._existing.groups:
+            if group not in named:
+                raise DeploymentRefused(
+                    f"neither listener names the target group {group}, so ECS would keep the "
+                    "service and could not deploy it; add that group to the default action of "
+                    "both listeners, with weight 0. Nothing was deployed"
+                )
+
+    def _rules(self, listener: str) -> list[str]:
+        ours = set(self._existing.groups)
+        return [rule for rule, groups in self._groups(listener).items() if groups & ours]
+
+    def _groups(self, listener: str) -> dict[str, set[str]]:
+        """Each rule of the listener → the target groups that it names."""
+        asked = self._elbv2.describe_rules
+        return {
+            str(rule["RuleArn"]): set(weights(rule["Actions"]))
+            for rule in every(asked, "Rules", "NextMarker", "Marker", ListenerArn=listener)
+        }

@@ -1,0 +1,33 @@
+"""The clock, and notifications to the operator."""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+
+class Notifier(Protocol):
+    """Sends messages to people."""
+
+    def publish(self, subject: str, message: str) -> None:
+        """Send one message. The subject is cut to one line of 99 characters."""
+
+
+class SentMessages(Protocol):
+    """Remembers what people were already told. ``cause``: letters, digits and ``-``."""
+
+    def told(self, cause: str) -> bool:
+        """Whether somebody has claimed this cause."""
+
+    def claim(self, cause: str) -> bool:
+        """Whether this is the first claim of this cause. Of several callers at once, exactly one
+        gets ``True``."""
+
+
+class Clock(Protocol):
+    """The current time, passed in so that tests can control it."""
+
+    def now(self) -> float:
+        """Epoch seconds."""
+
+    def sleep(self, seconds: float) -> None:
+        """Wait."""

@@ -1,0 +1,289 @@
+"""Asks an account what AWS does not document, with a service that is there for nothing else."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from itertools import pairwise
+
+from quorumshift.domain.deployment.strategy import BAKE_TIME, SHIFT
+from quorumshift.domain.errors import ObservationFailed
+from quorumshift.ports.system import Clock
+from quorumshift.probe.questions import (
+    ALARMS,
+    BAKE,
+    CODEDEPLOY_PROTECTS,
+    DETAILS,
+    GUARDS,
+    LATE_STOP,
+    ORDER,
+    PROTECTED,
+    PROTECTS,
+    QUESTIONS,
+    ROLLBACK,
+    ROLLED_BACK,
+    SUCCESSFUL,
+    SURVIVOR,
+    Evidence,
+    Finding,
+    Seen,
+    order_of_rollback,
+)
+from quorumshift.probe.sandbox.port import BACK, GUARD, HANDOVER, Sandbox
+
+PAUSE_SECONDS = 5.0
+HELD_SECONDS = 90.0
+"""What ECS has not done after so long it does not do."""
+ALARM_SECONDS = 180.0
+"""The same of an alarm, which ECS looks at now and then."""
+BACK_SECONDS = 600.0
+"""By then a rollback that no hook holds wants to end the new tasks, whatever stage it shows."""
+RELEASED_SECONDS = 300.0
+"""By then a task has ended that only its protection kept."""
+BAKED_SECONDS = 30.0
+"""A bake time of 0 minutes is over by then."""
+SHIFT_SECONDS = 30.0
+"""A rule shows its new weights by then."""
+BAKE_MINUTES = 30
+"""Longer than that, so that an alarm counts after the hook has answered."""
+LONGEST_SECONDS = 1200.0
+"""For any stage of a service with one task."""
+
+
+class AccountProbes:
+    """``tell`` is told of each change. Every probe leaves the sandbox at rest."""
+
+    def __init__(self, sandbox: Sandbox, clock: Clock, tell: Callable[[str], None]) -> None:
+        self._sandbox = sandbox
+        self._clock = clock
+        self._tell = tell
+        self._began = 0.0
+        self._evidence: list[Evidence] = []
+        self._looks: list[float] = []
+        """When each look at a deployment was over."""
+
+    def ask(self, name: str) -> Finding:
+        """Find out the answer to one of :data:`QUESTIONS`. Raises ``ObservationFailed`` if the
+        account does not get as far as the question."""
+        self._began, self._evidence, self._looks = self._clock.now(), [], []
+        answer = {
+            CODEDEPLOY_PROTECTS.name: self._codedeploy_protects,
+            GUARDS.name: self._guards,
+            PROTECTS.name: self._protects,
+            PROTECTED.name: self._protected,
+            ROLLBACK.name: self._rollback,
+            ALARMS.name: self._alarms,
+            BAKE.name: self._bake,
+            SURVIVOR.name: self._survivor,
+            LATE_STOP.name: self._late_stop,
+            DETAILS.name: self._details,
+            ORDER.name: self._order,
+        }[name]()
+        return Finding(name, answer, QUESTIONS[name].means(answer), tuple(self._evidence))
+
+    def _codedeploy_protects(self) -> str:
+        deployment = self._sandbox.deploy()
+        seen = self._follow(
+            deployment, lambda seen: seen.turned or seen.over or seen.stage == BAKE_TIME
+        )
+        if seen.turned or seen.over:
+            raise ObservationFailed(f"the deployment ended before the question: {seen}")
+        self._sandbox.protect(on=True, new=True)
+        self._sandbox.stop(deployment)
+        self._note("all traffic has moved; protected the new task, and stopped the deployment")
+        self._follow(deployment, lambda seen: _gone(seen) or not seen.share)
+        held = self._watch(deployment, lambda seen: not seen.new, BACK_SECONDS)
+        self._sandbox.protect(on=False, new=True)
+        self._note("no longer protected the new task")
+        released = self._watch(deployment, lambda seen: not seen.new, RELEASED_SECONDS)
+        self._follow(deployment, lambda seen: seen.over)
+        # A task that stays without protection too says nothing about protection.
+        return "" if released.new else str(bool(held.new)).lower()
+
+    def _guards(self) -> str:
+        deployment = self._at_handover(back=GUARD)
+        self._sandbox.stop(deployment)
+        self._note("stopped the deployment")
+        seen = self._follow(deployment, lambda seen: _gone(seen) or self._sandbox.asked(GUARD))
+        if not _gone(seen):
+            self._note("ECS asks the hook of the test traffic, and it asks for more time")
+            seen = self._watch(deployment, _gone, HELD_SECONDS)
+        self._sandbox.release()
+        ended = self._follow(deployment, lambda seen: seen.over)
+        return str(not _gone(seen)).lower() if ended.status == ROLLED_BACK else ""
+
+    def _protects(self) -> str:
+        deployment = self._at_handover()
+        self._sandbox.protect(on=True, new=True)
+        self._sandbox.stop(deployment)
+        self._sandbox.release()
+        self._note("protected the new task, and stopped the deployment; the hook says yes")
+        self._watch(deployment, lambda seen: _gone(seen) or seen.stage == "CLEAN_UP", BACK_SECONDS)
+        seen = self._watch(deployment, lambda seen: not seen.new, HELD_SECONDS)
+        self._sandbox.protect(on=False, new=True)
+        self._note("no longer protected the new task")
+        ended = self._follow(deployment, lambda seen: seen.over)
+        if ended.status != ROLLED_BACK or (seen.new and seen.share):
+            return ""  # the task may have stayed because the rollback did not get to it
+        # The next probe would take a task that is left over for one of its own.
+        self._watch(deployment, lambda seen: not seen.new, HELD_SECONDS)
+        return str(bool(seen.new)).lower()
+
+    def _protected(self) -> str:
+        self._sandbox.protect(on=True)
+        self._note("protected the old task, and deployed")
+        deployment = self._sandbox.deploy()
+        self._follow(deployment, lambda seen: seen.over or seen.stage == "CLEAN_UP" or not seen.old)
+        seen = self._watch(deployment, lambda seen: seen.over or not seen.old, HELD_SECONDS)
+        self._sandbox.protect(on=False)
+        self._note("no longer protected the old task")
+        ended = self._follow(deployment, lambda seen: seen.over)
+        if ended.status != SUCCESSFUL:
+            return ""
+        if not seen.old:
+            return "end"
+        # The next probe would take a task that is left over for one of its own.
+        self._watch(deployment, lambda seen: not seen.old, HELD_SECONDS)
+        return "leave" if seen.over else "wait"
+
+    def _rollback(self) -> str:
+        deployment = self._at_handover()
+        self._sandbox.stop(deployment)
+        self._note("stopped the deployment")
+        seen = self._follow(deployment, lambda seen: seen.over or self._sandbox.asked(BACK))
+        if not seen.over:
+            self._note("ECS asks the hook in the rollback, and it asks for more time")
+            seen = self._watch(deployment, lambda seen: seen.over or not seen.new, HELD_SECONDS)
+        self._sandbox.release()
+        self._follow(deployment, lambda seen: seen.over)
+        return "" if seen.over else order_of_rollback(seen)
+
+    def _alarms(self) -> str:
+        self._measure(bad=False)
+        deployment = self._at_handover(bake_minutes=BAKE_MINUTES, alarmed=True)
+        self._measure(bad=True)
+        seen = self._watch(deployment, lambda seen: seen.turned or seen.over, ALARM_SECONDS)
+        answer = "false" if seen.turned else ""
+        self._sandbox.release()
+        self._note("the hook says yes")
+        if not answer:
+            seen = self._watch(deployment, lambda seen: seen.turned or seen.over, ALARM_SECONDS)
+            answer = "true" if seen.turned else ""
+        if not (seen.turned or seen.over):
+            self._sandbox.stop(deployment)
+        self._follow(deployment, lambda seen: seen.over)
+        return answer
+
+    def _bake(self) -> str:
+        self._measure(bad=False)
+        deployment = self._sandbox.deploy(alarmed=True)
+        self._follow(deployment, lambda seen: seen.over or seen.stage in ("BAKE_TIME", "CLEAN_UP"))
+        seen = self._watch(
+            deployment, lambda seen: seen.over or seen.stage != "BAKE_TIME", BAKED_SECONDS
+        )
+        answer = "" if seen.turned else str(seen.stage == "BAKE_TIME").lower()
+        unseen = max(later - earlier for earlier, later in pairwise(self._looks))
+        if answer == "false" and unseen > BAKED_SECONDS:
+            self._note(f"{unseen:.0f} s passed between two looks, which is time enough for a bake")
+            answer = ""
+        if seen.stage == "BAKE_TIME":
+            self._sandbox.stop(deployment)
+            self._note("stopped the deployment")
+        self._follow(deployment, lambda seen: seen.over)
+        return answer
+
+    def _survivor(self) -> str:
+        before = self._sandbox.tasks()
+        self._at_handover()
+        first = self._sandbox.tasks() - before
+        second = self._sandbox.deploy(HANDOVER)
+        self._note("started a second deployment")
+        self._follow(second, lambda seen: seen.over or self._sandbox.asked(HANDOVER))
+        left = self._sandbox.tasks()
+        found = {"serving": len(left & first), "completed": len(left & before)}
+        self._note(
+            f"tasks of the first deployment: {found['serving']}; from before: {found['completed']}"
+        )
+        self._sandbox.release()
+        self._follow(second, lambda seen: seen.over)
+        kept = [answer for answer, tasks in found.items() if tasks]
+        return kept[0] if len(kept) == 1 else ""
+
+    def _late_stop(self) -> str:
+        self._sandbox.protect(on=True)
+        deployment = self._sandbox.deploy()
+        seen = self._follow(deployment, lambda seen: seen.over or seen.stage == "CLEAN_UP")
+        answer = ""
+        if not seen.over:
+            stopped = self._sandbox.stop(deployment)
+            self._note(f"ECS {'agrees' if stopped else 'refuses'} to stop the deployment")
+            answer = str(stopped).lower()
+        self._sandbox.protect(on=False)
+        self._follow(deployment, lambda seen: seen.over)
+        return answer
+
+    def _details(self) -> str:
+        shown = self._sandbox.shows_details()
+        self._note(f"the details of the hook are {'shown' if shown else 'missing'}")
+        return str(shown).lower()
+
+    def _order(self) -> str:
+        deployment = self._sandbox.deploy(SHIFT)
+        self._follow(deployment, lambda seen: seen.over or self._sandbox.asked(SHIFT))
+        seen = self._watch(deployment, lambda seen: seen.over or bool(seen.share), SHIFT_SECONDS)
+        self._sandbox.release()
+        self._note("the hook says yes")
+        self._follow(deployment, lambda seen: seen.over)
+        return "" if seen.over or seen.turned else str(not seen.share).lower()
+
+    def _at_handover(
+        self, *, bake_minutes: int = 0, alarmed: bool = False, back: str = BACK
+    ) -> str:
+        """A deployment whose hook has been asked when all traffic had moved, and asks for more
+        time. ``back``: where it would hold a rollback."""
+        deployment = self._sandbox.deploy(
+            HANDOVER, back, bake_minutes=bake_minutes, alarmed=alarmed
+        )
+        seen = self._follow(deployment, lambda seen: seen.over or self._sandbox.asked(HANDOVER))
+        if seen.over:
+            raise ObservationFailed(f"the deployment ended before the question: {seen}")
+        self._note("all traffic has moved, and the hook asks for more time")
+        return deployment
+
+    def _measure(self, *, bad: bool) -> None:
+        """Send measurements until the alarm says the same."""
+        deadline = self._clock.now() + LONGEST_SECONDS
+        while not self._sandbox.measure(bad=bad):
+            if self._clock.now() > deadline:
+                raise ObservationFailed("the alarm does not follow what is measured")
+            self._clock.sleep(PAUSE_SECONDS)
+        self._note(f"the alarm {'rings' if bad else 'is quiet'}")
+
+    def _follow(self, deployment: str, holds: Callable[[Seen], bool]) -> Seen:
+        """Look until it holds. Raises ``ObservationFailed`` if that never comes."""
+        seen = self._watch(deployment, holds, LONGEST_SECONDS)
+        if not holds(seen):
+            raise ObservationFailed(f"nothing has changed for long: {seen}")
+        return seen
+
+    def _watch(self, deployment: str, holds: Callable[[Seen], bool], seconds: float) -> Seen:
+        """Look until it holds, or for so long; the last look."""
+        deadline = self._clock.now() + seconds
+        while True:
+            seen = self._sandbox.look(deployment)
+            self._looks.append(self._clock.now())
+            self._note(str(seen))
+            if holds(seen) or self._clock.now() > deadline:
+                return seen
+            self._clock.sleep(PAUSE_SECONDS)
+
+    def _note(self, text: str) -> None:
+        """Unless it was the last that was seen."""
+        if not self._evidence or self._evidence[-1].text != text:
+            seconds = round(self._clock.now() - self._began, 1)
+            self._evidence.append(Evidence(seconds, text))
+            self._tell(f"{seconds:>6.0f} s  {text}")
+
+
+def _gone(seen: Seen) -> bool:
+    """No hook holds the new tasks any more."""
+    return seen.over or not seen.new

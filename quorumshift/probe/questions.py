@@ -1,0 +1,308 @@
+"""Behaviours of ECS and CodeDeploy that AWS does not document, or in two ways, and that an
+account can tell: ``quorumshift probe`` asks it.
+
+Their names are those of the embedded AWS's settings (``rehearse --uncertain NAME=VALUE``).
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class Meaning:
+    """One answer.
+
+    ``value``: its name.
+    ``means``: what follows from it for the votes.
+    """
+
+    value: str
+    means: str
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """One behaviour that is not documented.
+
+    ``name``: what ``quorumshift probe`` takes.
+    ``asks``: the question.
+    ``matters``: why the answer matters.
+    ``answers``: all that we can think of, the expected one first.
+    """
+
+    name: str
+    asks: str
+    matters: str
+    answers: tuple[Meaning, ...]
+
+    def means(self, value: str) -> str:
+        """What an answer means; empty if there was none."""
+        return next((one.means for one in self.answers if one.value == value), "")
+
+
+_UNSAFE = (
+    'do not use engine = "ecs" for a cluster that you need: any rollback after votes have moved, '
+    "also by an alarm, can cost the quorum, and no setting prevents that (docs/engines.md, "
+    '"The one case that is not safe").'
+)
+CODEDEPLOY_PROTECTS = Question(
+    "codedeploy_protects",
+    "CodeDeploy rolls a deployment back, and a new task is protected. Does the task stay?",
+    "We lock votes with this protection. With CodeDeploy, nothing else keeps the votes of the new "
+    "tasks alive in a rollback.",
+    (
+        Meaning("true", "Locks hold in a rollback."),
+        Meaning(
+            "false",
+            'Do not use engine = "codedeploy" for a cluster that you need: any rollback after '
+            "votes have moved can cost the quorum. Run `quorumshift probe guards_rollback` to see "
+            'whether engine = "ecs" is safe.',
+        ),
+    ),
+)
+PROTECTED = Question(
+    "protected",
+    "A deployment has moved the traffic, and an old task is still protected. Does the deployment "
+    "wait for the task, leave it running, or end it?",
+    "We lock votes with this protection. It is what keeps a vote alive if a handover stops "
+    "half-way.",
+    (
+        Meaning("wait", "Locks hold. The deployment ends when they are released."),
+        Meaning("leave", "Locks hold. Old tasks may run for a while after a deployment has ended."),
+        Meaning(
+            "end",
+            "Locks do not hold. That alone costs no vote, because the votes move before old tasks "
+            f"end. Now run `quorumshift probe rollback`. If it says move-end-ask, {_UNSAFE}",
+        ),
+    ),
+)
+ROLLBACK = Question(
+    "rollback",
+    "A deployment is stopped after all traffic has moved. In which order does ECS ask the hooks, "
+    "move the traffic back, and end the new tasks?",
+    "The new tasks may have votes by then. Our hook holds the rollback until the old tasks have "
+    "them back.",
+    (
+        Meaning("ask-move-end", "The new tasks live until our hook has the votes back."),
+        Meaning("move-ask-end", "The same, and users are back on the old tasks at once."),
+        Meaning(
+            "move-end-ask",
+            "Our hook comes too late, and only locks keep the votes of the new tasks alive. Now "
+            f"run `quorumshift probe protected`. If it says end, {_UNSAFE}",
+        ),
+    ),
+)
+GUARDS = Question(
+    "guards_rollback",
+    "A service with a test rule is rolled back. Does ECS ask the hook at TEST_TRAFFIC_SHIFT, and "
+    "keep the new tasks as long as that asks for more time?",
+    "It is the only hook of ours in a rollback. It holds it until the old tasks have the votes "
+    "back.",
+    (
+        Meaning("true", "The new tasks live until our hook has the votes back."),
+        Meaning(
+            "false",
+            "Only locks keep the votes of the new tasks alive. Now run `quorumshift probe "
+            f"protects_in_rollback`. If it says false, {_UNSAFE}",
+        ),
+    ),
+)
+PROTECTS = Question(
+    "protects_in_rollback",
+    "A deployment is rolled back, and a new task is protected. Does the task stay?",
+    "We lock votes with this protection. It keeps those of the new tasks alive if our hook cannot "
+    "hold the rollback.",
+    (
+        Meaning("true", "Locks hold in a rollback."),
+        Meaning(
+            "false",
+            "Only our hook keeps the votes of the new tasks alive. Now run `quorumshift probe "
+            f"guards_rollback`. If it says false, {_UNSAFE}",
+        ),
+    ),
+)
+ALARMS = Question(
+    "alarms_wait_for_hooks",
+    "An alarm of the deployment rings while a hook asks for more time. Does the rollback wait for "
+    "the hook?",
+    "Votes move while our last hook asks for more time, and that takes minutes.",
+    (
+        Meaning("false", "The rollback begins at once, and the handover turns back."),
+        Meaning(
+            "true",
+            "ECS itself reacts after the handover. `deploy` looks at the alarms too, and stops the "
+            "deployment before that.",
+        ),
+    ),
+)
+BAKE = Question(
+    "bakes_for_alarms",
+    "`[alarms]` are on, and the deployment asks for a bake time of 0 minutes. Does it stay in "
+    "BAKE_TIME all the same?",
+    "The votes have moved by then. As long as this time lasts, an alarm can still roll back.",
+    (
+        Meaning("false", "Nothing can roll back once the votes have moved."),
+        Meaning(
+            "true",
+            "It is as if you had set `bake_minutes`: a rollback also has to bring the votes back, "
+            "which our hooks do.",
+        ),
+    ),
+)
+SURVIVOR = Question(
+    "survivor",
+    "A second deployment begins when the first one has moved all traffic. Which tasks does it "
+    "keep?",
+    "The first deployment may have moved votes. Our hook at RECONCILE_SERVICE brings all votes to "
+    "the tasks that stay, before the others end.",
+    (
+        Meaning("serving", "Those that serve. Few votes have to move, or none."),
+        Meaning("completed", "Those from before the first deployment. All votes may have to move."),
+    ),
+)
+LATE_STOP = Question(
+    "stops_in_clean_up",
+    "The old tasks end. Can the deployment still be stopped?",
+    "All votes are with the new tasks, and the old ones may be gone.",
+    (
+        Meaning("false", "A stop comes too late, and ECS says so."),
+        Meaning(
+            "true",
+            "ECS starts old tasks again, and our hooks move the votes to them, as in any rollback.",
+        ),
+    ),
+)
+DETAILS = Question(
+    "shows_hook_details",
+    "A hook is given `hookDetails`. Does ECS show them again, with the service and its deployment?",
+    "They hold the mark by which a step that is repeated finds its own deployment.",
+    (
+        Meaning("true", "The mark is there at once, and hooks of your own keep their details."),
+        Meaning(
+            "false",
+            "The mark is known only when our first hook has been called. Give hooks of your own no "
+            "details: our deployments could not read them, and would take them away.",
+        ),
+    ),
+)
+ORDER = Question(
+    "asks_before_shift",
+    "The traffic is to move to the new tasks. Does ECS ask the hooks of that shift before it does?",
+    "Our checks run one stage earlier. It matters for hooks of your own.",
+    (
+        Meaning("true", "A hook at a shift keeps users from the new tasks until it says yes."),
+        Meaning("false", "Users come first. Put your own checks at PRE_PRODUCTION_TRAFFIC_SHIFT."),
+    ),
+)
+QUESTIONS = {
+    each.name: each
+    for each in (
+        CODEDEPLOY_PROTECTS,
+        GUARDS,
+        PROTECTS,
+        PROTECTED,
+        ROLLBACK,
+        ALARMS,
+        BAKE,
+        SURVIVOR,
+        LATE_STOP,
+        DETAILS,
+        ORDER,
+    )
+}
+"""Those that matter most to the votes come first."""
+
+
+# What an account answered, and what was seen of it.
+
+
+SUCCESSFUL = "SUCCESSFUL"
+ROLLED_BACK = "ROLLBACK_SUCCESSFUL"
+_RUNS = ("PENDING", "IN_PROGRESS")
+_ENDED = (SUCCESSFUL, "STOPPED", ROLLED_BACK, "ROLLBACK_FAILED")
+
+
+@dataclass(frozen=True, slots=True)
+class Seen:
+    """One look at a deployment of the trial service.
+
+    ``status``, ``stage``: in ECS's words; ``stage`` may be empty.
+    ``old``, ``new``: how many tasks of before, and of this deployment, should run.
+    ``share``: percent of the production traffic that the new tasks get.
+    ``reason``: why it does not go forward, as ECS says it; may be empty.
+    """
+
+    status: str
+    stage: str
+    old: int
+    new: int
+    share: int
+    reason: str = ""
+
+    @property
+    def over(self) -> bool:
+        """The deployment has ended."""
+        return self.status in _ENDED
+
+    @property
+    def turned(self) -> bool:
+        """It does not go forward any more."""
+        return self.status not in (*_RUNS, SUCCESSFUL)
+
+    def __str__(self) -> str:
+        stage = f" at {self.stage}" if self.stage else ""
+        reason = f" ({self.reason})" if self.reason else ""
+        return (
+            f"{self.status}{stage}: old tasks {self.old}, new tasks {self.new}, "
+            f"{self.share} % of the traffic to the new ones{reason}"
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Evidence:
+    """Something that was seen or done.
+
+    ``seconds``: since the probe began to ask.
+    ``text``: what it was.
+    """
+
+    seconds: float
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class Left:
+    """Something that could not be removed.
+
+    ``what``: its kind and name.
+    ``why``: what AWS said last.
+    ``command``: removes it.
+    """
+
+    what: str
+    why: str
+    command: str
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """What a probe found out.
+
+    ``question``: its name.
+    ``answer``: the name of the answer; empty if the account gave none.
+    ``means``: what follows from it for the votes.
+    ``evidence``: what was seen, in order.
+    """
+
+    question: str
+    answer: str
+    means: str
+    evidence: tuple[Evidence, ...]
+
+
+def order_of_rollback(held: Seen) -> str:
+    """How far a rollback has come while the hooks that it asks have not answered."""
+    if not held.new:
+        return "move-end-ask"
+    return "ask-move-end" if held.share else "move-ask-end"

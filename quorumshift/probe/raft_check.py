@@ -1,0 +1,349 @@
+"""Tests a Raft cluster of a team's own against what a handover will ask of it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+
+from quorumshift.config.tables import admin_api
+from quorumshift.doctor.checks import Checklist, Group, because, listed
+from quorumshift.doctor.raft import check_health, check_nodes
+from quorumshift.domain.cluster.matching import combine
+from quorumshift.domain.cluster.observation import (
+    Colour,
+    Membership,
+    RaftMember,
+    RaftView,
+    Standing,
+    Task,
+)
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
+from quorumshift.ports.raft import AskedRaft
+from quorumshift.ports.system import Clock
+
+NOBODY = "9007199254740881"
+"""The Raft id of no member, which may be a number or a text."""
+PAUSE = 0.2
+"""The pause between two looks, in seconds."""
+_PAGE = "docs/your-own-raft.md has a table of what each call must answer"
+_STATUS, _MEMBERS = "status", "members"
+_OF_A_CLUSTER = ("every node answers", "member list", "health", "handover")
+_UNKNOWN, _LEADER = "members that do not exist", "leadership"
+_ADMIT, _AGAIN, _PROMOTE, _REMOVE = "admission", "repetition", "promotion", "removal"
+_OF_A_SPARE = (_ADMIT, _AGAIN, _PROMOTE)
+_LATE_SECONDS = 1.0
+"""How much later than its request a change may be made: a node gives up after that time."""
+_HERE = {
+    "tls": "write https:// in the URL",
+    "secret": "give the secret with --secret-file",
+    "tls_name": "give the name with --tls-name",
+    "grpc": "add --grpc",
+}
+"""A key of ``[raft]`` that some advice names → what the command has in its place."""
+_NOT_SHOWN = "it was answered as done, and the leader's member list does not show it"
+
+
+class RaftCheck:
+    """``addresses``: of the cluster's nodes."""
+
+    def __init__(
+        self,
+        raft: AskedRaft,
+        clock: Clock,
+        policy: Policy,
+        addresses: Sequence[str],
+        stopped: Callable[[], bool] = lambda: False,
+        api: admin_api.AdminApi | None = None,
+    ) -> None:
+        """``stopped``: whether a person has stopped it. Then it only puts back what it changed.
+        ``api``: through which ``raft`` asks, if not through the calls of the contract."""
+        self._gaps = api.gaps() if api else ()
+        self._fields = admin_api.PAGE if api else "docs/raft-over-http.yaml"
+        self._stopped = stopped
+        self._raft = raft
+        self._clock = clock
+        self._policy = policy
+        self._addresses = tuple(dict.fromkeys(addresses))
+
+    def reads(self) -> Group:
+        """What the nodes tell. Nothing changes."""
+        checks = Checklist("what the nodes tell")
+        silent = self._silent()
+        view = self._raft.observe(self._addresses)
+        known = " ".join(view.unworkable)
+        here = [_HERE[key] for key in _HERE if re.search(rf"raft\.{key}\b", known)]
+        if silent or here:
+            fix = known or f"{self._fields} has every field"
+            fix += f" (Here: {'; '.join(here)}.)" if here else ""
+            checks.ng(_STATUS, "; ".join(silent) or "the nodes do not let us in", fix)
+            checks.skip(because("a node does not answer as agreed"), _MEMBERS, *_OF_A_CLUSTER)
+            return checks.group()
+        checks.ok(_STATUS, f"all {len(self._addresses)} nodes answer as agreed")
+        if wrong := _odd_members(view, self._addresses):
+            checks.ng(_MEMBERS, *wrong)
+            checks.skip(because("the members are not the nodes that were named"), *_OF_A_CLUSTER)
+            return checks.group()
+        checks.ok(_MEMBERS, listed(one.address for one in view.members))
+        if self._gaps:
+            self._unconfirmed(checks, view)
+            return checks.group()
+        replicas = {one.address for one in view.members if one.replica}
+        ours = [one for one in self._addresses if one not in replicas]
+        tasks = [Task(one, one, Colour.BLUE, ready=True) for one in ours]
+        found = combine(
+            at=self._clock.now(),
+            tasks=tasks,
+            desired=len(tasks),
+            view=view,
+            learners_in_all=self._raft.dialect.learners_in_all,
+        )
+        check_nodes(checks, found, kind=self._raft.dialect.name)
+        check_health(checks, found, self._raft.dialect, self._policy, path=True)
+        return checks.group()
+
+    def changes(self, spare: str) -> Group:
+        """Try every change, and undo it. ``spare``: the address of a node that is no member, to be
+        admitted and removed; empty: there is none."""
+        checks = Checklist("what the nodes do")
+        view = self._raft.observe(self._addresses)
+        usable = view.membership is Membership.CONFIRMED and not view.unworkable
+        if self._silent() or not usable or _odd_members(view, self._addresses):
+            why = because("the cluster is not well, and may not stand a change")
+            why = because("no change through this API is safe") if self._gaps else why
+            checks.skip(why, _UNKNOWN, _LEADER, *_OF_A_SPARE, _REMOVE)
+            return checks.group()
+        self._ask_for_nobody(checks, view)
+        self._move_leadership(checks, view)
+        if not spare:
+            why = because("no node outside was named with --spare")
+            checks.skip(why, *_OF_A_SPARE, _REMOVE)
+        elif _at(view, spare):
+            checks.skip(because(f"{spare} is a member"), *_OF_A_SPARE, _REMOVE)
+        else:
+            self._admit(checks, spare)
+            self._remove(checks, spare)
+        return checks.group()
+
+    def _unconfirmed(self, checks: Checklist, view: RaftView) -> None:
+        """What can be said through an API that is not enough for a handover."""
+        where: dict[str | None, str] = {one.raft_id: one.address for one in view.members}
+        named = {where.get(one.leader, "nobody") for one in view.reports.values()}
+        fix = "wait for the election to end; if it does not, read the nodes' logs"
+        agreed = len(named) == 1 and "nobody" not in named
+        checks.require(agreed, "leader", f"the nodes name {listed(named)}", fix)
+        voters = listed(one.address for one in view.members if one.standing is Standing.VOTER)
+        seen = f"{voters}, which no quorum can confirm" if voters else " ".join(view.unknown)
+        checks.require(bool(voters), "voters", seen, "name the voters of one cluster")
+        checks.skip(because("this API tells too little"), "member list", "health")
+        fix = f"map these in [raft.http] if the API has them; if not, read {admin_api.PAGE}"
+        checks.ng("handover", "; ".join(self._gaps), fix)
+
+    def _silent(self) -> list[str]:
+        """Why each node that does not answer as agreed does not."""
+        return [why for one in self._addresses if (why := self._raft.silence(one))]
+
+    def _ask_for_nobody(self, checks: Checklist, view: RaftView) -> None:
+        """Ask each voter, so that those that do not lead are asked for a change, too. A learner
+        can make none, and its list does not count to find the leader."""
+        wrong = {}
+        for address in (one.address for one in view.members if one.standing is Standing.VOTER):
+            try:
+                self._raft.remove(NOBODY, [address])
+            except QuorumshiftError as error:
+                wrong["a removal must succeed (204), for there is nothing left to do"] = error
+        well = "their removal is done already"
+        try:
+            if self._raft.dialect.learners_at_a_time:
+                well = f"their promotion is refused, and {well}"
+                self._raft.promote(NOBODY, self._addresses)
+                wrong["a promotion must be refused (409), and succeeded"] = None
+        except ChangeRefused:
+            pass
+        except Transient as error:
+            wrong["a promotion must be refused for good (409)"] = error
+        said = [f"{what}: {error}" if error else what for what, error in wrong.items()]
+        seen = "; ".join(said) or well
+        checks.require(not wrong, _UNKNOWN, seen, _PAGE)
+
+    def _move_leadership(self, checks: Checklist, view: RaftView) -> None:
+        """To another voter, and back."""
+        if not self._raft.dialect.leadership_transfer:
+            checks.skip(because("it cannot be moved: a handover ends the leader's task"), _LEADER)
+            return
+        leader = _leader(view)
+        others = [one for one in view.members if one.standing is Standing.VOTER]
+        other = next((one for one in others if one.raft_id != leader), None)
+        first = next((one for one in others if one.raft_id == leader), None)
+        if first is None or other is None:
+            checks.skip(because("there is one voter only" if first else "no voter leads"), _LEADER)
+            return
+        for whom in (other, first):
+
+            def move(raft_id: str = whom.raft_id) -> None:
+                self._raft.transfer(raft_id, self._via())
+
+            def leads(now: RaftView, raft_id: str = whom.raft_id) -> bool:
+                return _leader(now) == raft_id
+
+            if why := self._until(move, leads, always=whom is first):
+                checks.ng(_LEADER, f"it did not move to {whom.address}: {why}", _PAGE)
+                return
+        checks.ok(_LEADER, f"moved to {other.address} and back")
+
+    def _admit(self, checks: Checklist, spare: str) -> None:
+        """Make the node a learner, twice, and a voter. Without learners: a voter, twice."""
+
+        def admit() -> None:
+            self._raft.admit(spare, self._via())
+
+        def promote() -> None:
+            self._raft.promote(self._id_of(spare), self._via())
+
+        steps = (
+            (_ADMIT, admit, Standing.LEARNER),
+            (_AGAIN, admit, Standing.LEARNER),
+            (_PROMOTE, promote, Standing.VOTER),
+        )
+        if not self._raft.dialect.learners_at_a_time:
+            steps = ((_ADMIT, admit, Standing.VOTER), (_AGAIN, admit, Standing.VOTER))
+        for at, (name, step, standing) in enumerate(steps):
+            why = self._until(step, _stands(spare, standing), spare, at_once=True)
+            if not why and standing is Standing.VOTER:
+                why = self._until(lambda: None, lambda now: not self._amiss(now, spare), spare)
+                why = why and self._amiss(self._raft.observe([*self._addresses, spare]), spare)
+            if why:
+                checks.ng(name, why, _PAGE)
+                checks.skip(because(f"{name} failed"), *_OF_A_SPARE[at + 1 :])
+                return
+            checks.ok(name, f"{spare} is a {standing.value}")
+        checks.skip(because("this Raft has no learners"), *_OF_A_SPARE[len(steps) :])
+
+    def _amiss(self, view: RaftView, spare: str) -> str:
+        """What is wrong with a node that has just become a voter; empty: nothing."""
+        member, report = _at(view, spare), view.reports.get(spare)
+        if report is None:
+            return self._raft.silence(spare) or f"{spare} does not answer"
+        if member and member.raft_id != report.raft_id:
+            return (
+                f"the leader lists it as {member.raft_id!r}, and the node itself says that it is "
+                f"{report.raft_id!r}; both must be the same"
+            )
+        leader = _leader(view)
+        if report.leader != leader:
+            return f"{spare} follows {report.leader!r}, and the leader is {leader!r}"
+        last = max(one.last_index for one in view.reports.values())
+        behind = last - report.applied_index
+        if behind > self._policy.trailing_entries:
+            return f"{spare} got its vote {behind} entries behind the leader"
+        return ""
+
+    def _remove(self, checks: Checklist, spare: str) -> None:
+        """Whatever happened before. An admission whose reply was late may come through after the
+        first look, so there is a second one."""
+        why = self._taken_out(spare)
+        self._clock.sleep(_LATE_SECONDS)
+        why = why or self._taken_out(spare)
+        fix = f"remove {spare} by hand; {_PAGE}"
+        checks.require(not why, _REMOVE, why or f"{spare} is no member any more", fix)
+
+    def _taken_out(self, spare: str) -> str:
+        """Remove the node, if it is a member. A leader is not removed: another one leads first."""
+
+        def remove() -> None:
+            view = self._raft.observe([*self._addresses, spare])
+            member = _at(view, spare)
+            voters = [one.raft_id for one in view.members if one.standing is Standing.VOTER]
+            if member and _leader(view) == member.raft_id:
+                if not self._raft.dialect.leadership_transfer:
+                    raise ChangeRefused(f"{spare} has been elected; end its process first")
+                other = next(one for one in voters if one != member.raft_id)
+                self._raft.transfer(other, [spare, *self._addresses])
+            self._raft.remove(self._id_of(spare), self._via())
+
+        return self._until(remove, _stands(spare, Standing.OUTSIDE), at_once=True, always=True)
+
+    def _id_of(self, address: str) -> str:
+        """As the leader lists it, or of nobody. Raises ``Transient`` while no list counts."""
+        view = self._raft.observe(self._addresses)
+        if view.membership is not Membership.CONFIRMED:
+            raise Transient(" ".join(view.unknown))
+        member = _at(view, address)
+        return member.raft_id if member else NOBODY
+
+    def _via(self) -> list[str]:
+        """The leader first."""
+        view = self._raft.observe(self._addresses)
+        leader = _leader(view)
+        leads = {at for at, one in view.reports.items() if one.raft_id == leader}
+        return sorted(self._addresses, key=lambda one: one not in leads)
+
+    def _until(
+        self,
+        step: Callable[[], None],
+        done: Callable[[RaftView], bool],
+        *more: str,
+        at_once: bool = False,
+        always: bool = False,
+    ) -> str:
+        """Do the step until a look shows it, as a handover does. ``at_once``: the first look that
+        counts must show it. ``always``: also if a person has stopped the check. Returns what went
+        wrong."""
+        ends = self._clock.now() + self._policy.settle_deadline_seconds
+        said = _NOT_SHOWN
+        while True:
+            if self._stopped() and not always:
+                return "it was interrupted"
+            try:
+                step()
+                said = _NOT_SHOWN
+                view = self._raft.observe([*self._addresses, *more])
+                if view.membership is not Membership.CONFIRMED:
+                    said = " ".join(view.unknown)
+                elif done(view):
+                    return ""
+                elif at_once:
+                    return said
+            except ChangeRefused as error:
+                return str(error)
+            except Transient as error:
+                said = str(error)
+            if self._clock.now() >= ends:
+                return f"{said} (for {self._policy.settle_deadline_seconds:.0f} s)"
+            self._clock.sleep(PAUSE)
+
+
+def _odd_members(view: RaftView, addresses: Sequence[str]) -> tuple[str, str] | None:
+    """What is wrong between the members and the nodes that were named, and what to do."""
+    if unnamed := [one.address for one in view.members if one.address not in addresses]:
+        return f"not named, but members: {listed(unnamed)}", "name every node of the cluster"
+    at = [one.address for one in view.members]
+    if shared := {one for one in at if at.count(one) > 1}:
+        fix = "name every node with its port; remove a member that no node is any more"
+        return f"several members are at {listed(shared)}", fix
+    ids = {one.raft_id for one in view.members}
+    for address, report in view.reports.items():
+        if ids and report.leader not in (None, *ids):
+            seen = f"{address} names the leader {report.leader!r}, which is no member's id"
+            return seen, "tell the leader's id, the same as in `members`"
+    return None
+
+
+def _at(view: RaftView, address: str) -> RaftMember | None:
+    return next((one for one in view.members if one.address == address), None)
+
+
+def _stands(address: str, standing: Standing) -> Callable[[RaftView], bool]:
+    def stands(view: RaftView) -> bool:
+        member = _at(view, address)
+        return (member.standing if member else Standing.OUTSIDE) is standing
+
+    return stands
+
+
+def _leader(view: RaftView) -> str | None:
+    """The id of the member that says that it leads, in the highest term."""
+    ids = {one.raft_id for one in view.members}
+    leads = [r for r in view.reports.values() if r.leader == r.raft_id and r.raft_id in ids]
+    newest = max(leads, key=lambda one: one.term, default=None)
+    return newest.raft_id if newest else None

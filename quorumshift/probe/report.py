@@ -1,0 +1,37 @@
+"""What an account can be asked, and what it answered, for a person."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from quorumshift.probe.questions import Finding, Left, Question
+from quorumshift.report.terminal import folded
+
+
+def questions_as_text(questions: Iterable[Question]) -> str:
+    """Each question, why it matters, and what each answer would mean."""
+    pages = []
+    for one in questions:
+        lines = [one.name, *folded("  ", one.asks), *folded("  why: ", one.matters)]
+        for answer in one.answers:
+            lines += folded(f"  {answer.value:<13} ", answer.means)
+        pages.append("\n".join(lines))
+    return "\n\n".join(pages)
+
+
+def finding_as_text(found: Finding) -> str:
+    """The answer, what it means, and what was seen."""
+    answer = found.answer or "no answer"
+    means = found.means or "The account did something that no answer describes. What was seen:"
+    seen = [
+        line for one in found.evidence for line in folded(f"  {one.seconds:>6.0f} s  ", one.text)
+    ]
+    return "\n".join([f"{found.question}: {answer}", *folded("  ", means), "", *seen])
+
+
+def left_as_text(left: Sequence[Left]) -> str:
+    """What a person has to remove. A command is one line, to be copied."""
+    lines = ["Some of it could not be removed. Remove it in the same region, in this order:"]
+    for one in left:
+        lines += [*folded("", f"{one.what}: {one.why}"), f"  {one.command}"]
+    return "\n".join(lines)

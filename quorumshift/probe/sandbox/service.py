@@ -1,0 +1,307 @@
+"""The sandbox's service, and its deployments."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Sequence, Set
+from typing import Any
+
+from botocore.exceptions import ClientError
+
+from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.ecs import service as active_service
+from quorumshift.domain.errors import InvalidRequest, ObservationFailed
+from quorumshift.ports.system import Clock
+from quorumshift.probe.questions import SUCCESSFUL, Seen
+from quorumshift.probe.sandbox import surroundings as hook
+from quorumshift.probe.sandbox.surroundings import (
+    CONTAINER,
+    IMAGE,
+    NAMESPACE,
+    PORT,
+    Builder,
+    Removals,
+    StillThere,
+)
+
+START_SECONDS = 1200.0
+"""For a load balancer, and a task behind it."""
+GRACE_SECONDS = 600
+"""A new load balancer needs minutes until it sees a task as healthy."""
+BEGIN_SECONDS = 60.0
+PAUSE_SECONDS = 5.0
+PROTECTED_MINUTES = 600
+MOST_DESCRIBED = 100
+_DETAILS = {"for": "a probe"}
+_TOO_LATE = ("ConflictException", "InvalidParameterException")
+HOOK_MINUTES = 600
+"""Longer than any probe."""
+
+
+class EcsSandbox:
+    """Implements ``ports.Sandbox``."""
+
+    def __init__(
+        self,
+        ask: Callable[[str], Any],
+        cluster: str,
+        name: str,
+        removals: Removals,
+        clock: Clock,
+        port: int = PORT,
+    ) -> None:
+        """``ask``: AWS service → its client. ``name``: of everything that is made. ``port``: of the
+        load balancer. All those of a rehearsal share an address."""
+        self._ask = ask
+        self._ecs = ask("ecs")
+        self._which = {"cluster": cluster, "service": name}
+        self._name = name
+        self._removals = removals
+        self._clock = clock
+        self._port = port
+        self._old: set[str] = set()
+        self._deployment = ""
+        self._idle = ""
+        """The target group that gets no traffic when a deployment begins."""
+
+    def subnets_of(self, cluster: str, service: str) -> list[str]:
+        """Where the tasks of another service are. Raises ``InvalidRequest`` if there is none."""
+        found = self._ecs.describe_services(cluster=cluster, services=[service])["services"]
+        live = [one for one in found if one.get("status") == "ACTIVE"]
+        for one in [*live, *(each for whole in live for each in whole.get("taskSets") or [])]:
+            network = (one.get("networkConfiguration") or {}).get("awsvpcConfiguration") or {}
+            if network.get("subnets"):
+                return list(network["subnets"])
+        raise InvalidRequest(
+            f"the cluster {cluster} has no service {service} to take the subnets from; name two "
+            "with --subnets"
+        )
+
+    def build(self, subnets: Sequence[str]) -> None:
+        """Make everything, and wait until the service is at rest. Raises ``ObservationFailed`` if
+        it does not come up."""
+        builder = Builder(self._ask, self._name, self._removals, self._clock, self._port)
+        around = self._around = builder.build(subnets)
+        routes = {
+            "alternateTargetGroupArn": around.groups[1],
+            "productionListenerRule": around.rule,
+            "testListenerRule": around.test_rule,
+            "roleArn": around.role,
+        }
+        self._create(
+            builder,
+            {"advancedConfiguration": routes},
+            deploymentController={"type": "ECS"},
+            deploymentConfiguration=self._configuration(0, alarmed=False),
+        )
+        self._await_start(self._newest_but(""))
+
+    def _create(self, builder: Builder, routes: dict[str, Any], **of_engine: Any) -> None:
+        """Create the service. ``routes``: more about its load balancer."""
+        around = self._around
+        balancer = {
+            "targetGroupArn": around.groups[0],
+            "containerName": CONTAINER,
+            "containerPort": PORT,
+            **routes,
+        }
+        create = functools.partial(
+            self._ecs.create_service,
+            cluster=self._which["cluster"],
+            serviceName=self._name,
+            taskDefinition=around.definition,
+            desiredCount=1,
+            launchType="FARGATE",
+            healthCheckGracePeriodSeconds=GRACE_SECONDS,
+            networkConfiguration={"awsvpcConfiguration": around.network},
+            loadBalancers=[balancer],
+            **of_engine,
+        )
+        self._make_service(lambda: builder.once_known(create))
+
+    def deploy(self, *held: str, bake_minutes: int = 0, alarmed: bool = False) -> str:
+        """See ``ports.Sandbox``."""
+        self._hold(*held)
+        self._old, self._idle = self._tasks(), self._without_traffic()
+        before = self._deployment
+        self._ecs.update_service(
+            **self._which,
+            forceNewDeployment=True,
+            deploymentConfiguration=self._configuration(bake_minutes, alarmed=alarmed),
+        )
+        return self._newest_but(before)
+
+    def release(self) -> None:
+        """See ``ports.Sandbox``."""
+        self._hold()
+
+    def look(self, deployment: str) -> Seen:
+        """See ``ports.Sandbox``."""
+        found = self._described(deployment)
+        tasks, weights = self._tasks(), self._weights()
+        return Seen(
+            str(found["status"]),
+            str(found.get("lifecycleStage") or ""),
+            len(tasks & self._old),
+            len(tasks - self._old),
+            round(100 * weights.get(self._idle, 0) / (sum(weights.values()) or 1)),
+            str(found.get("statusReason") or ""),
+        )
+
+    def asked(self, moment: str) -> bool:
+        """See ``ports.Sandbox``."""
+        group = f"/aws/lambda/{self._name}"
+        return (self._deployment, moment) in hook.asked(self._ask("logs"), group)
+
+    def shows_details(self) -> bool:
+        """See ``ports.Sandbox``."""
+        both = (
+            active_service.describe(self._ecs, *self._which.values()),
+            self._described(self._deployment),
+        )
+        hooks = ((one.get("deploymentConfiguration") or {}).get("lifecycleHooks") for one in both)
+        return all(some and some[0].get("hookDetails") == _DETAILS for some in hooks)
+
+    def tasks(self) -> Set[str]:
+        """See ``ports.Sandbox``."""
+        return self._tasks()
+
+    def stop(self, deployment: str) -> bool:
+        """See ``ports.Sandbox``."""
+        try:
+            self._ecs.stop_service_deployment(serviceDeploymentArn=deployment, stopType="ROLLBACK")
+        except ClientError as error:
+            if code(error) not in _TOO_LATE:
+                raise
+            return False
+        return True
+
+    def protect(self, *, on: bool, new: bool = False) -> None:
+        """See ``ports.Sandbox``."""
+        tasks = self._tasks()
+        if new:
+            tasks -= self._old
+        elif not on:
+            tasks &= self._old
+        minutes = {"expiresInMinutes": PROTECTED_MINUTES} if on else {}
+        if tasks:
+            said = self._ecs.update_task_protection(
+                cluster=self._which["cluster"],
+                tasks=sorted(tasks),
+                protectionEnabled=on,
+                **minutes,
+            )
+            if on and said.get("failures"):
+                raise ObservationFailed(f"ECS does not protect the task: {said['failures']}")
+
+    def measure(self, *, bad: bool) -> bool:
+        """See ``ports.Sandbox``."""
+        watch = self._ask("cloudwatch")
+        measured = {"MetricName": self._name, "Value": float(bad)}
+        watch.put_metric_data(Namespace=NAMESPACE, MetricData=[measured])
+        (alarm,) = watch.describe_alarms(AlarmNames=[self._name])["MetricAlarms"]
+        return bool(alarm["StateValue"] == ("ALARM" if bad else "OK"))
+
+    def _make_service(self, create: Callable[[], Any]) -> None:
+        cluster, name = self._which.values()
+        find = f"aws ecs list-tasks --cluster {cluster} --family {name} --query 'taskArns[0]'"
+        self._removals.made(
+            f"the tasks of {name}",
+            f'aws ecs stop-task --cluster {cluster} --task "$({find} --output text)"',
+            self._end_tasks,
+            lambda: self._removals.made(
+                f"the service {name}",
+                f"aws ecs delete-service --cluster {cluster} --service {name} --force",
+                lambda: self._ecs.delete_service(**self._which, force=True),
+                create,
+            ),
+        )
+
+    def _end_tasks(self) -> None:
+        """Protection does not hold against that. Raises :class:`StillThere` until all have
+        ended."""
+        cluster = self._which["cluster"]
+        wanted, ending = sorted(self._tasks()), sorted(self._tasks("STOPPED"))
+        for task in wanted:
+            self._ecs.stop_task(cluster=cluster, task=task)
+        if not (known := [*wanted, *ending][:MOST_DESCRIBED]):
+            return
+        found = self._ecs.describe_tasks(cluster=cluster, tasks=known)["tasks"]
+        if left := [one for one in found if one["lastStatus"] != "STOPPED"]:
+            raise StillThere(f"{len(left)} of them have not ended yet")
+
+    def _configuration(self, bake_minutes: int, *, alarmed: bool) -> dict[str, Any]:
+        asks = {
+            "hookTargetArn": self._around.function,
+            "roleArn": self._around.role,
+            "lifecycleStages": list(hook.STAGES),
+            "hookDetails": _DETAILS,
+            "timeoutConfiguration": {"timeoutInMinutes": HOOK_MINUTES, "action": "ROLLBACK"},
+        }
+        return {
+            "strategy": "BLUE_GREEN",
+            "bakeTimeInMinutes": bake_minutes,
+            "minimumHealthyPercent": 100,
+            "maximumPercent": 200,
+            "lifecycleHooks": [asks],
+            "alarms": {"alarmNames": [self._name], "enable": alarmed, "rollback": True},
+            "deploymentCircuitBreaker": {"enable": True, "rollback": True},
+        }
+
+    def _newest_but(self, before: str) -> str:
+        """The ARN of the newest deployment, once that is another one."""
+        deadline = self._clock.now() + BEGIN_SECONDS
+        while self._clock.now() < deadline:
+            found = self._ecs.list_service_deployments(**self._which)["serviceDeployments"]
+            newest = str(found[0]["serviceDeploymentArn"]) if found else before
+            if newest != before:
+                self._deployment = newest
+                return newest
+            self._clock.sleep(PAUSE_SECONDS)
+        raise ObservationFailed(f"ECS has started no deployment of {self._name}")
+
+    def _await_start(self, deployment: str) -> None:
+        deadline = self._clock.now() + START_SECONDS
+        while (found := self._described(deployment))["status"] != SUCCESSFUL:
+            failed = found.get("finishedAt") or self._clock.now() > deadline
+            if failed:
+                raise self._not_up(f"{found['status']}: {found.get('statusReason', '')}")
+            self._clock.sleep(PAUSE_SECONDS)
+
+    def _not_up(self, why: str) -> ObservationFailed:
+        cluster, name = self._which.values()
+        told = self._ecs.describe_services(cluster=cluster, services=[name])["services"]
+        last = next(iter(told[0].get("events") or []), {}).get("message", "")
+        return ObservationFailed(
+            f"the service {name} did not come up: {why} {last} Can its subnets reach {IMAGE}?"
+        )
+
+    def _described(self, deployment: str) -> dict[str, Any]:
+        found = self._ecs.describe_service_deployments(serviceDeploymentArns=[deployment])
+        return dict(found["serviceDeployments"][0])
+
+    def _tasks(self, desired: str = "RUNNING") -> set[str]:
+        """ARNs of those that should run, or that should not."""
+        found = every(
+            self._ecs.list_tasks,
+            "taskArns",
+            cluster=self._which["cluster"],
+            family=self._name,
+            desiredStatus=desired,
+        )
+        return set(found)
+
+    def _weights(self) -> dict[str, int]:
+        """Target group → weight."""
+        (rule,) = self._ask("elbv2").describe_rules(RuleArns=[self._around.rule])["Rules"]
+        groups = rule["Actions"][0]["ForwardConfig"]["TargetGroups"]
+        return {str(one["TargetGroupArn"]): int(one["Weight"]) for one in groups}
+
+    def _without_traffic(self) -> str:
+        return next(group for group, weight in self._weights().items() if not weight)
+
+    def _hold(self, *moments: str) -> None:
+        variables = {"HELD": " ".join(moments)}
+        self._ask("lambda").update_function_configuration(
+            FunctionName=self._name, Environment={"Variables": variables}
+        )

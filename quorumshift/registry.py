@@ -1,0 +1,49 @@
+"""The server kinds and the engines, by the names that a configuration gives them.
+
+Each has a package of its own, its room, which is imported only when it is asked for. So a function
+loads the kind and the engine of its service, and no other. Code outside a room asks the object; it
+never compares the name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.domain.errors import InvalidConfiguration
+
+if TYPE_CHECKING:
+    from quorumshift.engines.base import Engine
+    from quorumshift.servers.base import ServerKind
+
+SERVERS = {
+    "etcd": "quorumshift.servers.etcd",
+    "http": "quorumshift.servers.http",
+    "snaketron": "quorumshift.servers.snaketron",
+}
+"""``raft.dialect`` → the package that defines ``KIND``. The first is the default."""
+ENGINES = {
+    "codedeploy": "quorumshift.engines.codedeploy",
+    "ecs": "quorumshift.engines.ecs",
+}
+"""``deployment.engine`` → the package that defines ``ENGINE``. The first is the default."""
+
+
+def server_kind(name: str) -> ServerKind:
+    """Return the server kind of that name. Raises ``InvalidConfiguration``."""
+    return _room("server kind", name, SERVERS).KIND
+
+
+def engine(name: str) -> Engine:
+    """Return the engine of that name. Raises ``InvalidConfiguration``."""
+    return _room("engine", name, ENGINES).ENGINE
+
+
+def _room(what: str, name: str, known: Mapping[str, str]) -> Any:
+    if name not in known:
+        raise InvalidConfiguration(
+            f"{what} {name!r} is not known; allowed: {', '.join(known)}. "
+            "Correct it in quorumshift.toml and deploy the stack"
+        )
+    return import_module(known[name])

@@ -1,0 +1,172 @@
+"""The log and the summary of a GitHub job."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import UTC, datetime
+from itertools import pairwise
+from typing import TextIO
+
+from quorumshift.domain.messages.execution import Ending
+from quorumshift.domain.messages.findings import Document
+from quorumshift.domain.messages.timeline import Chronicle, News, Visit
+from quorumshift.domain.text import as_json, job_data, job_line, markdown, page
+from quorumshift.report.timeline import facts, line, titled, word, worth_a_line
+
+
+class JobLog:
+    """Writes news in groups."""
+
+    def __init__(self, stream: TextIO) -> None:
+        self._stream = stream
+        self._chapter = ""
+
+    def show(self, told: Iterable[News], chapter: str) -> None:
+        """Write the news that people want to read. Then open the group of ``chapter``, the current
+        one."""
+        for news in worth_a_line(told):
+            self._open(news.chapter)
+            at = datetime.fromtimestamp(news.at, UTC)
+            self._write(f"{at:%H:%M:%S}  {job_line(line(news))}")
+        self._open(chapter)
+
+    def say(self, text: str) -> None:
+        """Write one line outside any group."""
+        self.close()
+        self._write(job_line(text))
+
+    def error(self, title: str, text: str) -> None:
+        """Annotate the run with an error."""
+        self.close()
+        self._write(f"::error title={job_data(title, ':,')}::{job_data(text)}")
+
+    def warning(self, title: str, text: str) -> None:
+        """Annotate the run with a warning."""
+        self.close()
+        self._write(f"::warning title={job_data(title, ':,')}::{job_data(text)}")
+
+    def notice(self, title: str, text: str) -> None:
+        """Annotate the run with a notice."""
+        self.close()
+        self._write(f"::notice title={job_data(title, ':,')}::{job_data(text)}")
+
+    def close(self) -> None:
+        """End the open group."""
+        if self._chapter:
+            self._write("::endgroup::")
+        self._chapter = ""
+
+    def _open(self, chapter: str) -> None:
+        if chapter == self._chapter:
+            return
+        self.close()
+        if chapter:
+            self._write(f"::group::{job_data(chapter)}")
+        self._chapter = chapter
+
+    def _write(self, text: str) -> None:
+        print(page(text), file=self._stream, flush=True)
+
+
+# The summary of a deployment that GitHub shows under a job, in Markdown: how it ended, what the
+# hooks found, the states it went through, and a timeline.
+
+
+LONGEST = 1_000_000
+"""The most characters of a page. GitHub accepts 1 MiB for each step. A longer page is cut off."""
+_SIGNS = {
+    Ending.DEPLOYED: "✅",
+    Ending.RUNNING: "⏳",
+    Ending.ROLLED_BACK: "↩️",
+    Ending.SKIPPED: "⏭️",
+}
+_COLOURS = {
+    Ending.DEPLOYED: "#2da44e",
+    Ending.RUNNING: "#0969da",
+    Ending.SKIPPED: "#6e7781",
+}
+_LONGEST_EVIDENCE = 4000
+
+
+def as_markdown(record: Document, chronicle: Chronicle, console: str = "", footer: str = "") -> str:
+    """The whole page. ``record``: see ``report/timeline.py``. ``console``: a link to the
+    execution.
+    ``footer``: the last paragraph."""
+    ending = Ending(record["ending"])
+    parts = [
+        f"## {_SIGNS.get(ending, '❌')} {markdown(titled(record))}",
+        markdown(record["cause"]),
+        _facts(record, console),
+        _hooks(record["checks"]),
+        "### States\n\n" + picture(chronicle.visits, _COLOURS.get(ending, "#cf222e")),
+        _timeline(worth_a_line(chronicle.news)),
+        footer,
+    ]
+    page = "\n\n".join(part for part in parts if part) + "\n"
+    return page if len(page) <= LONGEST else page[:LONGEST] + "\n\n… the rest was too long\n"
+
+
+def picture(visits: Sequence[Visit], colour: str) -> str:
+    """The states and the ways between them as a Mermaid diagram. ``colour``: of the last state."""
+    ways = Counter(pairwise(visit.state for visit in visits))
+    drawn = ["```mermaid", "flowchart TD"]
+    drawn += [f"    {state}([{state}])" for state in dict.fromkeys(one.state for one in visits)]
+    for (before, after), times in ways.items():
+        label = f"|{times} times| " if times > 1 else " "
+        drawn.append(f"    {before} -->{label}{after}")
+    if failed := {visit.state for visit in visits if visit.failures}:
+        drawn.append("    classDef failed stroke:#d29922,stroke-width:3px")
+        drawn.append(f"    class {','.join(sorted(failed))} failed")
+    if visits:
+        drawn.append(f"    style {visits[-1].state} fill:{colour},color:#ffffff")
+    return "\n".join([*drawn, "```"])
+
+
+def _facts(record: Document, console: str) -> str:
+    name = markdown(record["execution"])
+    execution = f"[{name}]({console})" if console else name
+    rows = [f"| {name} | {markdown(text)} |" for name, text in facts(record).items()]
+    return "\n".join(["| | |", "| --- | --- |", *rows, f"| execution | {execution} |"])
+
+
+def _hooks(checks: Sequence[Document]) -> str:
+    if not checks:
+        return ""
+    rows = []
+    for check in checks:
+        name, reason = markdown(check["name"]), markdown(check["reason"])
+        rows.append(f"| {name} | {'yes' if check['passed'] else '**no**'} | {reason} |")
+    told = [_evidence(check) for check in checks if check.get("evidence")]
+    head = ["### Hooks", "", "| hook | says | because |", "| --- | --- | --- |"]
+    return "\n".join([*head, *rows, "", *told]).rstrip()
+
+
+def _evidence(check: Document) -> str:
+    text = as_json(check["evidence"], indent=1)[:_LONGEST_EVIDENCE]
+    fenced = text.replace("```", "` ` `")
+    return (
+        f"<details><summary>Evidence of {markdown(check['name'])}</summary>\n\n"
+        f"```json\n{fenced}\n```\n\n</details>"
+    )
+
+
+def _timeline(told: Sequence[News]) -> str:
+    if not told:
+        return ""
+    head = f"| {_time(told[0]):%Y-%m-%d}, UTC | | | |"
+    rows = ["### Timeline", "", head, "| --- | --- | --- | --- |", *_rows(told)]
+    return "\n".join(rows)
+
+
+def _rows(told: Sequence[News]) -> Iterator[str]:
+    first = _time(told[0]).date()
+    for news in told:
+        days = (_time(news).date() - first).days
+        at = f"{_time(news):%H:%M:%S}" + (f" +{days} d" if days else "")
+        cells = " | ".join(map(markdown, (news.chapter, word(news), news.text)))
+        yield f"| {at} | {cells} |"
+
+
+def _time(news: News) -> datetime:
+    return datetime.fromtimestamp(news.at, UTC)

@@ -1,0 +1,264 @@
+"""The pages of ``status``, ``verify``, ``history``, ``recover`` and a deployment's preview."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+from quorumshift.domain.cluster.health import Decision, Verdict
+from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.deployment.approval import HANDOVER, HANDOVER_MINUTES, TRAFFIC, Pause
+from quorumshift.domain.deployment.marks import unread_text
+from quorumshift.domain.deployment.progress import TrafficStep
+from quorumshift.domain.deployment.strategy import risk_of_baking
+from quorumshift.domain.messages.execution import Ending, execution_page
+from quorumshift.domain.messages.findings import cluster_line, short, stop_request
+from quorumshift.domain.messages.notice import voter_lines
+from quorumshift.domain.recovery.gaps import Gap
+from quorumshift.domain.recovery.lone_restart import RecoveryPlan
+from quorumshift.domain.request.preview import Change, Preview
+from quorumshift.domain.text import one_line
+from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
+from quorumshift.report.terminal import WIDTH, folded
+from quorumshift.report.timeline import HEADS, clock, what
+
+_HEADS = {
+    Decision.PROCEED: "Healthy",
+    Decision.WAIT: "Not settled",
+    Decision.ABORT: "Not healthy",
+}
+
+
+def verdict_as_text(verdict: Verdict, busy: str = "") -> str:
+    """The verdict on the Raft cluster. ``busy``: the deployment that is under way, or empty."""
+    lines = folded(f"{_HEADS[verdict.decision]}: ", verdict.sentence)
+    lines += folded("  cluster    ", cluster_line(to_json(verdict.evidence)))
+    if busy:
+        lines += folded("  deployment ", f"{busy} is under way, so another one would be refused")
+    return "\n".join(lines)
+
+
+def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: int = WIDTH) -> str:
+    """The page of ``quorumshift status``: what was found, and then a table of the nodes."""
+    rows = [
+        ("service", found["service"]),
+        ("revision", _revision(found["serving"])),
+        ("users", found["serving"]["users"]),
+        ("deployment", _deployment(found["deployment"], begun=found["execution"] is not None)),
+        ("approval", _approval(found["deployment"] or {})),
+        ("traffic", _traffic(found["deployment"])),
+        ("execution", _execution(found["execution"])),
+        ("console", execution_page((found["execution"] or {}).get("executionArn", ""))),
+        ("last", "" if found["deployment"] or found["execution"] else _last(found["last"])),
+        ("cluster", _cluster(found)),
+        *(("unguarded", from_json(Gap, gap).sentence) for gap in found.get("gaps", ())),
+        ("nodes", found["tasks"]),
+        *(("locks", text) for text in lock_remarks(nodes)),
+    ]
+    lines = [
+        line for name, text in rows if text for line in folded(f"{name:<11}", str(text), width)
+    ]
+    return "\n".join([*lines, *(["", *node_table(nodes)] if nodes else [])])
+
+
+def _revision(serving: Mapping[str, Any]) -> str:
+    return f"{short(serving['taskDefinition'])}, {serving['image']}"
+
+
+def _deployment(deployment: Mapping[str, Any] | None, *, begun: bool) -> str:
+    """``begun``: an execution runs, which has no deployment before and after the tasks change."""
+    if deployment is None:
+        return "none at this moment" if begun else "none is under way"
+    undoes = f", rolls {deployment['undoes']} back" if deployment["undoes"] else ""
+    unread = unread_text(deployment.get("unread", ()))
+    return f"{deployment['id']} at {deployment['stage'] or 'its beginning'}{undoes}{unread}"
+
+
+def _traffic(deployment: Mapping[str, Any] | None) -> str:
+    traffic = (deployment or {}).get("traffic")
+    return f"blue {traffic['blue']:g} %, green {traffic['green']:g} %" if traffic else ""
+
+
+def _execution(execution: Mapping[str, Any] | None) -> str:
+    if execution is None:
+        return ""
+    by = execution["request"].get("initiator")
+    asked = f", asked by {by}" if by else ""
+    asked += f"; {stop.text()}" if (stop := stop_request(execution)) else ""
+    return (
+        f"{execution['execution']} at {execution['state'] or 'its beginning'} for "
+        f"{clock(execution['seconds'])}: {what(execution['request'])}{asked}; follow it with "
+        f"`quorumshift watch {execution['execution']}`"
+    )
+
+
+def _last(last: Mapping[str, Any] | None) -> str:
+    if last is None:
+        return "nothing has been deployed yet"
+    how = HEADS[Ending(last["ending"])].lower()
+    return f"{last['execution']}, {last['started']}: {how}. {last['cause']}".strip()
+
+
+def _cluster(found: Mapping[str, Any]) -> str:
+    if found["cluster"] is None:
+        return f"unknown: {found['trouble']}"
+    return " ".join(found["cluster"]["reasons"])
+
+
+def _approval(deployment: Mapping[str, Any]) -> str:
+    if not (pause := deployment.get("waits")):
+        return ""
+    return f"the deployment waits for `quorumshift approve` or `quorumshift reject` ({pause})"
+
+
+# The last deployments as a table.
+
+
+_HEAD = ("started", "outcome", "revision", "took", "asked by", "execution")
+_LONGEST = 24
+
+
+def history_page(records: Sequence[Mapping[str, Any]]) -> str:
+    """One row for each execution, the newest first, and below it who stopped it and why."""
+    if not records:
+        return "Nothing has been deployed yet. Start with: quorumshift deploy"
+    rows = [_HEAD, *(tuple(map(one_line, _row(record))) for record in records)]
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    lines = []
+    for row, stop in zip(rows, (None, *map(stop_request, records)), strict=True):
+        cells = (f"{cell:<{width}}" for cell, width in zip(row, widths, strict=True))
+        lines += ["  ".join(cells).rstrip(), *([one_line(f"  {stop.text()}")] if stop else [])]
+    return "\n".join(lines)
+
+
+def last_rollback(records: Iterable[Mapping[str, Any]], image: str) -> str:
+    """Says so if the newest of them that deployed this image was rolled back; else empty."""
+    last = next((one for one in records if (one["revision"] or {}).get("image") == image), None)
+    if last is None or last["ending"] != Ending.ROLLED_BACK:
+        return ""
+    why = f" ({last['error']})" if last["error"] else ""
+    return (
+        f"this image was rolled back when it was deployed on {_minute(last)} UTC{why}; "
+        f"`quorumshift report {last['execution']}` shows what happened"
+    )
+
+
+def _minute(record: Mapping[str, Any]) -> str:
+    return str(record["started"]).replace("T", " ")[:16]
+
+
+def _row(record: Mapping[str, Any]) -> tuple[str, ...]:
+    revision = record["revision"] or {}
+    to = short(revision.get("to")) or _cut(what(record["request"]))
+    return (
+        str(record["started"]).replace("T", " ").removesuffix("Z"),
+        HEADS[Ending(record["ending"])],
+        to,
+        clock(float(record["seconds"])),
+        _cut(str(record["request"].get("initiator") or "-")),
+        str(record["execution"]),
+    )
+
+
+def _cut(text: str) -> str:
+    return text if len(text) <= _LONGEST else f"{text[: _LONGEST - 1]}…"
+
+
+# The page that shows what a deployment would do, before it starts.
+
+
+_LABEL_WIDTH = 11
+_NO_WAY_BACK = (
+    "this deployment cannot be undone: once the last old voter has left, neither an alarm nor "
+    "`quorumshift stop` rolls it back, and `quorumshift rollback` refuses to"
+)
+
+
+_FIRST = "it is stopped and rolled back first, unless it cannot be undone any more"
+
+
+def preview_page(preview: Preview) -> str:
+    """What changes, how traffic and votes move, and why it would be refused now."""
+    bake = 0 if preview.irreversible else preview.bake_minutes
+    rows = [
+        ("account", preview.account and f"{preview.account} in {preview.region}"),
+        ("asked for", preview.asked),
+        ("stops", f"{preview.replaces}: {_FIRST}" if preview.replaces else ""),
+        ("from", short(preview.before)),
+        ("to", short(preview.after) or "a new revision"),
+        *_changed(preview),
+        ("approval", _asks(preview, TRAFFIC, "an hour")),
+        ("traffic", f"{_traffic_steps(preview.steps)} ({preview.config})"),
+        ("blue", f"ends {preview.termination_minutes + bake} min after the last step"),
+        ("approval", _asks(preview, HANDOVER, f"{HANDOVER_MINUTES} minutes")),
+        ("votes", preview.handover),
+        ("CAUTION", _NO_WAY_BACK if preview.irreversible else ""),
+        ("CAUTION", risk_of_baking(bake) if bake else ""),
+        *(("CAUTION", text) for text in preview.warnings),
+        *(("note", text) for text in preview.notes),
+        *(("REFUSED", text) for text in preview.refusals),
+    ]
+    return "\n".join(
+        line for name, text in rows if text for line in folded(f"{name:<{_LABEL_WIDTH}}", text)
+    )
+
+
+def _changed(preview: Preview) -> list[tuple[str, str]]:
+    if preview.changes is None:
+        return [("changes", "the image, once it is built, and nothing else")]
+    if not preview.changes:
+        return [("changes", "none: the same revision is deployed again")]
+    rows: list[tuple[str, str]] = []
+    for change in preview.changes:
+        rows += [("changes" if not rows else " ", f"{change.what}: {_sides(change)}")]
+    return rows
+
+
+def _sides(change: Change) -> str:
+    if change.before is None:
+        return f"added ({change.after})"
+    if change.after is None:
+        return f"removed ({change.before})"
+    if change.before == change.after:
+        return "changed"
+    return f"{change.before} → {change.after}"
+
+
+def _traffic_steps(steps: Sequence[TrafficStep]) -> str:
+    first, last = steps[0], steps[-1]
+    if len(steps) == 1:
+        return "all to green at once"
+    if len(steps) == 2:
+        return f"green {first.green} % at once, {last.green} % after {last.minute} min"
+    more = steps[1].minute - first.minute
+    return (
+        f"green {first.green} % at once, {first.green} % more every {more} min, {last.green} % "
+        f"after {last.minute} min"
+    )
+
+
+def _asks(preview: Preview, pause: Pause, within: str) -> str:
+    if pause.name not in preview.approve:
+        return ""
+    return f"a person must approve it within {within}, before {pause.then}: `quorumshift approve`"
+
+
+# The page of `quorumshift recover`: what is left, what can be done, and what it costs.
+
+
+def recovery_page(plan: RecoveryPlan) -> str:
+    """The plan as a person reads it."""
+    lines = []
+    if plan.lost:
+        lost = plan.lost
+        lines += [
+            f"The quorum is lost: {len(lost.answering)} of {lost.voters} voters answer, and "
+            f"{lost.quorum} must agree.",
+            *(f"  {line}" for line in voter_lines(lost)),
+            "",
+        ]
+    lines += folded("", plan.reason)
+    if plan.costs:
+        lines += ["", "What may be lost:"]
+        lines += [line for cost in plan.costs for line in folded("  - ", cost)]
+    return "\n".join(lines)

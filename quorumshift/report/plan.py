@@ -1,0 +1,391 @@
+"""The page of ``quorumshift plan``: a handover's path, and what the loss of each node would do."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Sequence
+from itertools import pairwise
+
+from quorumshift.domain import text as shown
+from quorumshift.domain.cluster.observation import Colour, Standing
+from quorumshift.domain.cluster.policy import limited_nodes
+from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.strategy import risk_of_baking
+from quorumshift.domain.handover.forecast import Outlook, TaskLoss, TaskLosses
+from quorumshift.domain.handover.prospect import Prospect
+from quorumshift.domain.handover.steps import LockCover, PathRow, PlanDecision, Step, StepKind
+from quorumshift.report.nodes import NodeRow, Nodes, count_line, lock_remarks, node_rows, node_table
+
+NEEDS_GREEN = "from here the quorum needs green; a rollback moves votes back first"
+BLUE_AGAIN = "from here blue alone is a quorum again"
+LEGEND = {"*": "locked by ECS task protection", "!": "a voter that does not count now"}
+_FACTS = ("#", "step", "voters", "learners", "leader", "quorum", "tolerance")
+_WIDE = ((*_FACTS, "green may vanish", "blue may vanish"),)
+_MIDDLE = (
+    ("#", "step", "voters", "learn-", "leader", "quorum", "toler-", "green may", "blue may"),
+    ("", "", "", "ers", "", "", "ance", "vanish", "vanish"),
+)
+_NARROW = (
+    ("#", "step", "voters", "learn-", "leader", "quorum", "toler-", "green", "blue"),
+    ("", "", "", "ers", "", "", "ance", "may", "may"),
+    ("", "", "", "", "", "", "", "vanish", "vanish"),
+)
+
+
+def path_table(rows: Sequence[PathRow], nodes: Nodes, width: int) -> list[str]:
+    """The lines of the table, with as much space as ``width`` allows. A line marks the step from
+    which the quorum needs green, or no longer does."""
+    cells = [_cells(at, row, nodes) for at, row in enumerate(rows)]
+    for head, gap in ((_WIDE, 2), (_MIDDLE, 2), (_NARROW, 1)):
+        lines = columns([*head, *cells], gap)
+        whole = max(map(len, lines))
+        if whole <= width:
+            break
+    for at in reversed(range(1, len(rows))):
+        if rows[at].green_may_vanish != rows[at - 1].green_may_vanish:
+            mark = BLUE_AGAIN if rows[at].green_may_vanish else NEEDS_GREEN
+            lines.insert(len(head) + at, f"── {mark} ".ljust(whole, "─"))
+    marks = [f"{mark} {says}" for mark, says in LEGEND.items() if any(mark in t for t in lines)]
+    return lines + ["   ".join(marks)] * bool(marks)
+
+
+def step_text(step: Step | None, nodes: Nodes) -> str:
+    """A step in short: ``promote g1``, ``lock b1 b2``. Before the first step it is ``now``."""
+    if step is None:
+        return "now"
+    if step.kind in (StepKind.LOCK, StepKind.RELEASE):
+        return f"{step.kind} {nodes.group([nodes.address(task) for task in step.tasks], {})}"
+    return f"{step.kind} {nodes[step.address]}"
+
+
+def columns(lines: Sequence[Sequence[str]], gap: int) -> list[str]:
+    """Rows of cells as lines with ``gap`` spaces between the columns. The first column is aligned
+    to the right."""
+    widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
+    between = " " * gap
+    return [
+        f"{number:>{widths[0]}} "
+        + between.join(
+            f"{cell:<{width}}" for cell, width in zip(cells, widths[1:], strict=True)
+        ).rstrip()
+        for number, *cells in lines
+    ]
+
+
+def _cells(at: int, row: PathRow, nodes: Nodes) -> tuple[str, ...]:
+    marks: dict[str, str] = {
+        address: "*" * (address in row.locked) + "!" * (address in row.unhealthy)
+        for address in (*row.voters, *row.learners)
+    }
+    return (
+        str(at),
+        step_text(row.step, nodes),
+        nodes.group(row.voters, marks),
+        nodes.group(row.learners, marks) or "-",
+        nodes[row.leader],
+        f"{row.quorum} of {len(row.voters)}",
+        str(row.tolerance),
+        "yes" if row.green_may_vanish else "no",
+        "yes" if row.blue_may_vanish else "no",
+    )
+
+
+# A grid that shows what the loss of each node would do at each step: a row a step, a column a
+# node.
+
+
+TITLE = "If one node died at that moment: how many more might fail, and what the handover would do"
+WORDS = {
+    Outlook.GOES_ON: "on",
+    Outlook.WAITS: "wait",
+    Outlook.TURNS_BACK: "back",
+    Outlook.STUCK: "stuck",
+    Outlook.QUORUM_LOST: "LOST",
+}
+MEANINGS = {
+    "on": "goes on",
+    "wait": "waits for ECS to replace it; after the settle deadline it turns back if it still may",
+    "back": "turns back to blue",
+    "stuck": "stops until a person acts",
+    "LOST": "the quorum is lost",
+    "~": "it leads: an election comes first",
+    ".": "no member, and not to be one: nothing changes",
+}
+
+
+def grid(
+    rows: Sequence[PathRow], forecast: Sequence[TaskLosses], nodes: Nodes, width: int
+) -> list[str]:
+    """Title, grid and legend. If the grid is wider than ``width``, it continues below."""
+    known = [{death.address: cell(death) for death in deaths} for deaths in forecast]
+    some = [
+        [nodes[address], *(cells[address] for cells in known)]
+        for address in nodes.order
+        if all(address in cells for cells in known)
+    ]
+    heads = [
+        ["#", *(str(at) for at in range(len(rows)))],
+        ["step", *(step_text(row.step, nodes) for row in rows)],
+    ]
+    lines = textwrap.wrap(TITLE, width)
+    for at, block in enumerate(_blocks(some, width - sum(map(_width, heads)) - 1)):
+        lines += [""] * bool(at) + columns(list(zip(*heads, *block, strict=True)), 2)
+    return lines + _legend({text for column in some for text in column[1:]}, width)
+
+
+def cell(death: TaskLoss) -> str:
+    """One cell: ``1 on``, ``0 wait~``, ``LOST``."""
+    if death.standing is Standing.OUTSIDE and death.outlook is Outlook.GOES_ON:
+        return "."
+    election = "~" if death.election else ""
+    if death.outlook is Outlook.QUORUM_LOST:
+        return f"{WORDS[death.outlook]}{election}"
+    return f"{death.tolerance} {WORDS[death.outlook]}{election}"
+
+
+def _blocks(some: list[list[str]], room: int) -> list[list[list[str]]]:
+    """As many columns in a block as fit, but at least one."""
+    blocks: list[list[list[str]]] = []
+    used = 0
+    for column in some:
+        needed = _width(column) + 2
+        if not blocks or used + needed > room:
+            blocks.append([])
+            used = 0
+        blocks[-1].append(column)
+        used += needed
+    return blocks
+
+
+def _width(column: Sequence[str]) -> int:
+    return max(map(len, column))
+
+
+def _legend(cells: set[str], width: int) -> list[str]:
+    used = {word for text in cells for word in text.removesuffix("~").split()}
+    used |= {"~" for text in cells if text.endswith("~")}
+    return [
+        line
+        for word, text in MEANINGS.items()
+        if word in used
+        for line in textwrap.wrap(
+            text, width, initial_indent=f"{word:<6}", subsequent_indent=" " * 6
+        )
+    ]
+
+
+# The page of `quorumshift plan`: the path of a handover, and what the loss of each node would
+# do.
+
+
+WIDTH = 100
+_HEADS = {
+    PlanDecision.STEP: "Next",
+    PlanDecision.WAIT: "Wait",
+    PlanDecision.DONE: "Done",
+    PlanDecision.BLOCKED: "Blocked",
+}
+_NO_LEARNERS = ", without learners: a new voter counts as failed until it has caught up"
+_COVERS = {
+    LockCover.QUORUM: "at every moment a quorum of the voters is locked",
+    LockCover.EITHER: "whichever colour's unlocked tasks end, a quorum is left",
+    LockCover.NONE: "the votes are not locked at every moment, as the policy allows",
+}
+
+
+def as_json(prospect: Prospect) -> str:
+    """The same as one JSON object."""
+    return shown.as_json(to_json(prospect))
+
+
+def as_text(prospect: Prospect, width: int = WIDTH) -> str:
+    """The page, folded to ``width`` columns. Tables keep the width that they need."""
+    nodes = Nodes(prospect.observation)
+    parts = [
+        [line for text in _head(prospect, nodes) for line in textwrap.wrap(text, width)],
+        [line for name, text in _facts(prospect, nodes) for line in _row(name, text, width)],
+        node_table(rows := _nodes(prospect), prospect.imagined),
+        [line for text in lock_remarks(rows) for line in textwrap.wrap(text, width)],
+    ]
+    path = prospect.plan.path
+    if path:
+        parts += [path_table(path, nodes, width), grid(path, prospect.forecast, nodes, width)]
+        parts += [_changes(prospect, width), _wrapped(prospect, width)]
+    return "\n\n".join("\n".join(lines) for lines in parts if lines)
+
+
+def _head(prospect: Prospect, nodes: Nodes) -> list[str]:
+    """First what to do next, then what people must know about it."""
+    found = prospect.plan
+    lines = []
+    if prospect.stopped and prospect.goal is Colour.BLUE:
+        lines.append("The deployment does not run any more: the votes go back to blue.")
+    if prospect.imagined:
+        count = len(prospect.imagined)
+        lines.append(
+            f"{_why_imagined(prospect)}, so this plan assumes {_count(count, 'new task')}."
+        )
+    elif prospect.busy:
+        lines.append(f"{_busy(prospect)}.")
+    what = f"{step_text(found.step, nodes)}. " if found.step else ""
+    lines.append(f"{_HEADS[found.decision]}: {what}{found.sentence}")
+    if not prospect.safe:
+        lines.append(_unsafe(prospect))
+    if found.crossed and found.decision is not PlanDecision.DONE:
+        lines.append("The quorum needs green now, so a rollback moves votes back to blue first.")
+    if prospect.irreversible and prospect.goal is Colour.GREEN:
+        lines.append(_no_way_back(prospect))
+    elif prospect.bake_minutes and prospect.goal is Colour.GREEN:
+        lines.append(risk_of_baking(prospect.bake_minutes))
+    return lines
+
+
+def _no_way_back(prospect: Prospect) -> str:
+    """From which step on an irreversible deployment cannot be undone."""
+    blue = {node.address for node in prospect.observation.nodes if node.colour is Colour.BLUE}
+    rows = enumerate(prospect.plan.path)
+    last = next((at for at, row in rows if row.voters and not blue & set(row.voters)), None)
+    if last == 0:
+        return "The last old voter has left: this deployment cannot be undone any more."
+    when = "the last old voter has left" + (f" (step {last})" if last else "")
+    return f"This deployment cannot be undone once {when}."
+
+
+def _why_imagined(prospect: Prospect) -> str:
+    if prospect.deployment:
+        return "Green has no task yet"
+    return _busy(prospect) if prospect.busy else "No deployment is under way"
+
+
+def _busy(prospect: Prospect) -> str:
+    """Without a deployment's id, the look takes every task for one of the live tasks."""
+    return (
+        f"Deployment {prospect.busy} is under way and this look was not for it (plan for it with "
+        f"--deployment={prospect.busy})"  # an id of ECS may begin with a hyphen
+    )
+
+
+def _unsafe(prospect: Prospect) -> str:
+    home = prospect.outlook is Outlook.TURNS_BACK
+    if prospect.plan.decision is PlanDecision.BLOCKED:
+        then = "turn back to blue" if home else "stop here, until a person acts"
+        return f"Nothing is safe to do. A handover that is under way would {then}."
+    seconds = prospect.policy.settle_deadline_seconds
+    then = f"; after {seconds:g} s it would turn back to blue" if home else ""
+    return (
+        "Nothing is safe to do until that has changed. A handover that is under way waits for it"
+        f"{then}."
+    )
+
+
+def _nodes(prospect: Prospect) -> tuple[NodeRow, ...]:
+    seen = prospect.observation
+    green = not prospect.imagined and any(node.colour is Colour.GREEN for node in seen.nodes)
+    deploying = green or bool(prospect.deployment or prospect.busy)
+    return node_rows(seen, prospect.policy, deploying=deploying)
+
+
+def _facts(prospect: Prospect, nodes: Nodes) -> list[tuple[str, str]]:
+    found, policy = prospect.plan, prospect.policy
+    return [
+        ("nodes", count_line(prospect.observation, prospect.imagined)),
+        ("of", f"deployment {prospect.deployment}" if prospect.deployment else ""),
+        ("limited", _limited(prospect, nodes)),
+        ("goal", _goal(prospect, nodes)),
+        (
+            "policy",
+            f"tolerance {policy.tolerance}, at least {_count(policy.minimum_voters, 'voter')}"
+            f"; Raft as {prospect.dialect.name} does it"
+            + ("" if prospect.dialect.learners_at_a_time else _NO_LEARNERS)
+            + ("; pause before the quorum needs green" if policy.bake_before_majority else ""),
+        ),
+        ("locks", _COVERS[found.cover] if len(found.path) > 1 else ""),
+    ]
+
+
+def goal_of(prospect: Prospect) -> str:
+    """The handover in one sentence: who gets the votes, in how many steps, and how safe that is."""
+    return _goal(prospect, Nodes(prospect.observation))
+
+
+def _limited(prospect: Prospect, nodes: Nodes) -> str:
+    """The nodes that can do less than the others."""
+    some = limited_nodes(prospect.observation)
+    if not some:
+        return ""
+    return (
+        f"{nodes.group(some, {})} can only admit and promote, neither remove a member nor hand "
+        "leadership over"
+    )
+
+
+def _goal(prospect: Prospect, nodes: Nodes) -> str:
+    rows = prospect.plan.path
+    text = f"{prospect.goal} votes"
+    if len(rows) < 2:
+        return text
+    seen = prospect.observation
+    mine = {node.address for node in seen.nodes if node.colour is prospect.goal}
+    if others := set(rows[-1].voters) - mine:
+        text += f", and so does {nodes.group(others, {})}, which nobody else can remove"
+    moves = sum(a.leader != b.leader for a, b in pairwise(rows))
+    lowest = min(row.tolerance for row in rows)
+    moved = {0: "the leader stays", 1: "leadership moves once"}
+    leader = moved.get(moves, f"leadership moves {moves} times")
+    for at, row in enumerate(rows):
+        if row.step and row.step.kind is StepKind.END:
+            leader = (
+                f"leadership cannot be moved, so step {at} ends the leader's task, and writes wait "
+                "for one election"
+            )
+    return f"{text}, in {_count(len(rows) - 1, 'step')}; tolerance never below {lowest}; {leader}"
+
+
+def _changes(prospect: Prospect, width: int) -> list[str]:
+    lines = ["What the deployment changes, and with which calls"] if prospect.changes else []
+    for change in prospect.changes:
+        lines.append(f"  {change.does}{change.only_if and f', if {change.only_if}'}")
+        lines += _row("", " ".join(change.calls), width)
+    return lines
+
+
+def _wrapped(prospect: Prospect, width: int) -> list[str]:
+    """The last lines: whether the loss of one node can cost the quorum, and whether the other
+    colour may end."""
+    lost = [
+        at
+        for at, deaths in enumerate(prospect.forecast)
+        if any(death.outlook is Outlook.QUORUM_LOST for death in deaths)
+    ]
+    if lost:
+        text = f"One death loses the quorum at {_steps(lost)}."
+    else:
+        text = "No single death loses the quorum, whatever the step."
+    texts = [text]
+    if prospect.ending is not None:
+        other = Colour.BLUE if prospect.goal is Colour.GREEN else Colour.GREEN
+        texts.append(f"May {other} end after that? {prospect.ending.sentence}")
+    return [line for text in texts for line in textwrap.wrap(text, width)]
+
+
+def _steps(rows: Sequence[int]) -> str:
+    named = ", ".join(str(at) for at in rows)
+    return f"step{'' if len(rows) == 1 else 's'} {named}"
+
+
+def _count(number: int, what: str) -> str:
+    return f"{number} {what}{'' if number == 1 else 's'}"
+
+
+def _row(name: str, text: str, width: int) -> list[str]:
+    """``text`` after ``name``, folded. Long words stay whole."""
+    if not text:
+        return []
+    return textwrap.wrap(
+        text,
+        width,
+        initial_indent=f"{name:<8}",
+        subsequent_indent=" " * 8,
+        break_long_words=False,
+        break_on_hyphens=False,
+    )

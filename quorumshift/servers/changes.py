@@ -1,0 +1,115 @@
+"""Changes of the members over HTTP: one node after another is asked, until one gives a definite
+answer. After a lost reply we look at the cluster before we raise anything.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from quorumshift.adapters.nodes.calls import LOOK_AGAIN, NoReply, NotSent, stalls
+from quorumshift.adapters.nodes.http import JsonResponse
+from quorumshift.domain.cluster.observation import RaftView
+from quorumshift.domain.errors import QuorumshiftError, Transient
+from quorumshift.servers.statuses import NodeStatus, NoStatus, find, leader_of, no_leader, voters_of
+
+_FAILED = 500
+"""From this HTTP status on, a node may have begun the change before it failed."""
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """One change of the cluster.
+
+    ``what``: the change, as a verb.
+    ``path``: of the request.
+    ``body``: of the request, as JSON.
+    ``done``: whether a view shows the change.
+    ``already``: error texts that mean that it was made before.
+    ``method``: of the request.
+    """
+
+    what: str
+    path: str
+    body: Mapping[str, object]
+    done: Callable[[RaftView], bool]
+    already: tuple[str, ...] = ()
+    method: str = "POST"
+
+
+class Changes(ABC):
+    """What every adapter that changes members over HTTP has in common."""
+
+    @abstractmethod
+    def observe(self, addresses: Sequence[str]) -> RaftView:
+        """See ``ports.RaftControl``."""
+
+    @abstractmethod
+    def _ask(self, address: str) -> NodeStatus | NoStatus:
+        """What the node says of itself."""
+
+    def silence(self, address: str) -> str:
+        """See ``ports.AskedRaft``."""
+        said = self._ask(address)
+        return said.why if isinstance(said, NoStatus) else ""
+
+    @abstractmethod
+    def _send(self, change: Change, address: str) -> JsonResponse:
+        """Ask the node to make the change. Raises ``NotSent`` and ``NoReply``."""
+
+    @abstractmethod
+    def _is_done(self, change: Change, address: str, response: JsonResponse) -> bool:
+        """Whether the change is made. ``False``: this node could not tell, ask another one. Raises
+        ``ChangeRefused`` for a definite *no* and ``Transient`` for a definite *not yet*."""
+
+    def _whom(self, via: Sequence[str]) -> Iterable[str]:
+        """The addresses to ask, one after another."""
+        return dict.fromkeys(via)
+
+    def _make(
+        self, change: Change, via: Sequence[str], look_at: Sequence[str] | None = None
+    ) -> None:
+        """Ask one node after another until one gives a definite answer."""
+        seen: list[str] = []
+        unclear = False
+        try:
+            for address in self._whom(via):
+                try:
+                    response = self._send(change, address)
+                except NotSent as error:
+                    seen.append(f"{address}: {error}")
+                    continue
+                except NoReply as error:
+                    seen.append(f"{address}: {error}")
+                    unclear = True
+                    continue
+                if self._is_done(change, address, response):
+                    return
+                seen.append(f"{address} answered {response}")
+                unclear = unclear or response.ok or response.status >= _FAILED
+            tried = "; ".join(seen) or "no address to ask"
+            raise Transient(f"Cannot {change.what}: {tried}. {LOOK_AGAIN}")
+        except QuorumshiftError:
+            if not (unclear and change.done(self.observe(look_at or via))):
+                raise
+
+    def _move_leadership(
+        self, raft_id: str, via: Sequence[str], path: str, body: Mapping[str, object]
+    ) -> None:
+        """Have the leader hand over to this voter, and see that it leads. A node that does not
+        answer gets no leadership: it would stop all writes."""
+        view = self.observe(via)
+        leader = leader_of(view)
+        if leader == raft_id:
+            return
+        what = f"move leadership to member {raft_id}"
+        _, leads_at = find(leader, view)
+        if not leads_at:
+            raise Transient(f"Cannot {what}: {no_leader(view)} {LOOK_AGAIN}")
+        _, target = find(raft_id, view)
+        votes = target and raft_id in voters_of(view.members)
+        if votes and isinstance(silence := self._ask(target), NoStatus):
+            raise Transient(stalls(what, silence.why))
+        change = Change(what, path, body, lambda view: leader_of(view) == raft_id)
+        self._make(change, [leads_at], look_at=via)

@@ -1,0 +1,240 @@
+"""Asks the etcds of one service, with TLS and a user where they want that.
+
+With authentication on, etcd refuses a request without a user, or with an old token, before it does
+anything. Then we sign in, and send the request again. Signing in needs a quorum, so
+nobody signs in before etcd asks for it.
+
+From 3.5.28 on even a status needs a user. A learner signs nobody in, and knows only tokens that
+were given out after it was admitted: they reach it through the log, and are in no snapshot. So we
+sign in again at a voter for it.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import copy
+import hashlib
+import time
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Any
+
+from quorumshift.adapters.nodes import http as json_http
+from quorumshift.adapters.nodes.calls import NoReply, NotSent
+from quorumshift.adapters.nodes.http import JsonResponse, OpenConnections, TooSlow
+from quorumshift.adapters.nodes.security import Access, Security
+from quorumshift.domain.errors import SnapshotFailed, Transient
+
+_NO_USER = "user name is empty"
+_DENIED = ("permission denied", "user name not found")
+"""Said before we have signed in, too, if etcd wants certificates: it then looks for a user with a
+certificate's name. The second is what 3.5.30 answers to a status."""
+_OLD_TOKEN = "invalid auth token"
+_NO_USERS = "authentication is not enabled"
+"""Somebody has switched it off. Then a token is refused, and everybody may do everything."""
+_LEARNER = "not supported for learner"
+_REFUSALS = (_NO_USER, *_DENIED, _OLD_TOKEN, "authentication failed")
+_SIGN_IN, _RANGE = "/v3/auth/authenticate", "/v3/kv/range"
+_ANY_KEY = {"key": "AA==", "limit": "1", "serializable": True, "count_only": True}
+_ROLES = "/v3/auth/role/list"
+_ROOT_SECONDS = 300.0
+"""How long a user who had the role root is taken to have it."""
+_SIGNS_IN_SECONDS = 3.0
+"""etcd hashes the password for about a tenth of a second, and then asks a quorum."""
+
+
+def _grpc() -> Any:
+    """Raises ``ImportError`` if a library is missing, or protobuf is too old for our messages."""
+    from google.protobuf.runtime_version import VersionError
+
+    try:
+        from quorumshift.servers.etcd import grpc
+    except VersionError as error:
+        raise ImportError(str(error)) from error
+    return grpc
+
+
+class EtcdClient:
+    """``port``: where the members are asked, the same on every node. ``access``: how they let us
+    in; ``None``: they let everybody in, without TLS. ``grpc``: not through the JSON gateway."""
+
+    def __init__(self, port: int, access: Access | None = None, *, grpc: bool = False) -> None:
+        self._wire: Any = json_http
+        if grpc:  # only then do the functions have its libraries
+            self._wire = _grpc()
+        self._kept: OpenConnections | None = None
+        self.port = port
+        self._access = access or Access()
+        self.speaks_tls = self._access.speaks_tls
+        self._doors: dict[str, None] = {}
+        """Where we could sign in."""
+        self._root_until: dict[tuple[str, str], float] = {}
+        """User and certificate → until when they count as root."""
+
+    @property
+    def has_user(self) -> bool:
+        """Whether we know a user to sign in."""
+        return bool(self._access.known.username)
+
+    def refresh(self, ahead: float = 0.0) -> None:
+        """See :meth:`Access.refresh`."""
+        self._access.refresh(ahead)
+
+    @contextlib.contextmanager
+    def for_one_look(self) -> Iterator[EtcdClient]:
+        """The same client, only to read with. It shakes hands with each node's gateway once."""
+        with contextlib.closing(OpenConnections()) as kept:
+            reader = copy.copy(self)
+            reader._kept = kept if self.speaks_tls and self._wire is json_http else None
+            yield reader
+
+    def post(
+        self, address: str, path: str, body: Mapping[str, object], seconds: float
+    ) -> JsonResponse:
+        """One request; see :func:`~quorumshift.adapters.nodes.http.post`. If somebody has to
+        sign in first, it takes a few seconds more."""
+        self.refresh()
+        used = self._access.security
+        said = self._send(address, path, body, seconds, used)
+        if said.ok or not self.has_user or not _wants_user(said.message, used.token):
+            if said.ok and used.token and not said.body.get("isLearner"):
+                self._doors[address] = None
+            return said
+        refusal = self._sign_in(address, used)
+        if refusal and _LEARNER in refusal.message:
+            refusal = self._sign_in_elsewhere(used, refusal)
+        if refusal:
+            return refusal
+        return self._send(address, path, body, seconds, self._access.security)
+
+    def stream(self, address: str, path: str, seconds: float) -> Iterator[Mapping[str, Any]]:
+        """See :func:`~quorumshift.adapters.nodes.http.stream`."""
+        self.refusal(address, _SIGNS_IN_SECONDS)  # signs in if etcd wants that
+        yield from self._wire.stream(address, self.port, path, seconds, self._access.security)
+
+    def refusal(self, address: str, seconds: float) -> str | None:
+        """What the node says against our user; empty: nothing; ``None``: it did not answer. It is
+        asked for a key from its own memory, which costs no quorum and changes nothing."""
+        try:
+            said = self.post(address, _RANGE, _ANY_KEY, seconds)
+        except (NotSent, NoReply):
+            return None
+        return said.message if refuses_us(said.message) else "" if said.ok else None
+
+    def refusal_of_changes(self, address: str, seconds: float) -> str:
+        """What the node says if our user lacks the role root; empty: nothing. It is asked for the
+        list of roles, which only root may read. That changes nothing, but goes through the log, so
+        a yes is kept for some minutes."""
+        who = (self._access.known.username, self._access.known.certificate)
+        if not any(who) or time.monotonic() < self._root_until.get(who, 0.0):
+            return ""
+        try:
+            said = self.post(address, _ROLES, {}, seconds)
+        except (NotSent, NoReply):
+            return ""
+        if said.ok:
+            self._root_until[who] = time.monotonic() + _ROOT_SECONDS
+        return said.message if refuses_us(said.message) else ""
+
+    def _send(self, address: str, *request: Any) -> JsonResponse:
+        more = {"kept": self._kept} if self._kept else {}
+        return self._wire.post(address, self.port, *request, **more)
+
+    def _sign_in(self, address: str, used: Security) -> JsonResponse | None:
+        """Get a new token, unless somebody has got one since ``used``. Returns etcd's refusal.
+
+        Nobody waits for a sign-in at another node: without a quorum each takes its whole time.
+        """
+        if self._access.security is not used:
+            return None
+        plain = replace(used, token="")
+        known = self._access.known
+        user = {"name": known.username, "password": known.password}
+        try:
+            said = self._send(address, _SIGN_IN, user, _SIGNS_IN_SECONDS, plain)
+        except NoReply as error:
+            raise NotSent(
+                f"it runs, but did not sign us in, which needs a quorum: {error}"
+            ) from None
+        if not said.ok and _NO_USERS not in said.message:
+            return said
+        self._access.security = replace(plain, token=str(said.body.get("token") or ""))
+        self._doors[address] = None
+        return None
+
+    def _sign_in_elsewhere(self, used: Security, refusal: JsonResponse) -> JsonResponse | None:
+        """The same, at the voters that have let us in before. Who does not answer, or learns
+        itself, is forgotten. No further one is asked after the time of one sign-in."""
+        ends = time.monotonic() + _SIGNS_IN_SECONDS
+        for address in list(self._doors):
+            if time.monotonic() >= ends:
+                break
+            try:
+                said = self._sign_in(address, used)
+            except NotSent:
+                said = refusal
+            if said is None or _LEARNER not in said.message:
+                return said
+            self._doors.pop(address, None)
+        return refusal
+
+
+def refuses_us(said: str) -> bool:
+    """Whether this is said against our user, or because we have none."""
+    return any(text in said for text in _REFUSALS)
+
+
+def lacks_token(said: str) -> bool:
+    """Whether a learner may have said this because no voter has given us a token that it knows."""
+    return _LEARNER in said or _OLD_TOKEN in said
+
+
+def _wants_user(said: str, token: str) -> bool:
+    return any(text in said for text in (_NO_USER, _OLD_TOKEN, *(() if token else _DENIED)))
+
+
+# All data of an etcd cluster, as `etcdctl snapshot save` writes it.
+#
+# etcd sends its database in pieces, and then the SHA-256 of all of them (`Snapshot` in
+# `server/etcdserver/api/v3rpc/maintenance.go`). `etcdutl snapshot restore` checks this hash, too.
+
+
+_PATH = "/v3/maintenance/snapshot"
+_HASH = hashlib.sha256().digest_size
+
+
+class EtcdSnapshots:
+    """Implements ``ports.SnapshotSource``. ``client``: asks the members."""
+
+    def __init__(self, client: EtcdClient) -> None:
+        self._client = client
+
+    def snapshot(self, address: str, seconds: float) -> Iterator[bytes]:
+        """See ``ports.SnapshotSource``."""
+        try:
+            yield from self._checked(address, seconds)
+        except TooSlow as error:
+            raise SnapshotFailed(
+                f"no snapshot was saved: {address} sends its data too slowly, {error}. Compact and "
+                "defragment etcd, or set raft.snapshot_days to 0 and save the data in another way"
+            ) from None
+        except (NotSent, NoReply) as error:
+            raise Transient(f"no snapshot was saved: {address}: {error}; try again") from None
+
+    def _checked(self, address: str, seconds: float) -> Iterator[bytes]:
+        size = expected = 0
+        digest, last = hashlib.sha256(), b""
+        for message in self._client.stream(address, _PATH, seconds):
+            piece = base64.b64decode(message.get("blob") or "")
+            if not size:  # the first message tells how much follows it, without the hash
+                expected = len(piece) + int(message.get("remaining_bytes") or 0) + _HASH
+            size += len(piece)
+            last += piece
+            digest.update(last[:-_HASH])
+            last = last[-_HASH:]
+            yield piece
+        if not size or size != expected:
+            raise NoReply(f"{size:,} of {expected:,} bytes came")
+        if digest.digest() != last:
+            raise NoReply("the data do not fit their hash")

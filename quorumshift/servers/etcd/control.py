@@ -1,0 +1,208 @@
+"""etcd 3.5 and later, asked and changed through its JSON gateway or over gRPC.
+
+How its server changes members (``server/etcdserver/server.go``, and seen on 3.5.1):
+
+- It admits nobody while a voter's connection is closed or younger than five seconds (503
+  ``unhealthy cluster``, option ``--strict-reconfig-check``). A voter that is frozen or silently cut
+  off counts as connected. So etcd's yes does not prove that a change is safe; the planner's own
+  rule for the tolerance does. A dead voter is removed at once, a living one only if enough others
+  are connected. We believe the first node that refuses: asking the others until one agrees would go
+  around a safety rule. Newer servers admit beside a dead voter if enough others are connected
+  (docs/etcd.md); the path that the older ones need fits them too.
+- Only the leader can move leadership. It drops proposals until the move is done or an election
+  timeout has passed, so we do not move it to a node that does not answer.
+- It removes its leader like any member, and writes then wait for an election. So we look first.
+
+``ChangeRefused`` means *no*: only another change can make this one possible. ``Transient`` means
+*not yet*: a learner is catching up, a connection is too young, an election runs, or a reply was
+lost. After a lost reply we look at the cluster before we raise anything.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from quorumshift.adapters.nodes.calls import LOOK_AGAIN, READ_THE_LOG, endpoint, has_port, url_host
+from quorumshift.adapters.nodes.http import JsonResponse
+from quorumshift.config.keys import ETCD_PEER_PORT, ETCD_PORT
+from quorumshift.domain.cluster.observation import Membership, RaftView, Standing
+from quorumshift.domain.cluster.policy import Dialect
+from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.servers.changes import Change, Changes
+from quorumshift.servers.dialects import ETCD
+from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift.servers.etcd.nodes import EtcdNodes
+from quorumshift.servers.etcd.view import EtcdStatus, Peers, read_members
+from quorumshift.servers.statuses import NoStatus, refuse_if_leader, shows, voters_of
+
+_TRANSFER = "/v3/maintenance/transfer-leadership"
+_ADD = "/v3/cluster/member/add"
+_PROMOTE = "/v3/cluster/member/promote"
+_REMOVE = "/v3/cluster/member/remove"
+
+
+class EtcdRaft(Changes):
+    """A cluster of etcd members (implements :class:`~quorumshift.ports.RaftControl`).
+
+    ``client``: asks them. ``timeout``: seconds for one call to one node; :meth:`observe` takes at
+    most two of them, however many nodes are silent, and a third when it tests the user's role.
+    To sign in takes up to three seconds more, at all voters at once. A learner that needs a new
+    token comes after them. ``peer_port``: the same on every node.
+    ``max_learners``: how many learners they take, which no server tells.
+    ``spare``: a node that will be admitted. If it brings its own port, only ``peer_port`` tells it
+    from the other members at its address until it has started. ``spare_host``: how its peer URL
+    spells that address; etcd does not join as ``localhost`` if it was admitted as ``127.0.0.1``.
+    """
+
+    dialect: Dialect = ETCD
+
+    def __init__(
+        self,
+        client: EtcdClient | None = None,
+        timeout: float = 1.0,
+        *,
+        peer_port: int = ETCD_PEER_PORT,
+        max_learners: int = 1,
+        spare: str = "",
+        spare_host: str = "",
+    ) -> None:
+        self.dialect = replace(ETCD, learners_in_all=max_learners)
+        peers: Peers = {(endpoint(spare)[0], peer_port): spare} if has_port(spare) else {}
+        self._nodes = EtcdNodes(client or EtcdClient(ETCD_PORT), timeout, peers)
+        self._peer_port = peer_port
+        self._hosts = {spare: spare_host}
+
+    def observe(self, addresses: Sequence[str]) -> RaftView:
+        """Ask all addresses at once; see :meth:`EtcdNodes.observe`. Never raises."""
+        return self._nodes.observe(addresses)
+
+    def admit(self, address: str, via: Sequence[str]) -> None:
+        """Make the node at ``address`` a learner. Its process need not run yet."""
+        host = self._hosts.get(address) or endpoint(address)[0]
+        peer = f"{self._nodes.peer_scheme(via)}://{url_host(host)}:{self._peer_port}"
+        change = Change(
+            what=f"admit {address} as a learner",
+            path=_ADD,
+            body={"peerURLs": [peer], "isLearner": True},
+            done=lambda view: _has_place(address, view),
+        )
+        look_at = (*via, address)
+        try:
+            self._make(change, via, look_at)
+        except ChangeRefused:
+            if not change.done(self.observe(look_at)):
+                raise
+
+    def promote(self, raft_id: str, via: Sequence[str]) -> None:
+        """Make a learner a voter. ``Transient`` while the learner is catching up."""
+        change = Change(
+            what=f"promote member {raft_id}",
+            path=_PROMOTE,
+            body={"ID": raft_id},
+            done=shows(lambda members: raft_id in voters_of(members)),
+            already=("can only promote a learner member",),
+        )
+        self._make(change, via)
+
+    def remove(self, raft_id: str, via: Sequence[str]) -> None:
+        """Remove a member, unless it leads. Its process ends by itself a moment later."""
+        change = Change(
+            what=f"remove member {raft_id}",
+            path=_REMOVE,
+            body={"ID": raft_id},
+            done=shows(lambda members: raft_id not in {m.raft_id for m in members}),
+            already=("member not found",),
+        )
+        refuse_if_leader(change.what, raft_id, self.observe(via))
+        self._make(change, via)
+
+    def transfer(self, raft_id: str, via: Sequence[str]) -> None:
+        """Move leadership to this voter, and see that it leads."""
+        self._move_leadership(raft_id, via, _TRANSFER, {"targetID": raft_id})
+
+    def _ask(self, address: str) -> EtcdStatus | NoStatus:
+        return self._nodes.ask(address)
+
+    def _send(self, change: Change, address: str) -> JsonResponse:
+        return self._nodes.post(address, change.path, change.body)
+
+    def _is_done(self, change: Change, address: str, response: JsonResponse) -> bool:
+        return is_done(change.what, change.already, address, response)
+
+
+def _has_place(address: str, view: RaftView) -> bool:
+    """Whether a confirmed list has a member that the node at ``address`` is, or may become. A voter
+    that is listed there, but is not that node, is one whose task is gone."""
+    report = view.reports.get(address)
+    return view.membership is Membership.CONFIRMED and any(
+        member.address == address
+        and (member.standing is Standing.LEARNER or (report and report.raft_id == member.raft_id))
+        for member in view.members
+    )
+
+
+# What etcd's response to a change means: done, no, not yet, or ask another node.
+#
+# The texts are from etcd's `api/v3rpc/rpctypes/error.go`. They are needed because its status codes
+# alone do not tell *no* from *not yet*.
+
+
+_LEARNER = "not supported for learner"
+_BUSY = 429
+_FAILED = 500
+"""From this HTTP status on, etcd may have begun the change before it failed: that is no *no*."""
+
+_NOT_YET = {
+    "unhealthy cluster": "etcd changes members only when the voters have been connected for 5 s. "
+    f"{LOOK_AGAIN}; if it stays so, find the voter that cannot be reached",
+    "in sync with leader": "The learner has not started, or is still catching up. "
+    f"{LOOK_AGAIN}; if it stays so, read that node's log",
+    "not enough started members": "A voter never started, or has not told its name yet. "
+    f"{LOOK_AGAIN}; if it stays so, start or remove the member without a name",
+    "not leader": f"Another node leads now. {LOOK_AGAIN}",
+}
+_NO = {
+    "too many learner": "Promote or remove the present learner first. If it is a read replica, "
+    "every member needs a higher --max-learners (docs/etcd.md)",
+    "member not found": "The member list has changed. Look again, then plan anew",
+    "already exist": "Another member is listed at that address, and is not the node there. Remove "
+    "it first",
+    "bad leader transferee": "Only a voter can lead. Promote it first",
+}
+
+
+def is_done(what: str, already: Sequence[str], address: str, response: JsonResponse) -> bool:
+    """Whether the change is made. ``False``: this node could not tell, ask another one.
+
+    ``what``: the change, as a verb. ``already``: error texts that mean that it was made before.
+    Raises ``ChangeRefused`` for a definite *no* and ``Transient`` for a definite *not yet*.
+    """
+    if response.ok:
+        return _lists_members(response)
+    message = response.message
+    if not message.startswith("etcdserver: ") or _LEARNER in message:
+        return False
+    seen = f"Cannot {what}: {address} answered {response}"
+    if (advice := _advice(_NOT_YET, message)) is not None:
+        raise Transient(f"{seen}. {advice}")
+    if any(text in message for text in already):
+        return True
+    if (advice := _advice(_NO, message)) is not None:
+        raise ChangeRefused(f"{seen}. {advice}")
+    if response.status < _FAILED and response.status != _BUSY:
+        raise ChangeRefused(f"{seen}. {READ_THE_LOG}")
+    return False
+
+
+def _lists_members(response: JsonResponse) -> bool:
+    """A change of members is answered with the new list. A transfer of leadership is not, so the
+    caller has to look."""
+    try:
+        return bool(read_members(response.body))
+    except ValueError:
+        return False
+
+
+def _advice(known: Mapping[str, str], message: str) -> str | None:
+    return next((advice for text, advice in known.items() if text in message), None)

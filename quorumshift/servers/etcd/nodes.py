@@ -1,0 +1,262 @@
+"""One look at all etcds: what each node says of itself, and the member list as a quorum knows it.
+
+How etcd's server behaves, and what this adapter makes of it:
+
+- ``raftIndex`` is the index that a node knows to be *committed*, not the end of its log.
+  ``raftTerm`` is the term of the last entry that it has *applied*; the header has the same value.
+- A learner answers its status and serializable reads, and refuses the rest.
+- ``linearizable`` in a request for the member list is new in 3.5. Older versions answer from
+  memory, which confirms nothing, so this adapter cannot work with such a cluster.
+- With authentication on, before 3.5.28 everybody may read the member list and the status. Every
+  change needs a user. So does a serializable read of one key, which costs no quorum and changes
+  nothing; that is how we test. A change also needs the role root, which only a quorum can test.
+- A listener that only speaks TLS closes the connection without an answer.
+"""
+
+from __future__ import annotations
+
+import copy
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from dataclasses import replace
+
+from quorumshift.adapters.nodes.calls import NoReply, NotSent
+from quorumshift.adapters.nodes.http import (
+    COMMON_NAME,
+    NO_PAGE,
+    Closed,
+    JsonResponse,
+    Untrusted,
+    speaks_tls,
+)
+from quorumshift.domain.cluster.observation import Membership, RaftMember, RaftView
+from quorumshift.servers.etcd.client import EtcdClient, lacks_token, refuses_us
+from quorumshift.servers.etcd.view import (
+    OLDEST,
+    EtcdStatus,
+    Peers,
+    peer_scheme,
+    read_members,
+    read_status,
+)
+from quorumshift.servers.statuses import (
+    NoStatus,
+    founders,
+    reports,
+    several_clusters,
+    tls_troubles,
+    unasked,
+    unconfirmed,
+    with_addresses,
+)
+
+_STATUS = "/v3/maintenance/status"
+_LIST = "/v3/cluster/member/list"
+
+
+class EtcdNodes:
+    """The etcds of a service. ``timeout``: seconds for one call to one node."""
+
+    def __init__(self, client: EtcdClient, timeout: float, peers: Peers | None = None) -> None:
+        self._peers = peers
+        self._client = client
+        self._timeout = timeout
+
+    def observe(self, addresses: Sequence[str]) -> RaftView:
+        """Ask all addresses at once, then read the member list through a quorum.
+
+        Never raises. The report of a node that founded a cluster of its own is left out. If the
+        nodes belong to several clusters in any other way, the member list is unknown, because
+        nobody can tell which cluster is the service's.
+        """
+        asked = tuple(dict.fromkeys(addresses))
+        if (view := unasked(asked, self._client.refresh)) is not None:
+            return view
+        with self._client.for_one_look() as reader:
+            nodes = copy.copy(self)
+            nodes._client = reader
+            return nodes._look(asked)
+
+    def _look(self, asked: Sequence[str]) -> RaftView:
+        with ThreadPoolExecutor(max_workers=len(asked)) as pool:
+            answers = list(pool.map(self.ask, asked))
+            answers = list(pool.map(self._ask_again, asked, answers))
+        statuses = [answer for answer in answers if isinstance(answer, EtcdStatus)]
+        silent = [answer for answer in answers if isinstance(answer, NoStatus)]
+        apart = founders(statuses)
+        statuses = [one for one in statuses if one.address not in apart]
+        if len({one.cluster for one in statuses}) > 1:
+            doubt = several_clusters(statuses)
+            return RaftView((), Membership.UNKNOWN, reports(statuses), (doubt,))
+        statuses, strange = _without_strange(statuses)
+        silent += strange
+        confirmed = self._confirmed([one.address for one in statuses if one.confirms])
+        if confirmed is not None:
+            statuses = [self._with_role_tested(one) for one in statuses]
+        limits = unworkable(
+            statuses, silent, confirmed=confirmed is not None, has_user=self._client.has_user
+        )
+        if confirmed is None:
+            return replace(
+                unconfirmed(statuses, [one.why for one in silent], limits), other_cluster=apart
+            )
+        members, doubts = with_addresses(confirmed, statuses)
+        return RaftView(members, Membership.CONFIRMED, reports(statuses), doubts, limits, apart)
+
+    def _with_role_tested(self, said: EtcdStatus) -> EtcdStatus:
+        """A user who may read need not be one who may change members. The leader is asked."""
+        if said.refusal != "" or said.report.leader != said.report.raft_id:
+            return said
+        return replace(said, refusal=self._client.refusal_of_changes(said.address, self._timeout))
+
+    def _ask_again(self, address: str, said: EtcdStatus | NoStatus) -> EtcdStatus | NoStatus:
+        """A learner may have been asked before any voter had signed us in."""
+        early = isinstance(said, NoStatus) and lacks_token(said.why)
+        return self.ask(address) if early else said
+
+    def ask(self, address: str) -> EtcdStatus | NoStatus:
+        """What the node says of itself, or why it counts as silent."""
+        deadline = time.monotonic() + self._timeout
+        try:
+            status = self.post(address, _STATUS, {})
+            if not status.ok:
+                said = (address, status.message) if refuses_us(status.message) else ("", "")
+                return NoStatus(f"{address} answered {status}", denied=said)
+            learner = bool(status.body.get("isLearner"))
+            members = None if learner else self._members(address, _left(deadline), False)
+            refusal = "" if learner else self._client.refusal(address, _left(deadline))
+            return read_status(address, status.body, members, refusal=refusal)
+        except Untrusted as error:
+            return NoStatus(f"{address}: {error}", untrusted=address)
+        except Closed as error:
+            plain = not self._client.speaks_tls
+            tls = plain and speaks_tls(address, self._client.port, _left(deadline))
+            return NoStatus(f"{address}: {error}", tls_at=address if tls else "")
+        except (NotSent, NoReply, ValueError) as error:
+            return NoStatus(f"{address}: {error}")
+
+    def post(
+        self,
+        address: str,
+        path: str,
+        body: Mapping[str, object],
+        seconds: float | None = None,
+    ) -> JsonResponse:
+        """One call; see :meth:`EtcdClient.post`."""
+        return self._client.post(address, path, body, seconds or self._timeout)
+
+    def peer_scheme(self, addresses: Sequence[str]) -> str:
+        """``https`` if the members speak TLS with each other, ``http`` if not. If no node tells the
+        member list, they are taken to do as with clients."""
+        for address in addresses:
+            try:
+                listed = self.post(address, _LIST, {"linearizable": False})
+                if listed.ok:
+                    return peer_scheme(listed.body)
+            except (NotSent, NoReply, ValueError):
+                continue
+        return "https" if self._client.speaks_tls else "http"
+
+    def _confirmed(self, voters: Sequence[str]) -> tuple[RaftMember, ...] | None:
+        """The member list as a quorum knows it, from the first voter that gets it in time."""
+        if not voters:
+            return None
+        pool = ThreadPoolExecutor(max_workers=len(voters))
+        try:
+            asked = [pool.submit(self._members, one, self._timeout, True) for one in voters]
+            for answer in as_completed(asked):
+                if (members := answer.result()) is not None:
+                    return members
+            return None
+        finally:
+            # A voter that is cut off from the others needs its whole timeout. We do not wait for
+            # it.
+            pool.shutdown(wait=False, cancel_futures=True)
+
+    def _members(
+        self, address: str, seconds: float, linearizable: bool
+    ) -> tuple[RaftMember, ...] | None:
+        try:
+            response = self.post(address, _LIST, {"linearizable": linearizable}, seconds)
+            return read_members(response.body, self._peers) if response.ok else None
+        except (NotSent, NoReply, ValueError):
+            return None
+
+
+def _without_strange(
+    statuses: Sequence[EtcdStatus],
+) -> tuple[list[EtcdStatus], list[NoStatus]]:
+    """Take out the nodes that refuse our user though others accept it. etcd 3.5.0 to 3.5.4 does so
+    after it has got a snapshot, until it is started again (etcd-io/etcd issue 13134)."""
+    voters = [one for one in statuses if not one.report.learns]
+    refuse = [one for one in voters if one.refusal]
+    if not any(one.refusal == "" for one in voters):
+        return list(statuses), []
+    why = "refuses our user, and others accept it: start its etcd again"
+    strange = [NoStatus(f"{one.address} {why} ({one.refusal!r})") for one in refuse]
+    return [one for one in statuses if one not in refuse], strange
+
+
+def _left(deadline: float) -> float:
+    """The seconds that are left, and never none: the node has answered, so one more question gets a
+    chance."""
+    return max(deadline - time.monotonic(), 0.01)
+
+
+# Kinds of etcd clusters that this adapter cannot work with. People are told before a deployment
+# changes anything.
+
+
+_NEED_GRPC = {
+    NO_PAGE: "The nodes have no JSON gateway.",
+    COMMON_NAME: "With authentication on, etcd's JSON gateway refuses every client "
+    "whose certificate has a common name.",
+}
+"""What etcd answers, in plain text → what that means."""
+
+
+def unworkable(
+    statuses: Sequence[EtcdStatus], silent: Sequence[NoStatus], *, confirmed: bool, has_user: bool
+) -> tuple[str, ...]:
+    """A sentence for each limit that this cluster meets: what was seen, and what to do.
+
+    ``confirmed``: a quorum has confirmed the member list. ``has_user``: there is one to sign in.
+    """
+    denied = [(one.address, one.refusal) for one in statuses if one.refusal]
+    if not statuses:  # from 3.5.28 on even a status needs a user
+        denied = [one.denied for one in silent if one.denied[1]]
+    found = list(_refusals(denied, has_user))
+    voters = [one for one in statuses if not one.report.learns]
+    old = [f"{one.address} ({one.version or 'it told none'})" for one in voters if not one.confirms]
+    if old and not confirmed:
+        least = ".".join(map(str, OLDEST))
+        found.append(
+            f"The version of etcd is below {least}: {', '.join(old)}. Such a node reads the member "
+            "list from its own memory, so no quorum can confirm it. Upgrade the cluster to "
+            f"{least} or newer first, one node at a time, as etcd's documentation says."
+        )
+    if not statuses:
+        found += tls_troubles(silent)
+        for sign, why in _NEED_GRPC.items():
+            if any(sign in one.why for one in silent):
+                found.append(f"{why} Set raft.grpc = true, and deploy the stacks again.")
+    return tuple(found)
+
+
+def _refusals(denied: Sequence[tuple[str, str]], has_user: bool) -> Iterator[str]:
+    """``denied``: addresses, and what each node says against our user."""
+    for text in dict.fromkeys(said for _, said in denied):
+        who = ", ".join(address for address, said in denied if said == text)
+        if not has_user:
+            yield (
+                f"{who} asked for a user: authentication is on in this etcd cluster, and without a "
+                f"user every change of members is refused ({text!r}). Name a secret with the "
+                "username and the password of a user with the role root in raft.secret."
+            )
+        else:
+            yield (
+                f"{who} refused the user of the nodes' secret (raft.secret): {text!r}. Correct "
+                "username and password there, and give the user the role root (etcdctl user "
+                "grant-role NAME root)."
+            )

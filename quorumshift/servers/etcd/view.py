@@ -1,0 +1,137 @@
+"""etcd's JSON in the domain's words.
+
+In protobuf's JSON mapping, ids and indexes are decimal strings, and a field with its default value
+is left out: no ``leader`` means that there is none, no ``isLearner`` means a voter. Anything that
+does not fit raises ``ValueError``: then something else than etcd has answered.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+from urllib.parse import urlsplit
+
+from quorumshift.adapters.nodes.calls import LOCALHOST, LONGEST_TEXT
+from quorumshift.domain.cluster.observation import RaftMember, Report, Standing
+from quorumshift.servers.statuses import NodeStatus, ip_address, voters_of
+
+Peers = Mapping[tuple[str, int | None], str]
+"""Host and port of a peer URL → the address of that node, with its port for clients."""
+OLDEST = (3, 5)
+"""The first version that confirms a member list by a quorum: ``linearizable`` is new in it."""
+_REPLICA = "read-replica"
+"""In the name of a learner that is kept on purpose. etcd's members have no other label."""
+_NO_LEADER = "etcdserver: no leader"
+_ALARM = re.compile(r"memberID:(\d+) +alarm:(\w+)")
+"""The protobuf library of 3.7 writes one space or two, by a hash of the binary."""
+_REMEDIES = {
+    "NOSPACE": "its space is used up; compact and defragment, then `etcdctl alarm disarm`",
+    "CORRUPT": "its data differ from the others'; replace that member, then `etcdctl alarm disarm`",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class EtcdStatus(NodeStatus):
+    """What one etcd said of itself.
+
+    ``version``: of etcd.
+    ``refusal``: what it says against our user, or because we have none; empty: nothing; ``None``:
+    it did not say.
+    """
+
+    version: str = ""
+    refusal: str | None = ""
+
+    @property
+    def confirms(self) -> bool:
+        """Whether it can read the member list through a quorum. An unreadable version counts as an
+        old one."""
+        found = re.match(r"(\d+)\.(\d+)\.", self.version)
+        modern = found is not None and (int(found[1]), int(found[2])) >= OLDEST
+        return modern and not self.report.learns
+
+
+def read_status(
+    address: str,
+    status: Mapping[str, Any],
+    members: tuple[RaftMember, ...] | None,
+    *,
+    refusal: str | None = "",
+) -> EtcdStatus:
+    """Read a status. Its ``raftIndex`` is the last index that the node knows to be committed, not
+    the end of its log; its ``raftTerm`` is the term of the last entry that it has applied."""
+    header = status.get("header")
+    if not isinstance(header, dict) or not _number(header.get("member_id")):
+        raise ValueError("the answer is not an etcd's status")
+    leader = _number(status.get("leader"))
+    report = Report(
+        raft_id=str(_number(header["member_id"])),
+        term=_number(status.get("raftTerm")),
+        leader=str(leader) if leader else None,
+        last_index=_number(status.get("raftIndex")),
+        applied_index=_number(status.get("raftAppliedIndex")),
+        voters=None if members is None else voters_of(members),
+        alarms=_alarms(status.get("errors")),
+        learns=bool(status.get("isLearner")),
+    )
+    cluster = str(_number(header.get("cluster_id")))
+    version = str(status.get("version") or "")[:LONGEST_TEXT]
+    return EtcdStatus(address, cluster, report, members, version, refusal)
+
+
+def _alarms(errors: Any) -> tuple[str, ...]:
+    """The errors in a status, without a missing leader, which is reported elsewhere."""
+    if errors is None:
+        return ()
+    if not isinstance(errors, list):
+        raise ValueError("the errors of a status are not a list")
+    found = []
+    for text in (str(error)[:LONGEST_TEXT] for error in errors):
+        if alarm := _ALARM.match(text):
+            remedy = _REMEDIES.get(alarm[2], "read that node's log")
+            found.append(f"alarm {alarm[2]} of member {alarm[1]} ({remedy})")
+        elif text.strip() != _NO_LEADER:
+            found.append(f"{text!r}")
+    return tuple(sorted(found))
+
+
+def read_members(body: Mapping[str, Any], peers: Peers | None = None) -> tuple[RaftMember, ...]:
+    """Read a member list. The addresses are from the peer URLs, because a member that has not
+    started has no name and no client URL. ``peers``: the nodes that go by another address."""
+    listed = body.get("members")
+    if not isinstance(listed, list) or not listed:
+        raise ValueError("the answer holds no member list")
+    members = []
+    for entry in listed:
+        urls = entry.get("peerURLs") if isinstance(entry, dict) else None
+        url = urlsplit(str(urls[0]) if isinstance(urls, list) and urls else "")
+        host = url.hostname
+        raft_id = _number(entry.get("ID")) if host else 0
+        if not host or not raft_id:
+            raise ValueError("a member without id or peer URL")
+        standing = Standing.LEARNER if entry.get("isLearner") else Standing.VOTER
+        replica = standing is Standing.LEARNER and _REPLICA in str(entry.get("name"))
+        address = ip_address(host) or host
+        if peers:
+            peer = (LOCALHOST if host == "localhost" else address, url.port)
+            address = peers.get(peer, address)
+        members.append(RaftMember(str(raft_id), address, standing, replica))
+    return tuple(members)
+
+
+def peer_scheme(body: Mapping[str, Any]) -> str:
+    """``http`` or ``https``: how the members of this list reach each other. Raises
+    ``ValueError``."""
+    read_members(body)
+    return "https" if body["members"][0]["peerURLs"][0].startswith("https:") else "http"
+
+
+def _number(value: Any) -> int:
+    """A 64-bit number in protobuf's JSON: a decimal string, or nothing for 0."""
+    if value is None:
+        return 0
+    if isinstance(value, int | str):
+        return int(value)
+    raise ValueError(f"expected a number, not {type(value).__name__}")

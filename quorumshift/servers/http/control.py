@@ -1,0 +1,456 @@
+"""A service that is asked about its Raft over HTTP: the contract is ``docs/raft-over-http.yaml``.
+
+If a leader does not say that a quorum has confirmed it, we confirm the member list ourselves. After
+the leader has told it, the voters in it are asked again. If a quorum of them still follows it in
+its term, nobody else can have led when it answered: another leader would have needed a vote of one
+of them, in a higher term, and terms never go back (dissertation, sections 3.3 and 3.4). The term
+alone is not enough: by default openraft may elect a second leader in the same term.
+
+Members use the last configuration in their log, committed or not (section 4.1). A leader has every
+committed entry. So its last configuration is the one in force as soon as it has applied it, and
+counts only then.
+"""
+
+from __future__ import annotations
+
+import http.client
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from typing import Any
+from urllib.parse import quote
+
+from quorumshift.adapters.nodes.calls import (
+    LOCALHOST,
+    LONGEST_TEXT,
+    LOOK_AGAIN,
+    READ_THE_LOG,
+    NoReply,
+    NotSent,
+    endpoint,
+    has_port,
+)
+from quorumshift.adapters.nodes.http import Closed, JsonResponse, Untrusted, post, speaks_tls
+from quorumshift.adapters.nodes.security import Access
+from quorumshift.domain.cluster.observation import (
+    Membership,
+    RaftMember,
+    RaftView,
+    Report,
+    Standing,
+    quorum,
+)
+from quorumshift.domain.cluster.policy import Dialect
+from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.servers.changes import Change, Changes
+from quorumshift.servers.dialects import HTTP
+from quorumshift.servers.statuses import (
+    NodeStatus,
+    NoStatus,
+    find,
+    founders,
+    ip_address,
+    leader_of,
+    refuse_if_leader,
+    reports,
+    several_clusters,
+    shows,
+    tls_troubles,
+    unasked,
+    unconfirmed,
+    voters_of,
+    with_addresses,
+)
+
+STATUS, MEMBERS, LEADER = "/raft/status", "/raft/members", "/raft/leader"
+
+
+class HttpRaft(Changes):
+    """Implements :class:`~quorumshift.ports.RaftControl`.
+
+    ``port``: the same on every node.
+    ``access``: how the nodes let us in; ``None``: they let everybody in, over plain HTTP.
+    ``timeout``: seconds for one call to one node; :meth:`observe` takes at most two of them,
+    however many nodes are silent.
+    ``dialect``: what the service's Raft can do.
+    """
+
+    def __init__(
+        self,
+        port: int,
+        access: Access | None = None,
+        timeout: float = 1.0,
+        *,
+        dialect: Dialect = HTTP,
+    ) -> None:
+        self.dialect = dialect
+        self._port = port
+        self._access = access or Access()
+        self._timeout = timeout
+        self._own_ports: dict[str, str] = {}
+        """Raft id → address, of the nodes that have answered at a port of their own."""
+
+    def observe(self, addresses: Sequence[str]) -> RaftView:
+        """Ask all addresses at once, then find the leader whose list counts. Never raises."""
+        asked = tuple(dict.fromkeys(addresses))
+        if (view := unasked(asked, self._access.refresh)) is not None:
+            return view
+        ends = time.monotonic() + 2 * self._timeout
+        answers = self._ask_all(asked, self._timeout)
+        statuses = [answer for answer in answers if isinstance(answer, HttpStatus)]
+        silent = [answer for answer in answers if isinstance(answer, NoStatus)]
+        apart = founders(statuses)
+        statuses = [one for one in statuses if one.address not in apart]
+        limits = () if statuses else (*tls_troubles(silent), *_refusals(silent))
+        limits += tuple(_unfit_shapes(statuses))
+        if len({one.cluster for one in statuses}) > 1:
+            doubt = several_clusters(statuses)
+            return RaftView((), Membership.UNKNOWN, reports(statuses), (doubt,), limits, apart)
+        why = [one.why for one in silent]
+        for leader in self._leaders(statuses, ends):
+            no = self._why_not(leader, statuses, ends)
+            if not no:
+                listed, doubts = with_addresses(leader.members or (), statuses)
+                told = reports([one for one in statuses if not _runs_ahead(one, leader)])
+                return RaftView(listed, Membership.CONFIRMED, told, doubts, limits, apart)
+            why.append(no)
+        return replace(unconfirmed(statuses, why, limits), other_cluster=apart)
+
+    def admit(self, address: str, via: Sequence[str]) -> None:
+        """Make the node at ``address`` a learner; a voter, if the Raft has no learners."""
+        role = "learner" if self.dialect.learners_at_a_time else "voter"
+        change = Change(
+            what=f"admit {address} as a {role}",
+            path=MEMBERS,
+            body={"address": address},
+            done=shows(lambda members: address in {one.address for one in members}),
+        )
+        self._make(change, via)
+
+    def promote(self, raft_id: str, via: Sequence[str]) -> None:
+        """Make a learner a voter. ``Transient`` while the learner is catching up."""
+        change = Change(
+            what=f"promote member {raft_id}",
+            path=f"{_member(raft_id)}/promote",
+            body={},
+            done=shows(lambda members: raft_id in voters_of(members)),
+        )
+        self._make(change, via)
+
+    def remove(self, raft_id: str, via: Sequence[str]) -> None:
+        """Remove a member, unless it leads."""
+        change = Change(
+            what=f"remove member {raft_id}",
+            path=_member(raft_id),
+            body={},
+            done=shows(lambda members: raft_id not in {one.raft_id for one in members}),
+            method="DELETE",
+        )
+        refuse_if_leader(change.what, raft_id, self.observe(via))
+        self._make(change, via)
+
+    def transfer(self, raft_id: str, via: Sequence[str]) -> None:
+        """Move leadership to this voter, and see that it leads."""
+        self._move_leadership(raft_id, via, LEADER, {"id": raft_id})
+
+    def _ask_all(self, addresses: Sequence[str], seconds: float) -> list[HttpStatus | NoStatus]:
+        with ThreadPoolExecutor(max_workers=max(1, len(addresses))) as pool:
+            return list(pool.map(lambda one: self._status(one, seconds), addresses))
+
+    def _leaders(self, statuses: Sequence[HttpStatus], ends: float) -> Iterator[HttpStatus]:
+        """Who says that it leads, the highest term first. A node that was removed may be in a
+        higher term than its cluster, and name nobody. Last come leaders that others name, and that
+        were not asked."""
+        leads = [one for one in statuses if one.report.leader == one.report.raft_id]
+        yield from sorted(leads, key=lambda one: one.report.term, reverse=True)
+        known = {one.report.raft_id for one in statuses}
+        named = {
+            listed
+            for one in statuses
+            if one.report.leader not in known
+            and (listed := _addresses(one).get(one.report.leader or ""))
+        }
+        clusters = {one.cluster for one in statuses}
+        for one in self._ask_all(sorted(named), left(ends)):
+            ours = isinstance(one, HttpStatus) and one.cluster in clusters
+            if ours and one.report.leader == one.report.raft_id:
+                yield one
+
+    def _why_not(self, leader: HttpStatus, statuses: Sequence[HttpStatus], ends: float) -> str:
+        """Why this leader's member list does not count; empty: it does. A quorum must have
+        confirmed it, or a quorum of the voters that it names must follow it in its term after it
+        has told them."""
+        if not leader.settled:
+            return f"{leader.address} leads, and says that its list is not committed"
+        if leader.confirmed is not None:
+            no = f"{leader.address} leads, and says that no quorum has confirmed it"
+            return "" if leader.confirmed else no
+        voters = voters_of(leader.members or ())
+        where = _addresses(leader) | {one.report.raft_id: one.address for one in statuses}
+        follow = {
+            one.report.raft_id
+            for one in self._ask_all([where[one] for one in sorted(voters)], left(ends))
+            if isinstance(one, HttpStatus)
+            and (one.cluster, one.report.term) == (leader.cluster, leader.report.term)
+            and one.report.leader == leader.report.raft_id
+        }
+        count = len(follow & voters)
+        if voters and count >= quorum(len(voters)):
+            return ""
+        return f"{count} of {len(voters)} voters follow {leader.address}, which says that it leads"
+
+    def _ask(self, address: str) -> HttpStatus | NoStatus:
+        return self._status(address, self._timeout)
+
+    def _status(self, address: str, seconds: float) -> HttpStatus | NoStatus:
+        """What the node says of itself, or why it counts as silent."""
+        ends = time.monotonic() + seconds
+        try:
+            return self._with_ports(self._read(address, seconds))
+        except Untrusted as error:
+            return NoStatus(f"{address}: {error}", untrusted=address)
+        except Closed as error:
+            plain = not self._access.speaks_tls
+            tls = plain and speaks_tls(address, self._port, left(ends))
+            return NoStatus(f"{address}: {error}", tls_at=address if tls else "")
+        except (NotSent, NoReply, ValueError) as error:
+            return NoStatus(f"{address}: {error}")
+
+    def _with_ports(self, said: HttpStatus | NoStatus) -> HttpStatus | NoStatus:
+        """A member list has no ports. Add the known ones, so that a follower leads to its
+        leader."""
+        if isinstance(said, HttpStatus) and has_port(said.address):
+            self._own_ports[said.report.raft_id] = said.address
+        if not (self._own_ports and isinstance(said, HttpStatus) and said.members):
+            return said
+        members = tuple(
+            replace(one, address=self._own_ports.get(one.raft_id, one.address))
+            for one in said.members
+        )
+        return replace(said, members=members)
+
+    def _read(self, address: str, seconds: float) -> HttpStatus | NoStatus:
+        """The same. Raises ``NotSent``, ``NoReply`` and ``ValueError``."""
+        response = self._call("GET", address, STATUS, {}, seconds)
+        if not response.ok:
+            refuses = response.status in (*STRANGERS, *UNKNOWN_CALLS)
+            return NoStatus(
+                f"{address} answered {response}", refused=response.status if refuses else 0
+            )
+        return read_status(address, response.body)
+
+    def _whom(self, via: Sequence[str]) -> Iterator[str]:
+        """Those, and in the end the leader that they name."""
+        yield from (asked := dict.fromkeys(via))
+        view = self.observe(via)
+        _, leads_at = find(leader_of(view), view)
+        if leads_at and leads_at not in asked:
+            yield leads_at
+
+    def _send(self, change: Change, address: str) -> JsonResponse:
+        return self._call(change.method, address, change.path, change.body, self._timeout)
+
+    def _is_done(self, change: Change, address: str, response: JsonResponse) -> bool:
+        return is_done(change, address, response)
+
+    def _call(
+        self, method: str, address: str, path: str, body: Mapping[str, object], seconds: float
+    ) -> JsonResponse:
+        self._access.refresh()
+        security = self._access.security
+        return post(address, self._port, path, body, seconds, security, method, strict=False)
+
+
+def _runs_ahead(one: HttpStatus, confirmed: HttpStatus) -> bool:
+    """Whether this voter stands for election while a quorum stays with its leader. Without a
+    pre-vote, one that is cut off raises its term for ever (dissertation, section 9.6). That would
+    look like an election that never ends, so it counts as silent."""
+    report = one.report
+    votes = report.raft_id in voters_of(confirmed.members or ())
+    return votes and report.leader is None and report.term > confirmed.report.term
+
+
+def left(ends: float) -> float:
+    """The seconds until then, and never none."""
+    return max(ends - time.monotonic(), 0.01)
+
+
+def _addresses(status: NodeStatus) -> dict[str, str]:
+    """Raft id → address, as this node has listed them."""
+    return {one.raft_id: one.address for one in status.members or ()}
+
+
+def _member(raft_id: str) -> str:
+    return f"{MEMBERS}/{quote(raft_id, safe='')}"
+
+
+def _unfit_shapes(statuses: Sequence[HttpStatus]) -> Iterator[str]:
+    """What the nodes tell of that no handover is safe with, and what to do."""
+    if several := [one.address for one in statuses if one.groups > 1]:
+        yield (
+            f"There are several Raft groups on {', '.join(several)}. A handover moves the votes of "
+            "one group, and the others would lose their quorum when the old tasks end. Give each "
+            "group a service of its own, or replace the tasks one at a time without quorumshift."
+        )
+    # A witness that was removed may list itself for ever, so only a leader's list counts.
+    leaders = [one for one in statuses if one.report.leader == one.report.raft_id]
+    for address in sorted({at for one in leaders for at in one.witnesses}):
+        yield (
+            f"{address} is a witness: it votes without the data, and a handover counts on a copy "
+            "with every vote. Make it a full voter, or remove it from the Raft configuration."
+        )
+
+
+def _refusals(silent: Sequence[NoStatus]) -> tuple[str, ...]:
+    """What every node refuses, and what to do."""
+    if any(one.refused in STRANGERS for one in silent):
+        why = next(one.why for one in silent if one.refused in STRANGERS)
+        return (f"{why}. {TOKEN}.",)
+    if unknown := [one.why for one in silent if one.refused]:
+        return (
+            f"{unknown[0]}: it does not know {STATUS}. The dialect http needs the calls in "
+            "docs/raft-over-http.yaml on raft.port; `quorumshift raft check` tests them.",
+        )
+    return ()
+
+
+# The answers of a service that speaks the contract in `docs/raft-over-http.yaml`.
+#
+# Whatever does not fit raises `ValueError` that says what is wrong, for the person who writes the
+# service.
+
+
+ROLES = {
+    "voter": Standing.VOTER,
+    "learner": Standing.LEARNER,
+    "replica": Standing.LEARNER,
+    "witness": Standing.VOTER,
+}
+UNKNOWN_CALLS = (
+    http.client.NOT_FOUND,
+    http.client.METHOD_NOT_ALLOWED,
+    http.client.NOT_IMPLEMENTED,
+)
+"""Such a node does not know the call."""
+STRANGERS = (http.client.UNAUTHORIZED, http.client.FORBIDDEN)
+"""Such a node does not know us."""
+TOKEN = (
+    "Correct the token in the nodes' secret (raft.secret); `quorumshift raft check` takes it from "
+    "QUORUMSHIFT_RAFT_TOKEN"
+)
+_DONE = range(200, 300)
+_NOT_YET = (http.client.TOO_EARLY, http.client.TOO_MANY_REQUESTS, http.client.SERVICE_UNAVAILABLE)
+
+
+@dataclass(frozen=True, slots=True)
+class HttpStatus(NodeStatus):
+    """``settled``: whether the configuration that it tells is committed, as far as it knows.
+    ``confirmed``: whether a quorum has confirmed to this node, during the request, that it leads;
+    ``None``: the service does not tell.
+    ``groups``: of how many Raft groups the node is a member.
+    ``witnesses``: addresses of the members that vote without the data."""
+
+    settled: bool = False
+    confirmed: bool | None = None
+    groups: int = 1
+    witnesses: tuple[str, ...] = ()
+
+
+def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
+    """Read what a member says of itself. Raises ``ValueError``, also for a node that is none
+    yet."""
+    members = _members(body, local=endpoint(address)[0] == LOCALHOST)
+    if not members:
+        raise ValueError("it knows no members: it waits to be admitted, or has just been")
+    raft_id = _text(body, "id")
+    standings = {one.raft_id: one.standing for one in members}
+    learns = standings.get(raft_id) is Standing.LEARNER
+    leader = body.get("leader")
+    report = Report(
+        raft_id=raft_id,
+        term=_number(body, "term"),
+        leader=None if leader is None else _text(body, "leader"),
+        last_index=_number(body, "lastIndex"),
+        applied_index=_number(body, "appliedIndex"),
+        voters=None if learns else voters_of(members),
+        connections=_number(body, "connections") if "connections" in body else None,
+        alarms=_alarms(body),
+        learns=learns,
+    )
+    cluster = _text(body, "cluster")
+    confirmed = body.get("confirmed")
+    if confirmed is not None and not isinstance(confirmed, bool):
+        raise ValueError("`confirmed` is not true or false")
+    settled = body.get("membersCommitted")
+    if not isinstance(settled, bool):
+        raise ValueError("`membersCommitted` is not true or false")
+    groups = _number(body, "groups") if "groups" in body else 1
+    witnesses = tuple(one["address"] for one in body["members"] if one["role"] == "witness")
+    listed = None if learns else members
+    return HttpStatus(address, cluster, report, listed, settled, confirmed, groups, witnesses)
+
+
+def _members(body: Mapping[str, Any], *, local: bool) -> tuple[RaftMember, ...]:
+    """``local``: the node runs on this machine, so ``localhost`` says where a member is."""
+    listed = body.get("members")
+    if not isinstance(listed, list):
+        raise ValueError("its status has no list `members`")
+    found = []
+    for entry in listed:
+        role = entry.get("role") if isinstance(entry, dict) else None
+        if not isinstance(role, str) or role not in ROLES:
+            raise ValueError("the role of a member is not voter or learner")
+        host = _text(entry, "address")
+        address = LOCALHOST if local and host == "localhost" else ip_address(host)
+        if address is None:
+            raise ValueError(f"the address of a member is {host!r}, and not an IP address")
+        found.append(RaftMember(_text(entry, "id"), address, ROLES[role], role == "replica"))
+    if len({one.raft_id for one in found}) < len(found):
+        raise ValueError("two members have the same id")
+    return tuple(found)
+
+
+def _alarms(body: Mapping[str, Any]) -> tuple[str, ...]:
+    told = body.get("alarms", [])
+    if not isinstance(told, list):
+        raise ValueError("`alarms` is not a list")
+    return tuple(str(one)[:LONGEST_TEXT] for one in told)
+
+
+def _text(body: Mapping[str, Any], key: str) -> str:
+    value = body.get(key)
+    if not isinstance(value, str) or not value or len(value) > LONGEST_TEXT:
+        raise ValueError(f"`{key}` is not a text of 1 to {LONGEST_TEXT} characters")
+    return value
+
+
+def _number(body: Mapping[str, Any], key: str) -> int:
+    value = body.get(key)
+    if not isinstance(value, int) or isinstance(value, bool) or value < 0:
+        raise ValueError(f"`{key}` is not a whole number")
+    return value
+
+
+def is_done(change: Change, address: str, response: JsonResponse) -> bool:
+    """Whether the change is made. ``False``: this node could not tell, ask another one.
+
+    Raises ``ChangeRefused`` for a definite *no* and ``Transient`` for a definite *not yet*.
+    """
+    if response.status in _DONE:
+        return True
+    seen = f"Cannot {change.what}: {address} answered {response}"
+    if response.status == http.client.CONFLICT:
+        raise ChangeRefused(f"{seen}, which means never (503: not yet). {READ_THE_LOG}")
+    if response.status in _NOT_YET:
+        raise Transient(f"{seen}. {LOOK_AGAIN}")
+    if response.status in STRANGERS:
+        raise ChangeRefused(f"{seen}. {TOKEN}")
+    if response.status in UNKNOWN_CALLS:
+        call = f"{change.method} {change.path}"
+        raise ChangeRefused(
+            f"{seen}, which means that it does not know the call {call} "
+            "(docs/raft-over-http.yaml). If only the member is unknown, it must say 204 to a "
+            "removal and 409 to anything else"
+        )
+    return False

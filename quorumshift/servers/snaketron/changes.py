@@ -1,0 +1,288 @@
+"""Changes of the cluster: one node after another is asked until one gives a definite answer.
+
+Only the leader makes changes. If a node says that it does not lead, the leader that the nodes name
+is found by its id and asked.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from enum import Enum, auto
+
+from quorumshift.adapters.nodes.calls import (
+    LOOK_AGAIN,
+    READ_THE_LOG,
+    NoReply,
+    NotSent,
+    stalls,
+    url_host,
+)
+from quorumshift.domain.cluster.observation import NodeCapabilities, RaftView
+from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
+from quorumshift.servers.snaketron import relay
+from quorumshift.servers.snaketron.relay import Call, ChangeReply, Declined
+from quorumshift.servers.snaketron.view import UNIMPLEMENTED, NodeStatus, SnaketronNodes, declined
+from quorumshift.servers.statuses import (
+    find,
+    leader_of,
+    no_leader,
+    refuse_if_leader,
+    shows,
+    voters_of,
+)
+
+_LOOK_EVERY = 0.05
+"""Seconds between two looks whether leadership has moved."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Change:
+    """One change of the cluster.
+
+    ``what``: the change, as a verb.
+    ``call``: the request.
+    ``done``: whether a view shows the change.
+    ``already``: the reason that means that it was made before.
+    ``repeat``: the nodes repeat it themselves, whatever the reason for a no.
+    """
+
+    what: str
+    call: Call
+    done: Callable[[RaftView], bool]
+    already: str = ""
+    repeat: bool = False
+
+
+@dataclass(slots=True)
+class _Tries:
+    """What came of the requests for one change.
+
+    ``seen``: the answers, for people.
+    ``unclear``: the change may have been made although nobody said so.
+    ``elsewhere``: a node said that it does not lead.
+    ``lacking``: addresses of the nodes that do not know the call.
+    """
+
+    seen: list[str] = field(default_factory=list)
+    unclear: bool = False
+    elsewhere: bool = False
+    lacking: set[str] = field(default_factory=set)
+
+
+async def admit(nodes: SnaketronNodes, address: str) -> None:
+    """Make the node at ``address`` a learner. Its Raft need not run yet."""
+    what = f"admit {address} as a learner"
+    node_id = await _id_of(nodes, address, what)
+    change = _Change(
+        what=what,
+        call=relay.join(node_id, f"{url_host(address)}:{nodes.port}"),
+        done=shows(lambda members: node_id in {m.raft_id for m in members}),
+        repeat=True,
+    )
+    await _make(nodes, change, nodes.via)
+
+
+async def promote(nodes: SnaketronNodes, raft_id: str) -> None:
+    """Make a learner a voter."""
+    change = _Change(
+        what=f"promote node {raft_id}",
+        call=relay.promotion(raft_id),
+        done=shows(lambda members: raft_id in voters_of(members)),
+        repeat=True,
+    )
+    await _make(nodes, change, nodes.via)
+
+
+async def remove(nodes: SnaketronNodes, raft_id: str) -> None:
+    """Remove a member, unless it leads."""
+    change = _Change(
+        what=f"remove node {raft_id}",
+        call=relay.removal(raft_id),
+        done=shows(lambda members: raft_id not in {m.raft_id for m in members}),
+        already=NO_SUCH_MEMBER,
+    )
+    refuse_if_leader(change.what, raft_id, await nodes.observe())
+    await _make(nodes, change, nodes.via)
+
+
+async def transfer(nodes: SnaketronNodes, raft_id: str) -> None:
+    """Move leadership to this voter, and see that it leads."""
+    view = await nodes.observe()
+    if leader_of(view) == raft_id:
+        return
+    what = f"move leadership to node {raft_id}"
+    leader, at = find(leader_of(view), view)
+    if leader is None:
+        raise Transient(f"Cannot {what}: {no_leader(view)} {LOOK_AGAIN}")
+    report, target = find(raft_id, view)
+    if raft_id in voters_of(view.members):
+        if report is None:
+            await _expect_answer(nodes, target, what)
+        if leader.capabilities is NodeCapabilities.LIMITED:
+            at = target
+    change = _Change(what, relay.transfer(raft_id), lambda view: leader_of(view) == raft_id)
+    await _make(nodes, change, [at], decides=at)
+    await _until_done(nodes, change, at)
+
+
+async def _until_done(nodes: SnaketronNodes, change: _Change, at: str) -> None:
+    """Wait for the election at the end of a transfer, as long as for one call."""
+    loop = asyncio.get_running_loop()
+    end = loop.time() + nodes.timeout
+    while not change.done(view := await nodes.observe()):
+        if loop.time() > end:
+            leads = f"node {leader} leads" if (leader := leader_of(view)) else "no node leads"
+            raise Transient(
+                f"Cannot {change.what}: {at} answered that it is done, but {leads}. {LOOK_AGAIN}"
+            )
+        await asyncio.sleep(_LOOK_EVERY)
+
+
+async def _expect_answer(nodes: SnaketronNodes, address: str, what: str) -> None:
+    if isinstance(silence := await nodes.ask(address), str):
+        raise Transient(stalls(what, silence))
+
+
+async def _id_of(nodes: SnaketronNodes, address: str, what: str) -> str:
+    status = await nodes.ask(address)
+    if isinstance(status, NodeStatus) and status.raft_id:
+        return status.raft_id
+    if raft_id := nodes.table.raft_id(address):
+        return raft_id
+    why = status if isinstance(status, str) else f"{address} does not tell it"
+    raise Transient(
+        f"Cannot {what}: its Raft id is not known ({why}; {nodes.rows(address)}). Wait "
+        "until the node has registered itself, then repeat the step"
+    )
+
+
+async def _make(
+    nodes: SnaketronNodes, change: _Change, whom: Sequence[str], decides: str | None = None
+) -> None:
+    """Get one change made. ``decides``: the only node that can make it; ``None``: the leader."""
+    tries = _Tries()
+    try:
+        if await _ask(nodes, change, whom, tries):
+            return
+        if tries.elsewhere and decides is None:
+            view = await nodes.observe()
+            _, leader = find(leader_of(view), view)
+            if leader not in ("", *whom) and await _ask(nodes, change, [leader], tries):
+                return
+        seen = "; ".join(tries.seen) or "no address to ask"
+        raise Transient(f"Cannot {change.what}: {seen}. {LOOK_AGAIN}")
+    except QuorumshiftError:
+        if not (tries.unclear or tries.lacking):
+            raise
+        view = await nodes.observe()
+        if tries.unclear and change.done(view):
+            return
+        deciding = decides or find(leader_of(view), view)[1]
+        if deciding in tries.lacking:
+            raise ChangeRefused(
+                f"Cannot {change.what}: {deciding} does not know {change.call.method}. Deploy a "
+                "version of SnakeTron that does (docs/snaketron.md), then start again"
+            ) from None
+        raise
+
+
+async def _ask(nodes: SnaketronNodes, change: _Change, whom: Sequence[str], tries: _Tries) -> bool:
+    """Whether a node said that it is done. ``tries`` keeps all other answers."""
+    for address in whom:
+        try:
+            reply = await nodes.change(address, change.call)
+        except (NotSent, NoReply) as error:
+            tries.seen.append(f"{address}: {error}")
+            tries.unclear = tries.unclear or isinstance(error, NoReply)
+            continue
+        except Declined as error:
+            tries.seen.append(declined(address, error))
+            if error.code == UNIMPLEMENTED:
+                tries.lacking.add(address)
+            else:
+                tries.unclear = True
+            continue
+        meaning = meaning_of(change.what, address, reply, already=change.already)
+        if meaning is Meaning.DONE:
+            return True
+        if meaning is Meaning.UNKNOWN:
+            tries.unclear = True
+            raise unclear(change.what, address, reply, repeat=change.repeat)
+        tries.seen.append(f"{address} answered {reply}")
+        tries.elsewhere = True
+    return False
+
+
+# What a node's answer to a change means: done, no, not yet, or ask another node.
+#
+# The first contract has one fixed reason, `Not the leader`; after any other reason its nodes repeat
+# the change themselves. The extension adds the few reasons that we have to tell apart
+# (`docs/snaketron.md`). Upper and lower case do not matter, and the rest of the text is for people.
+
+
+NOT_THE_LEADER = "Not the leader"
+"""The reason begins with this. Nothing was changed; ask another node."""
+NOT_YET = "Not yet: "
+"""The reason begins with this. Waiting may help: a learner is catching up, a voter is not
+connected, or another change is running."""
+NO_SUCH_MEMBER = "No such member"
+"""After a removal this means that it is done."""
+TOO_MANY_LEARNERS = "Too many learners"
+ONLY_A_VOTER = "Only a voter can lead"
+
+_NO = {
+    NO_SUCH_MEMBER: "The member list has changed. Look again, then plan anew",
+    TOO_MANY_LEARNERS: "Promote or remove the present learner first",
+    ONLY_A_VOTER: "Promote it first",
+}
+_WAIT = f"{LOOK_AGAIN}; if it stays so, read that node's log"
+
+
+class Meaning(Enum):
+    """What an answer means.
+
+    ``DONE``: the change is made.
+    ``ELSEWHERE``: this node cannot make it; ask another one.
+    ``UNKNOWN``: look at the cluster to see whether it was made.
+    """
+
+    DONE = auto()
+    ELSEWHERE = auto()
+    UNKNOWN = auto()
+
+
+def meaning_of(what: str, address: str, reply: ChangeReply, *, already: str = "") -> Meaning:
+    """What the reply means. ``what``: the change, as a verb. ``already``: the reason that means
+    that it was made before.
+
+    Raises ``ChangeRefused`` for a definite *no* and ``Transient`` for a definite *not yet*.
+    """
+    if reply.made:
+        return Meaning.DONE
+    reason = reply.reason.strip().casefold()
+    if reason.startswith(NOT_THE_LEADER.casefold()):
+        return Meaning.ELSEWHERE
+    if reason.startswith(NOT_YET.strip().casefold()):
+        raise Transient(f"{_seen(what, address, reply)}. {_WAIT}")
+    if already and already.casefold() in reason:
+        return Meaning.DONE
+    for text, advice in _NO.items():
+        if text.casefold() in reason:
+            raise ChangeRefused(f"{_seen(what, address, reply)}. {advice}")
+    return Meaning.UNKNOWN
+
+
+def unclear(
+    what: str, address: str, reply: ChangeReply, *, repeat: bool
+) -> ChangeRefused | Transient:
+    """The error for a reason that we do not know. ``repeat``: nodes repeat this change themselves,
+    so it means *not yet*."""
+    if repeat:
+        return Transient(f"{_seen(what, address, reply)}. {_WAIT}")
+    return ChangeRefused(f"{_seen(what, address, reply)}. {READ_THE_LOG}")
+
+
+def _seen(what: str, address: str, reply: ChangeReply) -> str:
+    return f"Cannot {what}: {address} answered {reply}"

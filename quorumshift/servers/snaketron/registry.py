@@ -1,0 +1,203 @@
+"""Which nodes are alive: the table ``servers``, in which SnakeTron's nodes register themselves."""
+
+from __future__ import annotations
+
+import ipaddress
+import ssl
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from quorumshift.adapters.deadline import Deadline
+from quorumshift.config.keys import TLS
+from quorumshift.domain.errors import InvalidConfiguration, MissingResource
+from quorumshift.ports.raft import Registered, Server
+from quorumshift.servers.snaketron.postgres import Session, SignInRefused, translated
+from quorumshift.servers.snaketron.secret import Credentials
+
+VERIFY_FULL, OFF = TLS
+
+_ALIVE = """
+SELECT id, ip_address::text, grpc_port, grpc_address::text, status::text,
+       pg_typeof(last_heartbeat)::text
+FROM servers
+WHERE (region::text = :region OR CAST(:region AS text) = '')
+  AND (last_heartbeat > (now() AT TIME ZONE 'utc') - interval '30 seconds'
+       OR pg_typeof(last_heartbeat)::text NOT LIKE 'timestamp%')
+  AND ip_address IS NOT NULL
+  AND status::text IS DISTINCT FROM 'offline'
+ORDER BY id
+"""
+"""Only the database's clock decides who is alive. The times in ``last_heartbeat`` are UTC without a
+zone. A column with a zone (``timestamptz``) means the same, because the session's zone is UTC. Rows
+of any other type are returned, so that :func:`_read` can refuse them. An ``ip_address`` may be text
+or ``inet``."""
+
+
+class PostgresRegistry:
+    """Implements ``ports.NodeRegistry``.
+
+    ``secret``: read for each question, so that a new password is used at once.
+    ``region``: the value in the table's column; empty: any.
+    ``port``: where every node must answer.
+    ``tls``: ``verify-full`` or ``off``.
+    ``ca_file``: the authorities to trust (PEM); ``None``: the system's.
+    ``timeout``: seconds for one question, from the connection to the last row. Each question has a
+    connection of its own, and a transaction that cannot write.
+    """
+
+    def __init__(
+        self,
+        secret: Callable[[], Credentials],
+        *,
+        region: str,
+        port: int,
+        tls: str,
+        ca_file: Path | None,
+        timeout: float = 2.0,
+    ) -> None:
+        if tls not in (VERIFY_FULL, OFF):
+            raise InvalidConfiguration(f"database.tls: {tls!r} is neither {VERIFY_FULL} nor {OFF}")
+        self._secret = secret
+        self._region = region
+        self._port = port
+        self._tls = tls
+        self._ca_file = ca_file
+        self._timeout = timeout
+        self._made: ssl.SSLContext | None = None
+
+    def servers(self) -> Registered:
+        """Who is alive now.
+
+        Raises ``Transient`` if the database cannot answer now, ``MissingResource`` if it refuses,
+        and ``InvalidConfiguration`` if the CA file cannot be used.
+        """
+        return registered(self._rows(), self._port)
+
+    def _rows(self) -> list[Row]:
+        credentials = self._secret()
+        try:
+            return self._ask(credentials)
+        except SignInRefused as refused:
+            again = self._secret()  # the password may have changed since
+            if again == credentials:
+                raise MissingResource(str(refused)) from None
+        try:
+            return self._ask(again)
+        except SignInRefused as refused:
+            raise MissingResource(str(refused)) from None
+
+    def _ask(self, credentials: Credentials) -> list[Row]:
+        context = self._context()
+        deadline = Deadline(self._timeout)
+        try:
+            with Session(credentials, context, deadline) as session:
+                rows = session.read(_ALIVE, region=self._region)
+            return [_read(row) for row in rows]
+        except MissingResource:
+            raise
+        except Exception as error:  # pg8000 may raise anything if the server is not PostgreSQL
+            raise translated(error, credentials, self._timeout) from error
+
+    def _context(self) -> ssl.SSLContext | None:
+        if self._tls == OFF:
+            return None
+        if self._made is None:
+            try:
+                self._made = ssl.create_default_context(cafile=self._ca_file)
+            except (OSError, ValueError) as error:
+                raise InvalidConfiguration(
+                    f"database.ca_file: {self._ca_file} cannot be used ({error}); put the "
+                    "certificates (PEM) of the database's authority there"
+                ) from None
+        return self._made
+
+
+def _read(row: list[Any]) -> Row:
+    *values, heartbeat = row
+    if not str(heartbeat).startswith("timestamp"):
+        raise MissingResource(
+            f"the column last_heartbeat of servers has the type {heartbeat}, so nobody can tell "
+            "when a server was last alive; it must be timestamp (UTC) or timestamptz"
+        )
+    return Row(*values)
+
+
+# Reads the rows of living servers, and refuses those that contradict themselves.
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """One row of the table ``servers``. Each field is the column of that name."""
+
+    id: int
+    ip_address: str
+    grpc_port: int | None
+    grpc_address: str | None
+    status: str | None
+
+
+def registered(rows: Iterable[Row], port: int) -> Registered:
+    """Who is registered at which address. ``port``: where every node must answer.
+
+    If two rows have the same address, the newer one counts. That is the row with the higher id: ids
+    are given in order, and a node that starts again gets a new one.
+    """
+    newest: dict[str, Row] = {}
+    unknown = []
+    for row in sorted(rows, key=lambda row: row.id):
+        address = _ip(row.ip_address)
+        doubt = _doubt(row, address, port)
+        if address is None or doubt is not None:
+            unknown.append(f"server {row.id} of the table servers {doubt}")
+            continue
+        if (older := newest.get(address)) is not None:
+            unknown.append(
+                f"servers {older.id} and {row.id} of the table servers are both alive at "
+                f"{address}; {row.id} counts, because it is newer. Wait 30 s until the last "
+                f"heartbeat of {older.id} is too old, or end the process that still sends it"
+            )
+        newest[address] = row
+    servers = (Server(str(row.id), address, row.status or "") for address, row in newest.items())
+    return Registered(tuple(servers), tuple(unknown))
+
+
+def _doubt(row: Row, address: str | None, port: int) -> str | None:
+    """Why this row cannot be used, and what to do."""
+    if address is None:
+        seen = f"has the ip_address {row.ip_address!r}, which is not an IP address"
+        return f"{seen}; correct or delete the row"
+    if row.grpc_port != port:
+        return (
+            f"({address}) has the grpc_port {row.grpc_port}, but raft.port is {port}; "
+            "correct one of them"
+        )
+    if row.grpc_address and not _agrees(row.grpc_address, address, port):
+        return (
+            f"has the ip_address {address}, but the grpc_address {row.grpc_address!r}, which is "
+            "another place; restart the node so that it registers again, or correct the row"
+        )
+    return None
+
+
+def _agrees(grpc_address: str, address: str, port: int) -> bool:
+    """Whether ``[http://]host[:port]`` can mean this address and port. A host name can."""
+    place = grpc_address.strip().rpartition("://")[2].rstrip("/")
+    if _ip(place) is not None:  # without a port; an IPv6 address has colons too
+        return _ip(place) == address
+    host, colon, given = place.rpartition(":")
+    if colon and given != str(port):
+        return False
+    ip = _ip((host if colon else place).strip("[]"))
+    return ip is None or ip == address
+
+
+def _ip(text: str) -> str | None:
+    """The IP address in its usual form; ``None`` if the text is not one. ``inet`` writes an address
+    as a network of one address, ``10.0.0.1/32``."""
+    try:
+        network = ipaddress.ip_network(text.strip())
+    except ValueError:
+        return None
+    return network.network_address.compressed if network.num_addresses == 1 else None

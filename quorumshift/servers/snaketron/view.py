@@ -1,0 +1,408 @@
+"""Asks all nodes for their status, and combines the answers into one view of the cluster.
+
+proto3 leaves out a field with its default value: an empty ``leader_id`` means that the node knows
+no leader, an empty ``node_id`` that it speaks the first contract. A status that does not fit raises
+``ValueError``, and nothing is decided by it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import ipaddress
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from urllib.parse import urlsplit
+
+from quorumshift.adapters.nodes.calls import NoReply, NotSent
+from quorumshift.domain.cluster.observation import (
+    Membership,
+    NodeCapabilities,
+    RaftMember,
+    RaftView,
+    Report,
+    Standing,
+)
+from quorumshift.domain.errors import Transient
+from quorumshift.ports.raft import NodeRegistry, Server
+from quorumshift.servers.snaketron import game_relay_pb2 as pb
+from quorumshift.servers.snaketron import relay
+from quorumshift.servers.snaketron.relay import Call, ChangeReply, Declined
+from quorumshift.servers.statuses import own_list, voters_of
+
+
+@dataclass(frozen=True, slots=True)
+class NodeStatus:
+    """What one node said of itself.
+
+    ``address``: where it answered.
+    ``raft_id``: its own id; empty if it did not tell it.
+    ``extended``: it speaks the extension of the contract.
+    ``leads``: it says that it is the leader.
+    ``leader``: the id of the leader that it knows.
+    ``term``: its Raft term.
+    ``last_index``: the end of its log.
+    ``applied_index``: the last log entry that it has applied.
+    ``members``: the member list that it knows; empty if it did not tell it.
+    ``confirmed``: it leads, and a quorum confirmed ``members`` after we asked.
+    ``connections``: players connected to it; ``None`` if it cannot say.
+    """
+
+    address: str
+    raft_id: str
+    extended: bool
+    leads: bool
+    leader: str | None
+    term: int
+    last_index: int
+    applied_index: int
+    members: tuple[RaftMember, ...]
+    confirmed: bool
+    connections: int | None
+
+    @property
+    def fresh(self) -> tuple[int, int]:
+        """The greater one is more up to date."""
+        return self.term, self.applied_index
+
+    def report(self, raft_id: str) -> Report:
+        """The node's report. ``raft_id``: its id."""
+        # A node that names itself and does not lead will lead soon, or has just stopped.
+        named = None if self.leader == raft_id and not self.leads else self.leader
+        return Report(
+            raft_id=raft_id,
+            term=self.term,
+            leader=named,
+            last_index=self.last_index,
+            applied_index=self.applied_index,
+            voters=voters_of(self.members) if self.members else None,
+            capabilities=NodeCapabilities.FULL if self.extended else NodeCapabilities.LIMITED,
+            connections=self.connections,
+        )
+
+
+def read_status(address: str, status: pb.RaftStatusResponse) -> NodeStatus:
+    """Read one status."""
+    node_id, leader = _id(status.node_id), _id(status.leader_id)
+    if status.is_leader and not leader:
+        raise ValueError("it says that it leads, and does not say who it is")
+    if status.is_leader and node_id not in ("", leader):
+        raise ValueError(f"node {node_id} says that it leads, and that node {leader} does")
+    return NodeStatus(
+        address=address,
+        raft_id=node_id or (leader if status.is_leader else ""),
+        extended=bool(node_id),
+        leads=status.is_leader,
+        leader=leader or None,
+        term=status.current_term,
+        last_index=status.last_log_index,
+        applied_index=status.last_applied,
+        members=_members(status.members) if node_id else (),
+        confirmed=status.is_leader and status.members_confirmed and bool(node_id),
+        connections=status.open_connections if node_id else None,
+    )
+
+
+def _members(listed: Iterable[pb.RaftMember]) -> tuple[RaftMember, ...]:
+    members = []
+    for entry in listed:
+        raft_id = _id(entry.node_id)
+        if not raft_id:
+            raise ValueError(f"the member at {entry.grpc_addr!r} has no id")
+        standing = Standing.LEARNER if entry.is_learner else Standing.VOTER
+        members.append(RaftMember(raft_id, _host(raft_id, entry.grpc_addr), standing))
+    if len({member.raft_id for member in members}) < len(members):
+        raise ValueError("two members have the same id")
+    return tuple(members)
+
+
+def _id(text: str) -> str:
+    if text and not (text.isascii() and text.isdigit()):
+        raise ValueError(f"{text[:40]!r} is not a Raft id: expected a decimal number")
+    return text
+
+
+def _host(raft_id: str, grpc_addr: str) -> str:
+    """The IP address, by which members are matched with tasks."""
+    try:
+        host = urlsplit(f"//{grpc_addr.removeprefix('http://')}").hostname
+        return str(ipaddress.ip_address(host or ""))
+    except ValueError:
+        raise ValueError(
+            f"member {raft_id} has the address {grpc_addr[:80]!r}: expected IP:port"
+        ) from None
+
+
+# The table of servers, which knows the Raft ids of nodes that do not tell theirs.
+#
+# The row of a dead server counts as alive for half a minute after its last heartbeat, and a new
+# node may have its address by then. So a row is only believed if the node itself does not tell its
+# id. A row that a node contradicts is a doubt.
+
+
+@dataclass(frozen=True, slots=True)
+class Table:
+    """``servers``: the rows of servers that are alive. ``doubts``: what could not be read, one
+    sentence each."""
+
+    servers: tuple[Server, ...] = ()
+    doubts: tuple[str, ...] = ()
+
+    def ids(self, address: str) -> tuple[str, ...]:
+        """The Raft ids in the rows of this address."""
+        return tuple(row.raft_id for row in self.servers if row.address == address)
+
+    def raft_id(self, address: str) -> str:
+        """The id of this address; empty if there is none, or more than one."""
+        ids = self.ids(address)
+        return ids[0] if len(ids) == 1 else ""
+
+    def contradicted(self, statuses: Iterable[NodeStatus]) -> tuple[str, ...]:
+        """The rows that the node at their address contradicts, one sentence each."""
+        return tuple(
+            f"The table of servers lists {one.address} as node {row}, but the node there says that "
+            f"it is node {one.raft_id}. Wait until the row's heartbeat is 30 s old. If it stays "
+            "younger, find out which two servers share the address."
+            for one in statuses
+            if one.raft_id
+            for row in self.ids(one.address)
+            if row != one.raft_id
+        )
+
+
+def read_table(registry: NodeRegistry | None) -> Table:
+    """Read the table; it is empty without a registry. Raises ``MissingResource`` as the registry
+    does."""
+    if registry is None:
+        return Table()
+    try:
+        read = registry.servers()
+    except Transient as error:
+        return Table(doubts=(f"The table of servers could not be read: {str(error).rstrip('.')}.",))
+    return Table(read.servers, read.unknown)
+
+
+# The view of the cluster that all answers together give: members, how sure they are, and reports.
+#
+# If the leader speaks the extension and a quorum confirmed its member list, we believe the list. A
+# leader that speaks the first contract has no list: then we take the list of another node, or piece
+# one together from who answers. The leader is found by its id, because followers leave its address
+# empty.
+
+
+LEARNS = 10
+"""A starting node asks for its promotion when it is fewer entries behind than this."""
+
+
+@dataclass(frozen=True, slots=True)
+class Round:
+    """What all nodes answered at one time.
+
+    ``statuses``: of the nodes that answered.
+    ``silent``: address of every other node → why it has no usable status.
+    ``table``: the table of servers.
+    """
+
+    statuses: Sequence[NodeStatus]
+    silent: dict[str, str]
+    table: Table
+
+    def raft_id(self, one: NodeStatus) -> str:
+        """A node's id: its own word, or else the table's. Empty if neither has it."""
+        return one.raft_id or self.table.raft_id(one.address)
+
+    @property
+    def leaders(self) -> list[NodeStatus]:
+        """Who leads in the highest term. More than one: these nodes are not one Raft cluster."""
+        term = max((one.term for one in self.statuses), default=0)
+        return [one for one in self.statuses if one.leads and one.term == term]
+
+    @property
+    def because(self) -> str:
+        """Why a member list is not confirmed."""
+        why = [f"{one.address} leads and could not confirm it" for one in self.leaders]
+        return "; ".join([*why, *self.silent.values()]) or "no node leads"
+
+
+def view_of(answers: Round) -> RaftView:
+    """The view. Its ``unknown`` is empty when the first contract is the only reason why the member
+    list is not confirmed."""
+    members, membership, doubts = _listed(answers)
+    doubts = (
+        *answers.table.doubts,
+        *doubts,
+        *answers.table.contradicted(answers.statuses),
+        *_same_ids(answers),
+        *_unlisted_leaders(answers, members),
+    )
+    return RaftView(members, membership, _reports(answers, members), doubts)
+
+
+def _listed(
+    answers: Round,
+) -> tuple[tuple[RaftMember, ...], Membership, tuple[str, ...]]:
+    """The member list, how it was learnt, and the doubts about it."""
+    confirmed = [one for one in answers.statuses if one.confirmed and one.members]
+    if confirmed:
+        return max(confirmed, key=lambda one: one.fresh).members, Membership.CONFIRMED, ()
+    own = max((one for one in answers.statuses if one.members), key=lambda o: o.fresh, default=None)
+    if any(not one.extended for one in answers.leaders):
+        if own is not None:
+            return own.members, Membership.INFERRED, ()
+        return _pieced(answers)
+    if own is not None:
+        return own.members, Membership.LOCAL, (own_list(own.address, answers.because),)
+    text = f"No node told the member list ({answers.because})."
+    return (), Membership.UNKNOWN, (text,)
+
+
+def _pieced(
+    answers: Round,
+) -> tuple[tuple[RaftMember, ...], Membership, tuple[str, ...]]:
+    """The members of a cluster that speaks the first contract, pieced together from who answers.
+
+    Every living node joined by itself, and votes unless it is still catching up. A node that speaks
+    the extension does not join by itself: it waits outside and has no term. If it had one, it would
+    have told the list.
+    """
+    members, doubts = [], []
+    for one in answers.statuses:
+        if one.extended:
+            if one.term:
+                doubts.append(
+                    f"{one.address} (node {one.raft_id}) does not tell whether it votes. Wait "
+                    "until it knows the member list."
+                )
+            continue
+        if not (raft_id := answers.raft_id(one)):
+            rows = ", ".join(answers.table.ids(one.address)) or "none"
+            doubts.append(
+                f"{one.address} answers, but its Raft id is not known: its version does not tell "
+                f"it, and the table of servers has these ids for that address: {rows}. Wait until "
+                "the table has exactly one."
+            )
+            continue
+        learns = one.last_index - one.applied_index >= LEARNS
+        standing = Standing.LEARNER if learns else Standing.VOTER
+        members.append(RaftMember(raft_id, one.address, standing))
+    doubts += [
+        f"The table of servers lists {address} as alive, but nobody knows whether it votes: {why}. "
+        "Wait until it answers, or until its last heartbeat is 30 s old."
+        for address, why in answers.silent.items()
+        if answers.table.ids(address)
+    ]
+    return tuple(members), Membership.INFERRED, tuple(doubts)
+
+
+def _reports(answers: Round, members: Sequence[RaftMember]) -> dict[str, Report]:
+    """Reports by address. A node whose id is not known counts as the one member that is listed at
+    its address."""
+    listed = Counter(member.address for member in members)
+    ids = {member.address: member.raft_id for member in members if listed[member.address] == 1}
+    reports = {}
+    for one in answers.statuses:
+        if raft_id := answers.raft_id(one) or ids.get(one.address, ""):
+            reports[one.address] = one.report(raft_id)
+    return reports
+
+
+def _unlisted_leaders(answers: Round, members: Sequence[RaftMember]) -> list[str]:
+    """A doubt for each node that leads and is not in the member list."""
+    known = {member.raft_id for member in members}
+    return [
+        f"{one.address} leads (node {one.raft_id}, term {one.term}), but is not in the other "
+        "nodes' member list: it started a cluster of its own instead of joining, or has yet to "
+        "learn that it was removed. If it stays so, stop it."
+        for one in answers.statuses
+        if known and one.leads and one.raft_id not in known
+    ]
+
+
+def _same_ids(answers: Round) -> list[str]:
+    """A doubt for each id that several nodes claim."""
+    ids = Counter(one.raft_id for one in answers.statuses if one.raft_id)
+    texts = []
+    for raft_id in (raft_id for raft_id, count in ids.items() if count > 1):
+        at = " and ".join(one.address for one in answers.statuses if one.raft_id == raft_id)
+        texts.append(
+            f"{at} both say that they are node {raft_id}, but an id belongs to one member. Find "
+            "out which of them it is, and stop the other one."
+        )
+    return texts
+
+
+# Asks all nodes at once for their status.
+
+
+UNIMPLEMENTED = "UNIMPLEMENTED"
+_HINTS = {
+    "UNAVAILABLE": "its Raft has not started",
+    UNIMPLEMENTED: "it does not know the call: it is not SnakeTron, or another version of it",
+}
+
+
+class SnaketronNodes:
+    """The nodes at ``via``, and those that the table of servers lists as alive.
+
+    ``port``: of gRPC. ``timeout``: seconds for one call to one node. ``registry``: the table of
+    servers, if there is one; it is read once, when it is first needed.
+    """
+
+    def __init__(
+        self, via: Sequence[str], port: int, timeout: float, registry: NodeRegistry | None
+    ) -> None:
+        self.via = tuple(dict.fromkeys(via))
+        self.port = port
+        self.timeout = timeout
+        self._registry = registry
+
+    @functools.cached_property
+    def table(self) -> Table:
+        """The table of servers. Reading it blocks the event loop, on which nothing else runs
+        then."""
+        return read_table(self._registry)
+
+    async def observe(self) -> RaftView:
+        """Ask all at once. Silent nodes cost one timeout together."""
+        rows = (row.address for row in self.table.servers)
+        asked = tuple(dict.fromkeys((*self.via, *rows)))
+        if not asked:
+            return RaftView((), Membership.UNKNOWN, {}, (*self.table.doubts, "No address to ask."))
+        answers = await asyncio.gather(*(self.ask(address) for address in asked))
+        statuses = [answer for answer in answers if isinstance(answer, NodeStatus)]
+        silent = {
+            address: answer
+            for address, answer in zip(asked, answers, strict=True)
+            if isinstance(answer, str)
+        }
+        return view_of(Round(statuses, silent, self.table))
+
+    async def ask(self, address: str) -> NodeStatus | str:
+        """The node's status, or why there is none."""
+        try:
+            status = await relay.status(address, self.port, self.timeout)
+            return read_status(address, status)
+        except Declined as error:
+            return declined(address, error)
+        except (NotSent, NoReply) as error:
+            return f"{address}: {error}"
+        except ValueError as error:
+            return f"{address} sent a status that cannot be used ({error})"
+
+    def rows(self, address: str) -> str:
+        """What the table says about this address, for a person."""
+        if self._registry is None:
+            return "there is no table of servers"
+        ids = ", ".join(self.table.ids(address)) or "none"
+        return " ".join(self.table.doubts) or f"ids in the table of servers: {ids}"
+
+    async def change(self, address: str, call: Call) -> ChangeReply:
+        """Ask one node for a change. Raises ``NotSent``, ``NoReply`` or ``Declined``."""
+        return await relay.change(address, self.port, call, self.timeout)
+
+
+def declined(address: str, error: Declined) -> str:
+    """A gRPC status other than OK, for a person."""
+    hint = _HINTS.get(error.code)
+    return f"{address} answered {error}" + (f" ({hint})" if hint else "")

@@ -1,0 +1,235 @@
+"""Combines what the nodes report into one view of their cluster."""
+
+from __future__ import annotations
+
+import ipaddress
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from quorumshift.adapters.nodes.calls import LONGEST_TEXT, LOOK_AGAIN, has_port
+from quorumshift.domain.cluster.observation import (
+    Membership,
+    RaftMember,
+    RaftView,
+    Report,
+    Standing,
+)
+from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
+
+
+def voters_of(members: Iterable[RaftMember]) -> frozenset[str]:
+    """The Raft ids of the voters."""
+    return frozenset(member.raft_id for member in members if member.standing is Standing.VOTER)
+
+
+def leader_of(view: RaftView) -> str | None:
+    """The leader's Raft id, if the members in the highest term agree on it."""
+    ids = {member.raft_id for member in view.members}
+    reports = [report for report in view.reports.values() if report.raft_id in ids]
+    term = max((report.term for report in reports), default=0)
+    leaders = {report.leader for report in reports if report.term == term} - {None}
+    return leaders.pop() if len(leaders) == 1 else None
+
+
+def find(raft_id: str | None, view: RaftView) -> tuple[Report | None, str]:
+    """This member's report and address.
+
+    The address is where the node answers. A silent member has no report, and the address that the
+    member list gives; one that is no member has neither.
+    """
+    for address, report in view.reports.items():
+        if report.raft_id == raft_id:
+            return report, address
+    return None, next((m.address for m in view.members if m.raft_id == raft_id), "")
+
+
+def no_leader(view: RaftView) -> str:
+    """Why no leader can be asked."""
+    _, address = find(leader_of(view), view)
+    silent = f"{address} leads and does not answer." if address else "No member leads."
+    return " ".join(view.unknown) or silent
+
+
+def refuse_if_leader(what: str, raft_id: str, view: RaftView) -> None:
+    """Before a removal: the member may have been elected since that was planned. Raises
+    ``ChangeRefused`` if it leads, and ``Transient`` if only others say so: it may have ended."""
+    if leader_of(view) != raft_id:
+        return
+    report, _ = find(raft_id, view)
+    if report and report.leader == raft_id:
+        raise ChangeRefused(f"Cannot {what}: it leads. Look again, then plan anew")
+    raise Transient(f"Cannot {what}: the others still follow it. {LOOK_AGAIN}")
+
+
+def shows(done: Callable[[tuple[RaftMember, ...]], bool]) -> Callable[[RaftView], bool]:
+    """Whether a view proves a change of the members. Only a confirmed list does: any other list may
+    be older than the change."""
+    return lambda view: view.membership is Membership.CONFIRMED and done(view.members)
+
+
+def own_list(address: str, because: str) -> str:
+    """The doubt about a member list that only one node told."""
+    return (
+        f"The member list is what {address} knows, and may be out of date: no quorum confirmed it "
+        f"({because})."
+    )
+
+
+# What the nodes of one service said of themselves, put together to one view of their cluster.
+
+
+_FOUNDER = (
+    "started a cluster of its own instead of joining (stop it, and have it join the service's "
+    "cluster; for etcd, correct --initial-cluster-state)"
+)
+_LOOK_SECONDS = 30.0
+"""More than a look takes."""
+
+
+@dataclass(frozen=True, slots=True)
+class NodeStatus:
+    """What one node said of itself.
+
+    ``address``: where it answered.
+    ``cluster``: the id of its cluster.
+    ``report``: how it stands in the cluster.
+    ``members``: the member list that it knows; ``None`` for a learner's, which may be out of date.
+    """
+
+    address: str
+    cluster: str
+    report: Report
+    members: tuple[RaftMember, ...] | None
+
+
+@dataclass(frozen=True, slots=True)
+class NoStatus:
+    """``why``: the reason why a node counts as silent.
+    ``tls_at``: its address, if it only speaks TLS, and we do not.
+    ``untrusted``: its address, if its certificate cannot be verified.
+    ``refused``: the HTTP status with which it refuses everybody like us; 0: it did not.
+    ``denied``: its address, and what it says against our user, if it says nothing else.
+    """
+
+    why: str
+    tls_at: str = ""
+    untrusted: str = ""
+    refused: int = 0
+    denied: tuple[str, str] = ("", "")
+
+
+def with_addresses(
+    members: Sequence[RaftMember], statuses: Sequence[NodeStatus]
+) -> tuple[tuple[RaftMember, ...], tuple[str, ...]]:
+    """The members, with an IP address in place of each host name, and a doubt for each member whose
+    name cannot be replaced because it is silent: nobody can tell whether its task is gone. A node
+    that is asked at a port of its own may share its address, so it too is found by its id."""
+    where = {one.report.raft_id: one.address for one in statuses}
+    found, doubts = [], []
+    for member in members:
+        answers_at = where.get(member.raft_id, "")
+        by_name = ip_address(member.address) is None
+        if has_port(member.address):
+            pass  # the adapter has told which node it is
+        elif answers_at and (by_name or has_port(answers_at)):
+            member = replace(member, address=answers_at)
+        elif by_name and not member.replica:
+            doubts.append(
+                f"Member {member.raft_id} is listed at {member.address[:LONGEST_TEXT]!r}, which is "
+                "not an IP address, and does not answer. So nobody can tell whether its task is "
+                "gone. Bring it back, or remove it; list members by IP address."
+            )
+        found.append(member)
+    return tuple(found), tuple(doubts)
+
+
+def ip_address(host: str) -> str | None:
+    """The address in its short form; ``None``: it is a host name."""
+    try:
+        return ipaddress.ip_address(host).compressed
+    except ValueError:
+        return None
+
+
+def reports(statuses: Sequence[NodeStatus]) -> dict[str, Report]:
+    """Reports by address. A removed member still tells its own id, and so does a new node that has
+    the address of an old one."""
+    return {one.address: one.report for one in statuses}
+
+
+def unasked(addresses: Sequence[str], refresh: Callable[[float], None]) -> RaftView | None:
+    """The view when no node can be asked; ``None``: they can. ``refresh``: gets the credentials for
+    so many seconds, as :meth:`~quorumshift.adapters.nodes.security.Access.refresh` does."""
+    if not addresses:
+        return RaftView((), Membership.UNKNOWN, {}, ("No address to ask.",))
+    try:
+        refresh(_LOOK_SECONDS)
+    except Transient as error:
+        return RaftView((), Membership.UNKNOWN, {}, (f"No node was asked: {error}.",))
+    except MissingResource as error:
+        limits = (f"{error}.",)
+        return RaftView((), Membership.UNKNOWN, {}, ("No node was asked.",), limits)
+    return None
+
+
+def unconfirmed(
+    statuses: Sequence[NodeStatus], silent: Sequence[str], unworkable: tuple[str, ...]
+) -> RaftView:
+    """The view when no quorum confirmed a member list: the list of the node that is most up to
+    date, or none at all. ``silent``: why each of the other nodes does not count."""
+    own = [(one.report.applied_index, one.report.term, one) for one in statuses if one.members]
+    because = "; ".join(silent) or "every node answered its status"
+    if not own:
+        text = f"No voter told the member list ({because})."
+        return RaftView((), Membership.UNKNOWN, reports(statuses), (text,), unworkable)
+    freshest = max(own, key=lambda entry: entry[:2])[2]
+    members, doubts = with_addresses(freshest.members or (), statuses)
+    doubts = (own_list(freshest.address, because), *doubts)
+    return RaftView(members, Membership.LOCAL, reports(statuses), doubts, unworkable)
+
+
+def founders(statuses: Sequence[NodeStatus]) -> dict[str, str]:
+    """Nodes that each founded a cluster of their own: address → what to say of it, as the rest of a
+    sentence.
+
+    They are only told apart when at least two other nodes answer and all others belong to one
+    cluster. A founder's member list holds nobody but itself. With two clusters of several members,
+    or two founders alone, nobody can tell which cluster is the service's.
+    """
+    sizes = Counter(one.cluster for one in statuses)
+    alone = [
+        one for one in statuses if one.members and len(one.members) == 1 and sizes[one.cluster] == 1
+    ]
+    others = [one for one in statuses if one not in alone]
+    if len(others) < 2 or len({one.cluster for one in others}) != 1:
+        return {}
+    return {one.address: _FOUNDER for one in alone}
+
+
+def several_clusters(statuses: Sequence[NodeStatus]) -> str:
+    """Which addresses belong to which cluster, and what to do about it."""
+    by_cluster: dict[str, list[str]] = {}
+    for one in statuses:
+        by_cluster.setdefault(one.cluster, []).append(one.address)
+    sides = " and ".join(f"{', '.join(at)} (cluster {name})" for name, at in by_cluster.items())
+    return (
+        f"These belong to different Raft clusters: {sides}. A node started a cluster of its own "
+        "instead of joining: stop it, and have it join (for etcd, correct --initial-cluster-state)."
+    )
+
+
+def tls_troubles(silent: Sequence[NoStatus]) -> Iterator[str]:
+    """What keeps us from every node, if it is TLS, and what to do: a sentence each."""
+    if secure := [one.tls_at for one in silent if one.tls_at]:
+        yield (
+            f"{', '.join(secure)} only speaks TLS, and was asked in plain HTTP. Set raft.tls to "
+            '"verify-full", and name a secret with the authority (ca) that signs the nodes\' '
+            "certificates in raft.secret."
+        )
+    if untrusted := [one for one in silent if one.untrusted]:
+        yield (
+            f"{untrusted[0].why}. The key ca in the nodes' secret (raft.secret) must hold the "
+            "authority that signs the nodes' certificates, and these must name the node's address, "
+            "or what raft.tls_name says."
+        )

@@ -1,0 +1,274 @@
+"""What the hooks check, one method for each. The result has the answer and its evidence."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+from dataclasses import dataclass, replace
+from typing import Any
+
+from quorumshift.domain.cluster.health import Decision, assess
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.checks import is_due
+from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.errors import ChangeRefused
+from quorumshift.ports.deployments import DeploymentReader
+from quorumshift.ports.system import Clock
+from quorumshift.ports.tasks import GreenTasks, ImageResolver, TaskDefinitions, TaskDiscovery
+from quorumshift.ports.traffic import Probe, TrialRoute
+from quorumshift.usecases.observer import PAUSE, Observer, Seen
+from quorumshift.usecases.own_checks import OwnChecks
+from quorumshift.usecases.vote_locks import VoteLocks
+
+_REQUESTS_A_TASK = 3
+"""So many requests go through the test listener for each green task."""
+_MOST_REQUESTS = 30
+"""The most requests for all tasks together."""
+
+
+@dataclass(frozen=True, slots=True)
+class Addresses:
+    """Where a service answers."""
+
+    health_url: str
+    """The port and path of a task's health check, like ``:8080/health``."""
+    test_url: str
+    """The test listener."""
+    trial_path: str
+    """A path that answers HTTP there; empty: none does."""
+    websocket_path: str
+    """A path that answers WebSockets there; empty: none does."""
+    port: int
+    """Where a task answers these paths without the load balancer; 0: it cannot be asked."""
+    listener_seconds: int
+    """How long the test listener may lead to blue after the API shows green."""
+
+
+@dataclass(frozen=True, slots=True)
+class TrialLoad:
+    """What green must bear before it gets users. ``requests``: how many; 0: none is asked of it.
+    ``seconds``: over which time. ``p99_ms``: 99 percent must be answered within so many
+    milliseconds."""
+
+    requests: int = 0
+    seconds: int = 0
+    p99_ms: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class HookChecks:
+    """Everything a check may ask; see ``ports``."""
+
+    observer: Observer
+    locks: VoteLocks
+    discovery: TaskDiscovery
+    green: GreenTasks
+    deployments: DeploymentReader
+    definitions: TaskDefinitions
+    images: ImageResolver
+    probe: Probe
+    route: TrialRoute
+    clock: Clock
+    policy: Policy
+    addresses: Addresses
+    trial: TrialLoad = TrialLoad()
+    own: OwnChecks | None = None
+
+    def before_install(self, deployment: str) -> HookResult:
+        """The cluster is healthy and steady, with the tolerance that the policy requires. Then a
+        quorum of the votes is locked."""
+        seen = self.observer.wait_until_steady(deployment)
+        check = _of_cluster("BeforeInstall", seen)
+        if not check.passed:
+            return check
+        after = self.locks.lock_quorum(deployment)
+        locked = sorted(node.address for node in after.voters if node.locked_until)
+        return replace(
+            check,
+            reason=f"{check.reason} Locked: {', '.join(locked) or 'none'}.",
+            evidence={**check.evidence, "locked": locked},
+        )
+
+    def after_install(self, deployment: str) -> HookResult:
+        """Every green task runs, is steady and answers its health check, and none of them votes."""
+        deadline = self.clock.now() + self.policy.settle_deadline_seconds
+        while True:
+            seen = self.observer.look(deployment)
+            trouble = self._trouble_of_green(deployment, seen)
+            voting = [node.address for node in _green(seen) if node.standing is Standing.VOTER]
+            if voting:
+                trouble = f"{', '.join(voting)} took a vote before the handover gave it one"
+            if not trouble or voting or self.clock.now() >= deadline:
+                break
+            self.clock.sleep(PAUSE)
+        if voting:
+            self._hold(deployment)
+        green = _green(seen)
+        fine = f"{len(green)} green tasks run, are steady and healthy, and none of them votes."
+        evidence = {
+            **_evidence(Seen(seen, assess(seen, self.policy))),
+            "green": {node.address: node.standing.value for node in green},
+        }
+        return HookResult("AfterInstall", not trouble, trouble or fine, evidence)
+
+    def after_allow_test_traffic(self, deployment: str) -> HookResult:
+        """Green, and only green, answers real requests through the test listener. It bears the load
+        that the team asks for, and the team's own checks say yes."""
+        return self._own_too(deployment, self._answers(deployment))
+
+    def _answers(self, deployment: str) -> HookResult:
+        seen = self.observer.look(deployment)
+        green = {node.address for node in _green(seen)}
+        targets = self._wait_for_targets(frozenset(green))
+        evidence: dict[str, Any] = {"green": sorted(green), "targets": sorted(targets)}
+        name = "AfterAllowTestTraffic"
+        if not green or targets != green:
+            reason = (
+                f"the test listener leads to {', '.join(sorted(targets)) or 'no healthy task'}, "
+                f"green is {', '.join(sorted(green)) or 'nowhere'}"
+            )
+            return HookResult(name, False, reason, evidence)
+        unanswered = self._unanswered(sorted(green))
+        blue = [node.address for node in seen.nodes if node.colour is Colour.BLUE]
+        if unanswered and any(not self._unanswered([one]) for one in blue):
+            reason = f"blue answers, and green does not: {unanswered}"
+            return HookResult(name, False, reason, evidence)
+        # The API shows new weights before the listener follows them, and a reply does not say who
+        # gave it. That is harmless only if green has itself answered all that is asked.
+        if unanswered or not self.addresses.port or self.trial.requests or self.own:
+            self.clock.sleep(self.addresses.listener_seconds)
+        url = self.addresses.test_url.rstrip("/")
+        count = min(_MOST_REQUESTS, _REQUESTS_A_TASK * len(green))
+        path, socket = self.addresses.trial_path, self.addresses.websocket_path
+        replies = [self.probe.get(url + path) for _ in range(count)] if path else []
+        if socket:
+            many = 1 if path else count
+            replies += [self.probe.websocket(url + socket) for _ in range(many)]
+        evidence["replies"] = sorted({reply.text for reply in replies})
+        bad = [reply.text for reply in replies if not reply.ok]
+        if bad:
+            return HookResult(
+                name, False, f"{len(bad)} of {len(replies)} failed: {bad[0]}", evidence
+            )
+        what = f"{count} requests" if path else f"{count} WebSockets"
+        included = ", and a WebSocket," if path and socket else ""
+        fine = f"{what}{included} were answered by {len(green)} green tasks."
+        if not self.trial.requests:
+            return HookResult(name, True, fine, evidence)
+        return self._bears_load(HookResult(name, True, fine, evidence), url + path)
+
+    def _unanswered(self, tasks: list[str]) -> str:
+        """The first trial request that one of these tasks fails at its own address; empty: none.
+        A service may refuse all that bypass its load balancer, so compare with blue."""
+        at = self.addresses
+        trials = ((self.probe.get, at.trial_path), (self.probe.websocket, at.websocket_path))
+        for task, (ask, path) in itertools.product(tasks if at.port else (), trials):
+            if path and not (reply := ask(f"http://{task}:{at.port}{path}")).ok:
+                return reply.text
+        return ""
+
+    def _bears_load(self, check: HookResult, url: str) -> HookResult:
+        """The same answer if green bears the load that the team asks for, else no."""
+        asked = self.trial
+        seen = self.probe.load(url, asked.requests, asked.seconds)
+        said = (
+            f"{seen.total} requests in {asked.seconds} s: {len(seen.failed)} failed, 99 % were "
+            f"answered within {seen.p99_ms:,} ms (allowed: {asked.p99_ms:,} ms)"
+        )
+        why = f". {seen.failed[0]}" if seen.failed else ""
+        evidence = {**check.evidence, "load": {"failed": len(seen.failed), "p99Ms": seen.p99_ms}}
+        if seen.failed or seen.p99_ms > asked.p99_ms:
+            return replace(check, passed=False, reason=f"{said}{why}", evidence=evidence)
+        return replace(check, reason=f"{check.reason} {said}.", evidence=evidence)
+
+    def before_allow_traffic(self, deployment: str) -> HookResult:
+        """The cluster is still healthy, and green runs the revision and the image that were asked
+        for. If ECS asks between two steps of the traffic, the team's own checks say yes, too."""
+        seen = self.observer.wait_until_healthy(deployment)
+        check = _of_cluster("BeforeAllowTraffic", seen)
+        if not check.passed:
+            return check
+        wrong, digests = self._trouble_of_images(deployment)
+        check = replace(
+            check,
+            passed=not wrong,
+            reason=wrong or f"{check.reason} Green runs {', '.join(digests)}.",
+            evidence={**check.evidence, "images": digests},
+        )
+        return self._own_too(deployment, check, between_steps=True)
+
+    def _own_too(
+        self, deployment: str, check: HookResult, *, between_steps: bool = False
+    ) -> HookResult:
+        """The same answer if the team's own checks say yes too, else no. ``between_steps``: they
+        are only asked if green has a part of the users."""
+        if self.own is None or not check.passed:
+            return check
+        rollout = self.deployments.describe(deployment)
+        if between_steps and not is_due(rollout, ()):
+            return check
+        return self.own.ask(rollout, check)
+
+    def _hold(self, deployment: str) -> None:
+        """Lock as much of a quorum as possible. After the answer *no* CodeDeploy ends green at
+        once, and the votes that green took would be lost with it."""
+        with contextlib.suppress(ChangeRefused):
+            self.locks.lock_quorum(deployment)
+
+    def _trouble_of_green(self, deployment: str, seen: ClusterObservation) -> str:
+        green = _green(seen)
+        ready = [node.address for node in green if node.ready]
+        if len(ready) < max(1, seen.desired):
+            return f"{len(ready)} of {seen.desired} green tasks run and are healthy"
+        if not self.discovery.roster(deployment).steady:
+            return "the green task set is not steady"
+        for node in green:
+            reply = self.probe.get(f"http://{node.address}{self.addresses.health_url}")
+            if not reply.ok:
+                return reply.text
+        return ""
+
+    def _wait_for_targets(self, green: frozenset[str]) -> frozenset[str]:
+        """The listener's healthy targets, once they are green's tasks or the settle deadline has
+        passed."""
+        deadline = self.clock.now() + self.policy.settle_deadline_seconds
+        while True:
+            targets = self.route.healthy_targets()
+            if targets == green or self.clock.now() >= deadline:
+                return targets
+            self.clock.sleep(PAUSE)
+
+    def _trouble_of_images(self, deployment: str) -> tuple[str, list[str]]:
+        """What is wrong with the images that green runs, and their digests. Empty: nothing is
+        wrong."""
+        tasks = self.green.running(deployment)
+        digests = sorted({task.digest for task in tasks})
+        if not tasks:
+            return "no green task runs", digests
+        asked = self.deployments.describe(deployment).revision
+        for task in tasks:
+            revision = task.task_definition.rpartition(":")[2]
+            if asked is not None and revision != str(asked):
+                return f"green runs revision {revision}, asked for was {asked}", digests
+        image = self.definitions.image(tasks[0].task_definition)
+        others = [digest for digest in digests if not self.images.runs(image, digest)]
+        for task in tasks:
+            if task.digest in others:
+                seen = task.digest or "an image of unknown digest"
+                return f"{task.task.rpartition('/')[2]} runs {seen}, not {image}", digests
+        return "", digests
+
+
+def _of_cluster(name: str, seen: Seen) -> HookResult:
+    passed = seen.verdict.decision is Decision.PROCEED
+    return HookResult(name, passed, seen.verdict.sentence, _evidence(seen))
+
+
+def _evidence(seen: Seen) -> dict[str, Any]:
+    return dict(to_json(seen.verdict.evidence))
+
+
+def _green(seen: ClusterObservation) -> list[Node]:
+    return [node for node in seen.nodes if node.colour is Colour.GREEN]

@@ -1,0 +1,328 @@
+"""The periodic reconciler: observes everything, acts, and notifies of what it cannot repair."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+
+from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.replacement import LONGEST_SECONDS as LONGEST_REPLACEMENT
+from quorumshift.domain.cluster.replacement import ReplacementProgress
+from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS, find_lost_quorum, fingerprint
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.progress import HookResult, Progress
+from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.domain.messages.notice import not_guarded, quorum_lost, unreconciled
+from quorumshift.domain.recovery.gaps import (
+    MEMBERSHIP_UNKNOWN,
+    QUORUM_LOST,
+    Gap,
+    needs_hooks,
+)
+from quorumshift.domain.recovery.periodic import (
+    GRACE_SECONDS,
+    KeeperAction,
+    KeeperObservation,
+    action_failed,
+    decide,
+    failure_code,
+    gaps_of,
+    locks_to_release,
+    needs_renewal,
+)
+from quorumshift.ports.deployments import (
+    DeploymentHistory,
+    Deployments,
+    Evidence,
+    Followers,
+    Handovers,
+    HookAnswers,
+)
+from quorumshift.ports.system import Clock, Notifier, SentMessages
+from quorumshift.ports.tasks import AutoScaling
+from quorumshift.usecases.bootstrap import Bootstrapper
+from quorumshift.usecases.ending import Ending
+from quorumshift.usecases.hooks import Question, answer
+from quorumshift.usecases.observer import Observer
+from quorumshift.usecases.reconciling import Reconciling, Replacing
+from quorumshift.usecases.retries import Patience, other_deployment
+from quorumshift.usecases.vote_locks import VoteLocks
+
+LONGEST_SECONDS = 9 * 86_400.0
+"""The longest time that a deployment and its rollback take, in seconds."""
+_LONGEST_PAUSE = 30.0
+"""Before the second observation. The policy's time may be longer than ``Keep`` may run."""
+
+
+@dataclass(frozen=True, slots=True)
+class Kept:
+    """What one look of the keeper led to."""
+
+    deeds: tuple[str, ...]
+    """What was done."""
+    failed: tuple[str, ...] = ()
+    """What was not done, and why, a sentence each."""
+    news: tuple[str, ...] = ()
+    """What people must be told, a sentence each; only what they have not been told today."""
+    gaps: tuple[Gap, ...] = ()
+    """Why the quorum is not guarded."""
+
+
+@dataclass(frozen=True, slots=True)
+class Keeping:
+    """The ports are described in ``ports``. ``bootstrapper``: runs first, if there is one."""
+
+    observer: Observer
+    locks: VoteLocks
+    deployments: Deployments
+    history: DeploymentHistory
+    handovers: Handovers
+    followers: Followers
+    answers: HookAnswers
+    evidence: Callable[[], Evidence]
+    ending: Ending
+    scaling: AutoScaling
+    reconciling: Reconciling
+    replacing: Replacing
+    sent: SentMessages
+    telling: Telling
+    clock: Clock
+    policy: Policy
+    bootstrapper: Bootstrapper | None = None
+
+    def keep(self) -> Kept:
+        """Observe, act, and notify the operator of the gaps that are left.
+
+        A gap counts if a second observation still shows it, and a failed action if a second try
+        fails too. Raises if the first observation fails; even then locks that are about to expire
+        are renewed.
+        """
+        missing = self.bootstrapper.ensure() if self.bootstrapper else ""
+        try:
+            facts = self.look()
+        except Exception:
+            self._renew()
+            raise
+        actions = decide(facts, self.policy)
+        if missing:  # it would report a lost quorum
+            actions = tuple(one for one in actions if one is not KeeperAction.RECONCILE)
+        kept = self._act(actions, facts)
+        if kept.gaps:
+            kept, facts = self._confirm(kept, facts)
+        why = self.bootstrapper and (missing or self.bootstrapper.report_loss(facts.cluster))
+        # The bootstrap reports a cluster without members, and a handover a lost quorum.
+        told = (QUORUM_LOST, MEMBERSHIP_UNKNOWN) if why else (QUORUM_LOST,)
+        self.telling.report_gaps((g for g in kept.gaps if g.code not in told), self.clock.now())
+        handed_on = why or facts.moving or KeeperAction.RECONCILE in kept.deeds
+        if not handed_on and any(gap.code == QUORUM_LOST for gap in kept.gaps):
+            self.telling.tell(facts.cluster, "")
+        return replace(kept, failed=(*kept.failed, f"bootstrap: {why}")) if why else kept
+
+    def look(self) -> KeeperObservation:
+        """Observe everything that the keeper decides from. Raises ``Transient``."""
+        since = datetime.fromtimestamp(self.clock.now() - LONGEST_SECONDS, UTC).isoformat()
+        ours = self.history.newest_of_ours(since)
+        moving = bool(self.handovers.running())
+        suspended = self.scaling.suspended_for()
+        if ours is None:
+            other = self.deployments.active() or ""
+            look = self.observer.look(None)
+            return self._with_foreign(
+                KeeperObservation(look, None, False, other, False, moving, suspended_for=suspended)
+            )
+        rollout = self.deployments.describe(ours.id)
+        running = rollout.progress is Progress.RUNNING
+        active = None if running else self.deployments.active()
+        other = (
+            "" if active is None else other_deployment(self.deployments, ours.id, rollout.undone_by)
+        )
+        undoing = active is not None and not other
+        over = self.followers.seconds_since_end(ours.execution)
+        by = self.clock.now() - GRACE_SECONDS
+        facts = KeeperObservation(
+            cluster=self.observer.look(ours.id if running or undoing else None),
+            rollout=rollout,
+            undoing=undoing,
+            other=other,
+            followed=over is None or over < GRACE_SECONDS,
+            moving=moving,
+            called=self.handovers.state(ours.id).ended,
+            question=self.handovers.unanswered(ours.id, by) if running else "",
+            suspended_for=suspended,
+        )
+        return self._with_foreign(facts)
+
+    def _with_foreign(self, facts: KeeperObservation) -> KeeperObservation:
+        """Add the other rollout, unless it has our mark, and only was not listed yet."""
+        if not facts.other:
+            return facts
+        rollout = self.deployments.brief(facts.other)
+        if rollout.undoes:
+            rollout = self.deployments.brief(rollout.undoes)
+        if rollout.revision is not None or rollout.founds:
+            return facts
+        seen = self.observer.look(rollout.id)
+        unguarded = needs_hooks(rollout, seen) and not self.evidence().read(rollout.id)
+        return replace(
+            facts,
+            cluster=seen,
+            called=self.handovers.state(rollout.id).ended,
+            foreign=rollout,
+            unguarded=rollout.id if unguarded else "",
+        )
+
+    def _act(self, actions: Iterable[KeeperAction], facts: KeeperObservation) -> Kept:
+        done, failed, news = [], [], []
+        gaps = list(gaps_of(facts, self.policy))
+        for deed in actions:
+            try:
+                said = self._do(deed, facts)
+            except Exception as error:  # noqa: BLE001 # it becomes a gap, and the next action runs
+                failed.append(f"{deed.value}: {error}")
+                gaps.append(action_failed(deed, str(error), facts.cluster))
+                continue
+            done.append(deed.value)
+            if said and self._is_new(f"{self._about(facts)}-{deed.value}"):
+                news.append(said)
+        return Kept(tuple(done), tuple(failed), tuple(news), tuple(gaps))
+
+    def _confirm(self, first: Kept, facts: KeeperObservation) -> tuple[Kept, KeeperObservation]:
+        """Observe again, repeat what has failed, and keep the gaps that last."""
+        self.clock.sleep(min(self.policy.stabilisation_seconds, _LONGEST_PAUSE))
+        try:
+            facts = self.look()
+        except Transient:
+            return first, facts
+        codes = {gap.code for gap in first.gaps}
+        again = [one for one in decide(facts, self.policy) if failure_code(one) in codes]
+        second = self._act(again, facts)
+        lasting = tuple(gap for gap in second.gaps if gap.code in codes)
+        done, news = first.deeds + second.deeds, first.news + second.news
+        return Kept(done, first.failed + second.failed, news, lasting), facts
+
+    def _is_new(self, cause: str) -> bool:
+        try:
+            return self.sent.claim(cause)
+        except Transient:  # the action is done, so no later run would report it
+            return True
+
+    def _renew(self) -> None:
+        seen = self.observer.look(None)
+        if needs_renewal(seen, self.policy):
+            with contextlib.suppress(ChangeRefused):
+                self.locks.renew(seen)
+
+    def _do(self, deed: KeeperAction, facts: KeeperObservation) -> str:
+        """Do one action. Returns what people should know about it; empty: nothing."""
+        rollout = facts.deployment
+        if deed is KeeperAction.HOLD:
+            self.locks.step_towards_quorum(facts.cluster)
+        elif deed is KeeperAction.RENEW:
+            self.locks.renew(facts.cluster)
+        elif deed is KeeperAction.ANSWER:
+            reason = "the handover ended without an answer, and nobody else gave one"
+            check = HookResult(HANDOVER_STAGE, False, reason)
+            once = Patience(self.clock, self.clock.now())
+            answer(Question(rollout, facts.question), check, self.answers, self.evidence, once)
+            return f"{HANDOVER_STAGE} of deployment {rollout} is answered with Failed: {reason}."
+        elif deed is KeeperAction.STOP:
+            self.deployments.stop(rollout)
+            return (
+                f"Deployment {rollout} ran without its execution, which has ended. It is being "
+                "stopped and rolled back, and votes that moved go back to blue."
+            )
+        elif deed is KeeperAction.STOP_UNGUARDED:
+            self.deployments.stop(rollout)
+            return (
+                f"Somebody started deployment {rollout} without quorumshift's hooks, so it would "
+                "never move the votes. It is being stopped and rolled back. Deploy with "
+                "`quorumshift deploy`."
+            )
+        elif deed is KeeperAction.HAND_BACK:
+            self.handovers.hand_back(rollout)
+            return f"Votes that deployment {rollout} had moved go back to blue."
+        elif deed is KeeperAction.RECONCILE:
+            found = self.reconciling.look()
+            if found.blocked:
+                raise ChangeRefused(found.reason)
+        elif deed is KeeperAction.LET_GO:
+            self._let_go(facts)
+        elif deed is KeeperAction.FINISH_REPLACEMENT:
+            return self._finish_replacement(facts.cluster)
+        elif deed is KeeperAction.CLEAN_UP:
+            return self._clean_up(facts.suspended_for or rollout)
+        return ""
+
+    def _let_go(self, facts: KeeperObservation) -> None:
+        """Give back locks that protect no vote, unless votes are being moved or a deployment has
+        begun since the look."""
+        if self.handovers.running() or (not facts.under_way and self.deployments.active()):
+            return
+        self.locks.release(locks_to_release(facts, self.policy))
+
+    def _finish_replacement(self, seen: ClusterObservation) -> str:
+        """End a replacement whose command has ended before. People are told if the node stays."""
+        if self.replacing.finish_if_over(seen, self.policy) is not ReplacementProgress.LATE:
+            return ""
+        task = seen.replacement.task if seen.replacement else ""
+        return (
+            f"The task {task} was to be replaced, and still votes after "
+            f"{LONGEST_REPLACEMENT / 60:.0f} minutes. It stays, and the service wants as many "
+            "tasks as before. `quorumshift plan` says what is in the way."
+        )
+
+    def _clean_up(self, deployment: str) -> str:
+        kept = self.ending.clean_up(deployment)
+        said = f"Deployment {deployment} has ended, and automatic scaling was still suspended for "
+        return f"{said}it. It goes on as before." + (f" {kept}." if kept else "")
+
+    def _about(self, facts: KeeperObservation) -> str:
+        """What a message is about, and the day, so that people are told once a day while it
+        lasts."""
+        about = facts.deployment or "votes"
+        return f"{about}-{datetime.fromtimestamp(self.clock.now(), UTC):%Y-%m-%d}"
+
+
+# Notifies the operator of what quorumshift cannot repair.
+
+
+@dataclass(frozen=True, slots=True)
+class Telling:
+    """The ports are described in ``ports``."""
+
+    service: str
+    notifier: Notifier
+    sent: SentMessages
+
+    def tell(self, seen: ClusterObservation | None, reason: str) -> None:
+        """Tell what is wrong. Of the same lost quorum people are told once a day.
+
+        ``seen``: the last look, if there was one. ``reason``: why nothing more can be done.
+        """
+        lost = find_lost_quorum(seen) if seen else None
+        if seen is None or lost is None:
+            notice = unreconciled(self.service, reason)
+            self.notifier.publish(notice.subject, notice.message)
+            return
+        cause = f"lost-quorum-{fingerprint(seen, SAME_PROBLEM_SECONDS)}"
+        if not self.sent.told(cause):
+            notice = quorum_lost(self.service, lost)
+            self.notifier.publish(notice.subject, notice.message)
+            self.sent.claim(cause)  # only now, so that a message that failed is sent again
+
+    def report_gaps(self, gaps: Iterable[Gap], now: float) -> None:
+        """Notify the operator of each gap once a day. If the record of sent messages is out of
+        order, as it may be for the same reason, that is at every call."""
+        causes = {f"{gap.code}-{now // SAME_PROBLEM_SECONDS:.0f}": gap for gap in gaps}
+        with contextlib.suppress(Exception):
+            causes = {cause: gap for cause, gap in causes.items() if not self.sent.told(cause)}
+        if not causes:
+            return
+        notice = not_guarded(self.service, (gap.sentence for gap in causes.values()))
+        self.notifier.publish(notice.subject, notice.message)
+        with contextlib.suppress(Exception):
+            for cause in causes:
+                self.sent.claim(cause)

@@ -1,0 +1,115 @@
+"""Retries calls that AWS does not answer, and waits for deployments that it does not show yet."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TypeVar
+
+from quorumshift.domain.deployment.progress import Progress, Rollout, overtaken
+from quorumshift.domain.errors import MissingResource, Transient
+from quorumshift.domain.text import one_line
+from quorumshift.ports.deployments import DeploymentReader
+from quorumshift.ports.system import Clock
+
+T = TypeVar("T")
+
+PAUSE_SECONDS = 10.0
+RESERVE_SECONDS = 200.0
+"""Kept of the function's time for the last try, which may have to wait for the cluster and for
+AWS."""
+
+
+@dataclass(frozen=True, slots=True)
+class Patience:
+    """``until``: no try begins after this time, in epoch seconds."""
+
+    clock: Clock
+    until: float
+
+    @classmethod
+    def of(cls, context: object, clock: Clock) -> Patience:
+        """Retries until shortly before the invocation of ``context`` must end. A call without a
+        context of Lambda, by a test or a person, gets one try."""
+        told = getattr(context, "get_remaining_time_in_millis", None)
+        left = told() / 1000 - RESERVE_SECONDS if told else 0.0
+        return cls(clock, clock.now() + left)
+
+    def keep(self, deed: Callable[[], T]) -> T:
+        """Call ``deed`` until it does not raise ``Transient``, and return its result. When the time
+        is up, this raises the last ``Transient``."""
+        while True:
+            try:
+                return deed()
+            except Transient as error:
+                if self.clock.now() + PAUSE_SECONDS >= self.until:
+                    raise
+                print(one_line(f"retrying in {PAUSE_SECONDS:.0f} s: {error}"))
+                self.clock.sleep(PAUSE_SECONDS)
+
+
+# Waits for deployments that exist, or may exist, and that AWS does not show yet.
+#
+# Stopping an execution does not stop the function that is running. So `CreateDeployment` may still
+# create a deployment that nobody follows.
+
+
+IN_FLIGHT_SECONDS = 65.0
+"""How long the function of ``CreateDeployment`` may still work after its execution was stopped: its
+last try, and none after it."""
+PAUSE = 2.0
+"""Seconds between two looks."""
+
+
+def describe_asked(deployments: DeploymentReader, deployment: str) -> Rollout:
+    """The deployment that the engine asks a hook about. It exists, so if AWS does not know it, this
+    raises ``Transient``."""
+    try:
+        return deployments.describe(deployment)
+    except MissingResource as error:
+        raise Transient(f"{error}. But a hook of it was called, so try again") from error
+
+
+def find_deployment(
+    deployments: DeploymentReader, clock: Clock, execution: str, since: str, ended: float
+) -> str | None:
+    """The id of the deployment that ``execution`` started after ``since``, or ``None``. This waits
+    for as long as a function may still run that was running when the execution ended (``ended``:
+    epoch seconds)."""
+    deadline = min(ended, clock.now()) + IN_FLIGHT_SECONDS
+    while (found := deployments.of_execution(execution, since)) is None:
+        if clock.now() >= deadline:
+            return None
+        clock.sleep(PAUSE)
+    return found
+
+
+# Asks CodeDeploy whether votes and locks still belong to a deployment.
+
+
+def other_deployment(
+    deployments: DeploymentReader, deployment: str, undone_by: str | None = None
+) -> str:
+    """The id of another deployment that is under way; empty: there is none. This deployment's own
+    rollback does not count.
+
+    ``undone_by``: the rollback, as this deployment names it. The rollback also names this
+    deployment. Either may appear later than the rollback itself, so both are read.
+    """
+    active = deployments.active()
+    if active is None or active in (deployment, undone_by):
+        return ""
+    return "" if deployments.describe(active).undoes == deployment else active
+
+
+def describe_owner(deployments: DeploymentReader, deployment: str) -> tuple[Rollout, str]:
+    """The deployment, and why votes and locks no longer belong to it; empty: they do."""
+    rollout = deployments.describe(deployment)
+    return rollout, look_overtaken(deployments, rollout)
+
+
+def look_overtaken(deployments: DeploymentReader, rollout: Rollout) -> str:
+    """Why votes and locks no longer belong to this deployment; empty: they do (``overtaken``)."""
+    if rollout.progress is Progress.RUNNING:  # CodeDeploy runs one at a time
+        return ""
+    return overtaken(rollout, other_deployment(deployments, rollout.id, rollout.undone_by))

@@ -1,0 +1,188 @@
+"""Lets a deployment start only when no votes move, and preempts the one that is under way."""
+
+from __future__ import annotations
+
+import sys
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from enum import StrEnum
+
+from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.deployment.approval import must_go_on
+from quorumshift.domain.deployment.marks import ROOM_SECONDS
+from quorumshift.domain.deployment.progress import HookResult, Progress
+from quorumshift.domain.errors import DeploymentActive, Transient
+from quorumshift.domain.recovery.rollback import RollbackDecision
+from quorumshift.domain.text import one_line
+from quorumshift.ports.deployments import RECONCILE, DeploymentHistory, DeploymentReader, Handovers
+from quorumshift.ports.system import Clock
+from quorumshift.usecases.periodic import LONGEST_SECONDS
+from quorumshift.usecases.watching import Pace, Undone, Watch
+
+WAIT_SECONDS = 15.0
+"""How long one try waits for a handover between deployments. Such a handover takes seconds, and
+there are more tries."""
+PAUSE = 0.5
+
+
+@dataclass(frozen=True, slots=True)
+class Beginning:
+    """See ``ports``."""
+
+    deployments: DeploymentReader
+    handovers: Handovers
+    clock: Clock
+
+    def wait_until_votes_rest(self, execution: str, since: str) -> None:
+        """Return when ``execution`` may start a deployment. If it has started one already, after
+        ``since``, return at once.
+
+        Raises ``DeploymentActive`` while the votes of an earlier deployment are still being moved,
+        and ``Transient`` while a handover between deployments takes longer. A handover that starts
+        later sees the new deployment and does nothing.
+        """
+        if not self._moving() or self.deployments.of_execution(execution, since):
+            return
+        deadline = self.clock.now() + WAIT_SECONDS
+        while moving := self._moving():
+            if not moving.startswith(RECONCILE):
+                raise DeploymentActive(
+                    f"the execution {moving} of handover is under way: it moves the votes of "
+                    "another deployment; wait until it has ended (`quorumshift status`), then "
+                    "deploy again"
+                )
+            if self.clock.now() >= deadline:
+                raise Transient(
+                    f"the execution {moving} of handover is moving votes to where the tasks are; "
+                    "deploy again when it has ended"
+                )
+            self.clock.sleep(PAUSE)
+
+    def _moving(self) -> str:
+        """The name of a running handover, or empty. One of an earlier deployment comes first."""
+        return min(
+            self.handovers.running(), key=lambda name: name.startswith(RECONCILE), default=""
+        )
+
+
+# Makes room for a deployment: stops the one that is under way, and follows it to its end.
+
+
+class RoomDecision(StrEnum):
+    """``FREE``: nothing is in the way any more."""
+
+    WAIT = "wait"
+    FREE = "free"
+
+
+@dataclass(frozen=True, slots=True)
+class Room:
+    """One look at the deployment that is in the way.
+
+    ``decision``: what to do next.
+    ``reason``: why, for people.
+    ``waited``: how many seconds the state machine has waited, the next pause included.
+    ``followed``: how many of them since that deployment ended, for its rollback.
+    ``deployment``: the id of the one in the way; empty: none was.
+    ``stopped``: whether it was stopped to make room.
+    """
+
+    decision: RoomDecision
+    reason: str = ""
+    waited: int = 0
+    followed: int = 0
+    deployment: str = ""
+    stopped: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class MakingRoom:
+    """``watch``: looks at deployments, and stops them. ``history``: the same deployments."""
+
+    watch: Watch
+    history: DeploymentHistory
+
+    def look(self, last: Room | None, poll_seconds: int, why: HookResult) -> Room:
+        """Stop what is under way at the first look, unless it is safer to let it end. After that,
+        follow it. A deployment that begins later is left alone. ``why``: for the people who follow
+        the other one.
+
+        Raises ``RollbackFailed`` if a person has to look at the other one, and ``DeploymentActive``
+        after :data:`ROOM_SECONDS`; the message says what this has waited for.
+        """
+        before = last or Room(RoomDecision.WAIT)
+        try:
+            found = self._look(before, poll_seconds, why)
+        except Transient as error:
+            found = replace(before, reason=f"AWS could not be asked: {error}")
+        if found.decision is RoomDecision.FREE:
+            return found
+        found = replace(found, waited=before.waited + poll_seconds)
+        if found.waited > ROOM_SECONDS:
+            raise DeploymentActive(
+                f"another deployment was still in the way after {ROOM_SECONDS // 60} minutes: "
+                f"{found.reason}. Wait for its end (`quorumshift status`), then deploy again"
+            )
+        return found
+
+    def _look(self, before: Room, poll_seconds: int, why: HookResult) -> Room:
+        known = before if before.deployment else self._find(before, why)
+        other = known.deployment
+        if not other:
+            return replace(known, decision=RoomDecision.FREE, reason="nothing was under way")
+        rollout = self.watch.deployments.describe(other)
+        if rollout.progress is not Progress.RUNNING:
+            return self._follow(known, poll_seconds)
+        cluster = self.watch.observer.look(other)
+        if must_go_on(rollout, cluster):
+            reason = f"deployment {other} cannot be undone any more, so it goes on to its end"
+            return replace(known, reason=reason)
+        if not known.stopped:
+            self._tell(other, why)
+        self.watch.deployments.stop(other)
+        return replace(known, stopped=True, reason=f"deployment {other} is being stopped")
+
+    def _find(self, before: Room, why: HookResult) -> Room:
+        """What is in the way. An earlier try may have stopped it, and its reply was lost."""
+        active = self.watch.deployments.active()
+        if active:  # if it is a rollback, then what it rolls back
+            other = self.watch.deployments.brief(active).undoes or active
+            return replace(before, deployment=other, stopped=self._was_told(other, why))
+        since = datetime.fromtimestamp(self.watch.clock.now() - LONGEST_SECONDS, UTC).isoformat()
+        last = self.history.newest_of_ours(since)
+        if last is None:
+            return before
+        stopped = self._was_told(last.id, why)
+        ends = stopped or self._will_be_undone(last.id)
+        return replace(before, deployment=last.id, stopped=stopped) if ends else before
+
+    def _will_be_undone(self, last: str) -> bool:
+        """Whether it has failed or was stopped, and the engine has not started the rollback yet."""
+        rollout = self.watch.deployments.describe(last)
+        if rollout.progress is Progress.SUCCEEDED or rollout.undone_by or rollout.replaced_by:
+            return False
+        return any(node.colour is Colour.GREEN for node in self.watch.observer.look(last).nodes)
+
+    def _follow(self, known: Room, poll_seconds: int) -> Room:
+        other = known.deployment
+        so_far = Undone(RollbackDecision.WAIT, "", known.followed, None, None, None)
+        undone = self.watch.look_at_rollback(other, so_far, Pace(poll_seconds, ROOM_SECONDS))
+        known = replace(known, followed=undone.waited, reason=undone.reason)
+        if undone.decision is RollbackDecision.SUCCEEDED:  # in the moment of the stop
+            known = replace(known, stopped=False)
+        elif undone.decision is not RollbackDecision.DONE:
+            return known
+        if self.watch.handovers.state(other).running:
+            return replace(known, reason=f"the handover of deployment {other} has not ended")
+        return replace(known, decision=RoomDecision.FREE)
+
+    def _was_told(self, other: str, why: HookResult) -> bool:
+        return why in self.watch.evidence.read(other)
+
+    def _tell(self, other: str, why: HookResult) -> None:
+        """Write down why it is stopped, first: then whoever sees the end finds the reason. It is
+        stopped all the same if that does not work."""
+        try:
+            self.watch.evidence.write(other, why)
+        except Exception as error:  # noqa: BLE001 # see above
+            print(one_line(f"why {other} is stopped was not logged: {error}"), file=sys.stderr)
