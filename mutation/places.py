@@ -30,7 +30,7 @@ TESTS = _Tests(
         "tests/workflows",
         "tests/config",
         "tests/cli/test_plan.py",
-        "tests/pages/test_when_it_fails.py",
+        "tests/pages/test_troubleshooting.py",
     ),
     left_out=(
         "tests/domain/handover/model/test_model_check.py",  # minutes of processor time

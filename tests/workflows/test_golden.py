@@ -299,7 +299,7 @@ def always_there(definition: dict[str, Any]) -> dict[str, frozenset[str]]:
     while todo:
         here = todo.pop()
         for after, there in edges(states[here], found[here]):
-            known = found[after] & there if following in found else there
+            known = found[after] & there if after in found else there
             if found.get(after) != known:
                 found[after] = known
                 todo.append(after)
