@@ -6,10 +6,10 @@ import subprocess
 import sys
 
 from awsstage.testing.isolation import NO_ACCOUNT
-from quorumshift.config.keys import DIALECTS, ENGINES
+from quorumshift.registry import ENGINES, SERVERS
 from tests.config.files import ROOT
 
-SEAMS = {"command", *DIALECTS, *ENGINES, "postgres", "action", "wheel", "browser"}
+SEAMS = {"command", *SERVERS, *ENGINES, "postgres", "action", "wheel", "browser"}
 """``command``: the command, the packaged functions, the state machines and a real etcd."""
 
 LIST_SEAMS = """

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import types
-from collections.abc import Sequence
-from dataclasses import MISSING, dataclass, field
+from collections.abc import Callable, Iterable
+from dataclasses import MISSING, Field, dataclass, field, replace
 from typing import Any
 
 VARIABLE = r"[A-Za-z_][A-Za-z0-9_]*"
@@ -50,6 +50,14 @@ class KeyRule:
     """A regular expression for the names in a table."""
     repeats: bool = False
     """Whether a list may have the same item twice."""
+    choices: Callable[[], Iterable[str]] | None = None
+    """Returns the allowed words, if they are known only when a file is read."""
+
+
+def rule_of(declared: Field[Any]) -> KeyRule:
+    """Return the rule of a key, with its current choices."""
+    rule: KeyRule = declared.metadata["rule"]
+    return replace(rule, **one_of(rule.choices())) if rule.choices else rule
 
 
 def key(default: Any = MISSING, **rule: Any) -> Any:
@@ -66,7 +74,7 @@ def keyword(default: Any, **rule: Any) -> Any:
     return field(default=default, metadata={"rule": KeyRule(**rule)}, kw_only=True)
 
 
-def one_of(allowed: Sequence[str]) -> dict[str, str]:
+def one_of(allowed: Iterable[str]) -> dict[str, Any]:
     """The rule that the value is one of these words."""
     *others, last = allowed
     return {"pattern": "|".join(allowed), "says": f"{', '.join(others)} or {last}"}
@@ -75,7 +83,6 @@ def one_of(allowed: Sequence[str]) -> dict[str, str]:
 # Values that a description may choose from; the first of each is the default.
 
 
-DIALECTS = ("etcd", "http", "snaketron")
 LEARNERS, TRANSFER = OPTIONAL = ("learners", "transfer")
 """What a Raft of one's own may lack; by default it has both."""
 CODEDEPLOY, ECS = ENGINES = ("codedeploy", "ecs")

@@ -367,6 +367,7 @@ def _check_engine(configuration: Configuration, origin: Origin) -> None:
         if deployment.moved_from_codedeploy:
             why = f'needs deployment.engine = "{ECS}"; a service never goes back to CodeDeploy'
             origin.refuse("deployment.moved_from_codedeploy", why)
+    if deployment.engine != ECS:
         return
     try:
         parse_strategy(deployment.config)

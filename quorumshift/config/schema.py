@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, NoReturn, TypeVar
 
-from quorumshift.config.keys import KeyRule
+from quorumshift.config.keys import KeyRule, rule_of
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.domain.request.freeze import clean_freeze
 from quorumshift.domain.text import one_line
@@ -240,7 +240,7 @@ def _read_table(kind: Any, table: str, values: Mapping[str, Any], origin: Origin
     for entry in dataclasses.fields(kind):
         dotted = f"{table}.{entry.name}"
         if entry.name in values:
-            rule = entry.metadata["rule"]
+            rule = rule_of(entry)
             read[entry.name] = _read(hints[entry.name], rule, values[entry.name], dotted, origin)
         elif entry.default is dataclasses.MISSING and entry.default_factory is dataclasses.MISSING:
             origin.refuse(dotted, f"is missing; add it to [{table}]: {_allowed(str, entry)}")
@@ -248,7 +248,7 @@ def _read_table(kind: Any, table: str, values: Mapping[str, Any], origin: Origin
 
 
 def _allowed(kind: Any, entry: dataclasses.Field[Any]) -> str:
-    return str(entry.metadata["rule"].says or _WORDS[kind])
+    return str(rule_of(entry).says or _WORDS[kind])
 
 
 def _read(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Origin) -> Any:

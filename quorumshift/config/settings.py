@@ -12,11 +12,9 @@ from collections.abc import Mapping
 from dataclasses import MISSING, dataclass, field, fields
 from typing import TYPE_CHECKING, Any
 
+from quorumshift import registry
 from quorumshift.config.keys import (
-    CODEDEPLOY,
-    DIALECTS,
     DISCOVERIES,
-    ENGINES,
     ETCD_PEER_PORT,
     TLS,
     TLS_OFF,
@@ -32,9 +30,9 @@ if TYPE_CHECKING:
 
 PREFIX = "QUORUMSHIFT_"
 _ONE_OF = {
-    "dialect": DIALECTS,
+    "dialect": registry.SERVERS,
     "discovery": DISCOVERIES,
-    "engine": ENGINES,
+    "engine": registry.ENGINES,
     "database_tls": TLS,
     "raft_tls": TLS,
 }
@@ -114,7 +112,7 @@ class Settings:
     """``NAME=value``, without which a new node takes a vote by itself; empty: there is none."""
     policy: Policy = _described("raft.policy")  # noqa: RUF009 # it makes a field
     """Written as JSON."""
-    engine: str = _described("deployment.engine", CODEDEPLOY)
+    engine: str = _described("deployment.engine", next(iter(registry.ENGINES)))
     """Who replaces the tasks."""
     moved_from_codedeploy: bool = _described("deployment.moved_from_codedeploy", default=False)
     """Whether CodeDeploy deployed the service before ECS did."""

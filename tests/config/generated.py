@@ -10,7 +10,7 @@ from typing import Any
 from hypothesis import strategies as st
 
 from quorumshift.config import Configuration, load
-from quorumshift.config.keys import KeyRule
+from quorumshift.config.keys import KeyRule, rule_of
 from quorumshift.config.schema import sections
 from quorumshift.domain.errors import InvalidConfiguration
 from tests.config.files import ROOT
@@ -47,7 +47,7 @@ def _values(kind: Any, rule: KeyRule) -> st.SearchStrategy[Any]:
 
 
 VALUES = {
-    f"{table}.{key.name}": _values(typing.get_type_hints(kind)[key.name], key.metadata["rule"])
+    f"{table}.{key.name}": _values(typing.get_type_hints(kind)[key.name], rule_of(key))
     for table, (_, kind) in sections(Configuration).items()
     if dataclasses.is_dataclass(kind)
     for key in dataclasses.fields(kind)

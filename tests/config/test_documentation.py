@@ -7,7 +7,7 @@ import re
 import typing
 
 from quorumshift.config import Configuration, Service
-from quorumshift.config.keys import KeyRule
+from quorumshift.config.keys import KeyRule, rule_of
 from quorumshift.config.schema import Origin, read_tables, sections
 
 FIELDS = {
@@ -15,7 +15,7 @@ FIELDS = {
     for table, (_, kind) in sections(Configuration).items()
     for field in dataclasses.fields(next(iter(typing.get_args(kind)), kind))  # it may be a tuple
 }
-RULES: dict[str, KeyRule] = {key: field.metadata["rule"] for key, field in FIELDS.items()}
+RULES: dict[str, KeyRule] = {key: rule_of(field) for key, field in FIELDS.items()}
 
 
 def test_a_program_gets_the_same_defaults_as_a_file() -> None:

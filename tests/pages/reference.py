@@ -21,7 +21,7 @@ from infra.permissions.grants import WITHOUT_RESOURCE
 from quorumshift.cli.errors import code_of
 from quorumshift.cli.main import parser
 from quorumshift.config import Configuration
-from quorumshift.config.keys import PORT, KeyRule
+from quorumshift.config.keys import PORT, KeyRule, rule_of
 from quorumshift.config.schema import MOST_CHARACTERS, MOST_ITEMS, sections
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import Ending
@@ -146,7 +146,7 @@ def _keys(table: str, kind: type[Any]) -> Iterator[str]:
     before = ""
     for field in dataclasses.fields(kind):
         assert field.name in meanings, f"{table}.{field.name} needs a docstring below it"
-        allowed = _allowed(field.metadata["rule"])
+        allowed = _allowed(rule_of(field))
         short = "as above" if allowed == before and allowed.count(" ") > 2 else allowed
         before = allowed
         form = "; ".join(filter(None, (_default(field), short)))

@@ -7,9 +7,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from quorumshift import registry
 from quorumshift.config.keys import (
-    CODEDEPLOY,
-    ENGINES,
     OPTIONAL_SECRET,
     TIME_ZONE,
     key,
@@ -29,7 +28,7 @@ OWN_ALARMS = 4
 class Deployment:
     """``[deployment]``: how traffic moves, and how long a deployment may take."""
 
-    engine: str = key(CODEDEPLOY, **one_of(ENGINES))
+    engine: str = key(next(iter(registry.ENGINES)), choices=lambda: registry.ENGINES)
     """Who replaces the tasks. Read docs/engines.md before you change it for a running service."""
     moved_from_codedeploy: bool = key(False)
     """With ECS: the service was created for CodeDeploy. It stays true for good."""

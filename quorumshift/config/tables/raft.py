@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, fields
 
+from quorumshift import registry
 from quorumshift.config.keys import (
-    DIALECTS,
     DISCOVERIES,
     ETCD_PEER_PORT,
     ETCD_PORT,
@@ -30,7 +30,7 @@ _POLICY = Policy()
 class Raft:
     """``[raft]``: how the nodes are queried, and what must always hold."""
 
-    dialect: str = key(DIALECTS[0], **one_of(DIALECTS))
+    dialect: str = key(next(iter(registry.SERVERS)), choices=lambda: registry.SERVERS)
     """The kind of server; ``http`` is a Raft of your own."""
     without: tuple[str, ...] = key(
         (),
