@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from quorumshift.config.tables.checks import OwnCheck
     from quorumshift.domain.cluster.policy import Dialect, Policy
     from quorumshift.domain.deployment.existing_service import ExistingService
-    from quorumshift.domain.deployment.progress import Rollout
+    from quorumshift.domain.deployment.progress import Deployment
     from quorumshift.engines.codedeploy.deployments import CodeDeployDeployments
     from quorumshift.engines.codedeploy.groups import GroupAlarms
     from quorumshift.engines.codedeploy.starter import CodeDeployStarter
@@ -42,20 +42,20 @@ if TYPE_CHECKING:
     from quorumshift.ports.deployments import Evidence, HookAnswers
     from quorumshift.ports.raft import NodeRegistry, RaftControl
     from quorumshift.ports.system import Clock, SentMessages
-    from quorumshift.usecases.approvals import Approving, Asking
+    from quorumshift.usecases.approvals import ApprovalGate, Approver
     from quorumshift.usecases.bootstrap import Bootstrapper
-    from quorumshift.usecases.ending import Ending, Measure
+    from quorumshift.usecases.ending import Finalizer, TrafficMeter
     from quorumshift.usecases.handover import Handover
     from quorumshift.usecases.hook_checks import HookChecks
     from quorumshift.usecases.observer import Observer
-    from quorumshift.usecases.own_checks import Analysing, OwnChecks
+    from quorumshift.usecases.own_checks import MetricAnalyzer, OwnChecks
     from quorumshift.usecases.periodic import Keeping, Telling
     from quorumshift.usecases.reconciling import Replacing
     from quorumshift.usecases.recovering import Recovering, Snapshots
-    from quorumshift.usecases.starting import Beginning
+    from quorumshift.usecases.starting import Preflight
     from quorumshift.usecases.vote_locks import VoteLocks
     from quorumshift.usecases.votes_first import VotesFirst
-    from quorumshift.usecases.watching import Watch
+    from quorumshift.usecases.watching import DeploymentMonitor
 
 _PACKAGE = Path(__file__).resolve().parents[1]
 """Where a function's package was unpacked."""
@@ -338,11 +338,11 @@ class Wiring:
         return Replacing(EcsServiceSize(*self._which), self.scaling)
 
     @functools.cached_property
-    def beginning(self) -> Beginning:
+    def preflight(self) -> Preflight:
         """Checks that a deployment may begin."""
-        from quorumshift.usecases.starting import Beginning
+        from quorumshift.usecases.starting import Preflight
 
-        return Beginning(self.deployments, self.handovers, self.clock)
+        return Preflight(self.deployments, self.handovers, self.clock)
 
     @functools.cached_property
     def handover(self) -> Handover:
@@ -380,11 +380,11 @@ class Wiring:
         )
 
     @functools.cached_property
-    def watch(self) -> Watch:
+    def monitor(self) -> DeploymentMonitor:
         """Reports how a deployment stands."""
-        from quorumshift.usecases.watching import Watch
+        from quorumshift.usecases.watching import DeploymentMonitor
 
-        return Watch(
+        return DeploymentMonitor(
             observer=self.observer,
             locks=self.locks,
             deployments=self.deployments,
@@ -396,7 +396,7 @@ class Wiring:
             policy=self.policy,
             # ECS asks a hook before each step.
             own=self.own_checks if self.settings.engine != ECS else None,
-            analysing=self._analysing() if self.metric_checks else None,
+            analyzer=self._analyzer() if self.metric_checks else None,
         )
 
     @property
@@ -404,21 +404,21 @@ class Wiring:
         """The team's own checks that compare metrics."""
         return tuple(check for check in self.settings.checks if check.holds)
 
-    def _analysing(self) -> Analysing:
+    def _analyzer(self) -> MetricAnalyzer:
         from quorumshift.adapters.aws.checks import CloudWatchMetrics
-        from quorumshift.usecases.own_checks import Analysing
+        from quorumshift.usecases.own_checks import MetricAnalyzer
 
-        return Analysing(
+        return MetricAnalyzer(
             checks=self.metric_checks,
             balancer=self.settings.balancer,
             groups=self.settings.target_groups,
             metrics=CloudWatchMetrics(self._client("cloudwatch")),
-            route=self.measure.route,
+            route=self.traffic_meter.route,
             tasks=self.service,
             evidence=self._evidence(),
         )
 
-    def votes_may_move(self, rollout: Rollout) -> bool:
+    def votes_may_move(self, rollout: Deployment) -> bool:
         """Whether the metrics that the team compares were good. Raises ``Transient``."""
         if not self.metric_checks:
             return True
@@ -464,11 +464,11 @@ class Wiring:
         return SnapshotBucket(self._client("s3"), self.settings.snapshots)
 
     @functools.cached_property
-    def ending(self) -> Ending:
+    def finalizer(self) -> Finalizer:
         """Cleans up at the end of an execution."""
-        from quorumshift.usecases.ending import Ending
+        from quorumshift.usecases.ending import Finalizer
 
-        return Ending(
+        return Finalizer(
             observer=self.observer,
             locks=self.locks,
             deployments=self.deployments,
@@ -478,14 +478,14 @@ class Wiring:
         )
 
     @functools.cached_property
-    def measure(self) -> Measure:
+    def traffic_meter(self) -> TrafficMeter:
         """Measures which tasks serve users."""
         from quorumshift.adapters.aws.listeners import ProductionListener
-        from quorumshift.usecases.ending import Measure
+        from quorumshift.usecases.ending import TrafficMeter
 
         listener = self.rules.production if self.settings.engine == ECS else self._listener
         route = ProductionListener(self._client("elbv2"), listener)
-        return Measure(route, self.service, self.clock)
+        return TrafficMeter(route, self.service, self.clock)
 
     def _listener(self) -> str:
         return self.settings.listener
@@ -509,7 +509,7 @@ class Wiring:
             self.clock,
             self.settings.termination_wait_minutes,
             self.votes_may_move,
-            self.asking.before_handover,
+            self.approval_gate.before_handover,
             self.alarms,
         )
 
@@ -550,7 +550,7 @@ class Wiring:
             followers=StepFunctionsFollowers(steps, settings.deploy, self.clock),
             answers=hook_answers(self._client, settings.engine),
             evidence=self._evidence,
-            ending=self.ending,
+            finalizer=self.finalizer,
             scaling=self.scaling,
             reconciling=Reconciling(self.handover, self.handovers, self.dialect, self.policy),
             replacing=self.replacing,
@@ -580,24 +580,24 @@ class Wiring:
         )
 
     @functools.cached_property
-    def asking(self) -> Asking:
+    def approval_gate(self) -> ApprovalGate:
         """Has a deployment wait for a person."""
         from quorumshift.domain.messages.execution import dashboard_page
-        from quorumshift.usecases.approvals import Asking
+        from quorumshift.usecases.approvals import ApprovalGate
 
         settings = self.settings
         link = dashboard_page(settings.dashboard, settings.deploy)
-        return Asking(
+        return ApprovalGate(
             settings.service, settings.test_url, link, self._evidence(), self.notifier, self.clock
         )
 
     @functools.cached_property
-    def approving(self) -> Approving:
+    def approver(self) -> Approver:
         """Gives a deployment that person's answer."""
-        from quorumshift.usecases.approvals import Approving
+        from quorumshift.usecases.approvals import Approver
 
         answers = hook_answers(self._client, self.settings.engine)
-        return Approving(self._evidence(), answers, self.handovers, self.clock)
+        return Approver(self._evidence(), answers, self.handovers, self.clock)
 
     @functools.cached_property
     def checks(self) -> HookChecks:

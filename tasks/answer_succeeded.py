@@ -8,7 +8,7 @@ from typing import Any
 
 from quorumshift.domain.deployment.progress import UNSENT
 from quorumshift.domain.handover.execution_input import HandoverInput
-from quorumshift.usecases.hooks import Question, log
+from quorumshift.usecases.hooks import HookInvocation, log
 from quorumshift.usecases.votes_first import RETURNED
 from tasks.wiring import answers_ping, evidence, hook_answers, patience, wiring
 
@@ -23,7 +23,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     asked, handover = HandoverInput.read(event), wiring().handover
     last = handover.last_look(asked.deployment)
-    found, question = last.found, Question(asked.deployment, asked.hook)
+    found, question = last.found, HookInvocation(asked.deployment, asked.hook)
     if found.passed and asked.hook == RETURNED:  # ECS hears it when this execution has ended
         unsent = replace(found, evidence={**found.evidence, UNSENT: True})
         log(question.deployment, unsent, evidence, patience(None))

@@ -13,7 +13,7 @@ from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult
 from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.domain.messages.outcome import read_failure
 from quorumshift.domain.text import one_line
-from quorumshift.usecases.hooks import Question, answer
+from quorumshift.usecases.hooks import HookInvocation, answer
 from quorumshift.usecases.votes_first import awaits_answer
 from tasks.wiring import answers_ping, evidence, hook_answers, patience, wiring
 
@@ -38,7 +38,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         reasons = [planned.get("turned"), None if done else planned.get("reason")]
         reason = "; ".join(filter(None, reasons)) or planned.get("reason") or "it was asked for"
     asked = HandoverInput.read(event)
-    question = Question(asked.deployment, asked.hook)
+    question = HookInvocation(asked.deployment, asked.hook)
     stopped = (event.get("observation") or {}).get("stopped", False)
     if awaits_answer(asked):
         where = "the votes are with blue" if done else "the votes were not handed back"
@@ -49,7 +49,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     if not question.deployment:
         _between(event, done, reason)
     elif done and (stopped or not question.execution):
-        left = wiring().ending.give_back_locks(question.deployment)
+        left = wiring().finalizer.give_back_locks(question.deployment)
         print(one_line(left or "the locks were removed"))
     return {
         "answered": bool(question.execution),
@@ -61,7 +61,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 
 def _between(event: dict[str, Any], done: bool, reason: str) -> None:
     if done:
-        wiring().ending.give_back_locks(None)
+        wiring().finalizer.give_back_locks(None)
         return
     look = event.get("observation")
     wiring().telling.tell(from_json(Look, look).cluster if look else None, reason)

@@ -21,7 +21,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     w = wiring()
     request = from_json(Request, event["request"])
     execution = event["execution"]
-    w.beginning.wait_until_votes_rest(execution["id"], execution["startTime"])
+    w.preflight.wait_until_votes_rest(execution["id"], execution["startTime"])
     started = w.starter.start(
         task_definition=event["revision"]["to"],
         replaces=event["revision"]["from"],

@@ -7,7 +7,7 @@ from typing import Any
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.marks import make_room
 from quorumshift.domain.request.request import Request
-from quorumshift.usecases.starting import MakingRoom, Room
+from quorumshift.usecases.starting import Preemption, Preemptor
 from tasks.wiring import answers_ping, wiring
 
 
@@ -17,8 +17,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 
     Raises ``DeploymentActive`` and ``RollbackFailed``.
     """
-    last = from_json(Room, event["room"]) if "room" in event else None
+    last = from_json(Preemption, event["room"]) if "room" in event else None
     request = from_json(Request, event["request"])
     why = make_room(event["execution"]["name"], request.initiator, request.what())
-    making = MakingRoom(wiring().watch, wiring().deployments)
+    making = Preemptor(wiring().monitor, wiring().deployments)
     return dict(to_json(making.look(last, event["timing"]["pollSeconds"], why)))

@@ -31,8 +31,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
             now = w.clock.now()
             began = execution["startTime"]
             known = find_deployment(w.deployments, w.clock, execution["id"], began, now) or ""
-    left = w.ending.after_failure(execution["id"], execution["startTime"], known)
-    standing = f"{left.standing}. {w.measure.said()}" if left.touched else left.standing
+    left = w.finalizer.after_failure(execution["id"], execution["startTime"], known)
+    standing = f"{left.standing}. {w.traffic_meter.said()}" if left.touched else left.standing
     outcome = failed(w.settings.service, event, standing, left.touched)
     retries = Patience(w.clock, w.clock.now() + _RETRY_SECONDS)
     try:

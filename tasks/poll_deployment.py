@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.deployment.budgets import OF_ROLLOUT, failed_polls
-from quorumshift.domain.deployment.poll import RolloutObservation, poll_metrics
+from quorumshift.domain.deployment.budgets import OF_DEPLOYMENT, failed_polls
+from quorumshift.domain.deployment.poll import DeploymentObservation, poll_metrics
 from quorumshift.domain.text import as_json, one_line
-from quorumshift.usecases.watching import Pace
+from quorumshift.usecases.watching import PollIntervals
 from tasks.wiring import answers_ping, wiring
 
 
@@ -20,10 +20,12 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     Prints the metrics of the dashboard: CloudWatch reads them from the log.
     """
     last = event.get("observation")
-    previous = from_json(RolloutObservation, last) if last else None
-    pace = Pace.of(event)
+    previous = from_json(DeploymentObservation, last) if last else None
+    pace = PollIntervals.of(event)
     w = wiring()
-    seen = w.watch.look(event["deployment"]["id"], previous, pace, failed_polls(event, OF_ROLLOUT))
+    seen = w.monitor.look(
+        event["deployment"]["id"], previous, pace, failed_polls(event, OF_DEPLOYMENT)
+    )
     if seen.unseen:
         print(one_line(seen.unseen))
     else:

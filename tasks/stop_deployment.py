@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.data import from_json
-from quorumshift.domain.deployment.poll import RolloutObservation
+from quorumshift.domain.deployment.poll import DeploymentObservation
 from tasks.wiring import answers_ping, wiring
 
 
@@ -15,7 +15,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     ``"unstoppable"`` if the engine has refused it. ``PollRollback`` brings green's votes back to
     blue. Raises ``CannotRollBack``."""
     polled = event.get("observation")
-    last = from_json(RolloutObservation, polled) if polled else None
-    was_running, rollout = wiring().watch.stop(event["deployment"]["id"], last)
+    last = from_json(DeploymentObservation, polled) if polled else None
+    was_running, rollout = wiring().monitor.stop(event["deployment"]["id"], last)
     refused = {"unstoppable": True} if rollout.unstoppable else {}
     return {"wasRunning": was_running, "progress": rollout.progress.value, **refused}

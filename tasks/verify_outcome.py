@@ -19,13 +19,13 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     w = wiring()
     deployment = event["deployment"]["id"]
-    verified = w.ending.after_success(deployment)
+    verified = w.finalizer.after_success(deployment)
     found = {
         "checks": to_json(evidence().read(deployment)),
         "cluster": to_json(verified.seen.verdict),
     }
     if not verified.another:
         happened = f"deployment {deployment} has succeeded"
-        found["serving"] = w.measure.require(event["revision"]["to"], happened)
+        found["serving"] = w.traffic_meter.require(event["revision"]["to"], happened)
     outcome = deployed(w.settings.service, {**event, "outcome": found}, verified.another)
     return {**to_json(outcome), **found}

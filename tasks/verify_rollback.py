@@ -19,12 +19,12 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     w = wiring()
     deployment = event["deployment"]["id"]
-    verified = w.ending.after_rollback(deployment)
+    verified = w.finalizer.after_rollback(deployment)
     checks = evidence().read(deployment)
     found = {"checks": to_json(checks), "cluster": to_json(verified.seen.verdict)}
     if not verified.another:
         happened = f"deployment {deployment} was rolled back"
-        found["serving"] = w.measure.require(event["revision"]["from"], happened)
+        found["serving"] = w.traffic_meter.require(event["revision"]["from"], happened)
     state = {**event, "outcome": found}
     outcome = rolled_back(w.settings.service, state, checks, w.policy, verified.another)
     return {**to_json(outcome), **found}

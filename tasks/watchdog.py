@@ -22,7 +22,7 @@ from quorumshift.domain.messages.outcome import failed, read_failure
 from quorumshift.domain.recovery.rollback import EndedHandover, Recovery
 from quorumshift.domain.request.request import parse_request
 from quorumshift.names import HOOKS, kebab
-from quorumshift.usecases.hooks import Question, answer
+from quorumshift.usecases.hooks import HookInvocation, answer
 from quorumshift.usecases.reconciling import Resuming
 from quorumshift.usecases.retries import find_deployment
 from quorumshift.usecases.votes_first import awaits_answer
@@ -57,7 +57,7 @@ def _look_after(event: dict[str, Any]) -> dict[str, Any]:
 
 
 def _dead_hook(event: dict[str, Any]) -> dict[str, Any]:
-    question = Question.read(event.get("requestPayload"))
+    question = HookInvocation.read(event.get("requestPayload"))
     function = event["requestContext"]["functionArn"].removesuffix(":$LATEST").rpartition(":")[2]
     stage = next((name for name in HOOKS if function.endswith("-" + kebab(name))), function)
     died = event.get("responsePayload") or {}
@@ -76,7 +76,7 @@ def _dead_hook(event: dict[str, Any]) -> dict[str, Any]:
 def _dead_handover(detail: dict[str, Any]) -> dict[str, Any]:
     w = wiring()
     asked = HandoverInput.read(json.loads(detail.get("input") or "{}"))
-    question = Question(asked.deployment, asked.hook if awaits_answer(asked) else "")
+    question = HookInvocation(asked.deployment, asked.hook if awaits_answer(asked) else "")
     death = EndedHandover(
         execution=detail["executionArn"],
         status=detail["status"],
@@ -110,17 +110,17 @@ def _dead_deploy(detail: dict[str, Any]) -> dict[str, Any]:
     since = datetime.fromtimestamp(detail["startDate"] / 1000, UTC).isoformat()
     if detail["status"] == _FAILED:
         deployment = w.deployments.of_execution(execution, since)
-        if not w.ending.left_behind(deployment):
+        if not w.finalizer.left_behind(deployment):
             return {"touched": False, "cause": "it has ended by itself and cleaned up"}
     else:
         ended = (detail.get("stopDate") or math.inf) / 1000
         deployment = find_deployment(w.deployments, w.clock, execution, since, ended)
     progress = w.deployments.describe(deployment).progress if deployment else None
-    left = w.ending.after_failure(execution, since, deployment or "")
+    left = w.finalizer.after_failure(execution, since, deployment or "")
     runs_on = left.runs_on and progress is Progress.RUNNING
-    if deployment and not runs_on and w.ending.needs_votes_back(deployment, progress):
+    if deployment and not runs_on and w.finalizer.needs_votes_back(deployment, progress):
         w.handovers.hand_back(deployment)  # which also removes the locks
-    standing = f"{left.standing}. {w.measure.said()}" if left.touched else left.standing
+    standing = f"{left.standing}. {w.traffic_meter.said()}" if left.touched else left.standing
     if detail["status"] == _FAILED:  # people were told why by its last state
         notice = cleaned_up(w.settings.service, execution, standing)
         w.notifier.publish(notice.subject, notice.message)

@@ -26,16 +26,16 @@ from typing import Annotated, Any, TypedDict
 from quorumshift.doctor.diagnose import Check, CheckState
 from quorumshift.domain.cluster.health import Verdict
 from quorumshift.domain.data import aliases, camel, to_json
-from quorumshift.domain.deployment.progress import HookResult, Rollout, Traffic
+from quorumshift.domain.deployment.progress import Deployment, HookResult, Traffic
 from quorumshift.domain.handover.prospect import Prospect
-from quorumshift.domain.messages.execution import Ending
-from quorumshift.domain.messages.timeline import News
+from quorumshift.domain.messages.execution import ExecutionResult
+from quorumshift.domain.messages.timeline import TimelineEntry
 from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.lone_restart import Recovered
 from quorumshift.domain.request.preview import Preview
 from quorumshift.probe.questions import Finding, Left, Question
 from quorumshift.report.nodes import NodeRow
-from quorumshift.usecases.stopping import Stopped
+from quorumshift.usecases.stopping import StopResult
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
 _PLAIN = {str: "string", int: "integer", float: "number", bool: "boolean", type(None): "null"}
@@ -208,7 +208,7 @@ class Record(TypedDict):
 
     execution: str
     executionArn: str
-    ending: Ending
+    ending: ExecutionResult
     status: str
     state: str
     error: str
@@ -228,7 +228,7 @@ class Record(TypedDict):
 class _Followed(TypedDict, total=False):
     """``timeline``: everything that happened, if the command has followed it."""
 
-    timeline: list[News]
+    timeline: list[TimelineEntry]
 
 
 class Declined(TypedDict):
@@ -240,7 +240,7 @@ class Declined(TypedDict):
     """
 
     execution: None
-    ending: Ending
+    ending: ExecutionResult
     preview: Preview
 
 
@@ -289,7 +289,7 @@ class Status(TypedDict):
 
     service: str
     serving: Serving
-    deployment: Annotated[dict[str, Any], Together((Rollout, _Stage))] | None
+    deployment: Annotated[dict[str, Any], Together((Deployment, _Stage))] | None
     execution: Record | None
     last: Record | None
     cluster: Verdict | None
@@ -356,7 +356,7 @@ class Written(TypedDict):
 
     file: str
     execution: str
-    ending: Ending
+    ending: ExecutionResult
 
 
 class Replaced(TypedDict):
@@ -397,7 +397,7 @@ DOCUMENTS: Mapping[str, Any] = {
     "approve": Answer,
     "reject": Answer,
     "verify": Annotated[dict[str, Any], Together((Verdict, _Busy))],
-    "stop": _EXECUTION | Annotated[dict[str, Any], Together((_Named, Stopped))],
+    "stop": _EXECUTION | Annotated[dict[str, Any], Together((_Named, StopResult))],
     "rollback": _EXECUTION | Declined,
     "replace": Replaced,
     "recover": Recovered,

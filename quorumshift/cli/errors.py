@@ -15,7 +15,7 @@ from quorumshift.domain.errors import InvalidRequest, QuorumshiftError
 from quorumshift.domain.text import one_line, page
 
 if TYPE_CHECKING:
-    from quorumshift.domain.messages.execution import Ending
+    from quorumshift.domain.messages.execution import ExecutionResult
 
 
 class ExitCode(IntEnum):
@@ -31,19 +31,19 @@ class ExitCode(IntEnum):
     INTERRUPTED = 130
 
 
-def code_of(ending: Ending) -> ExitCode:
+def code_of(ending: ExecutionResult) -> ExitCode:
     """The exit code for how an execution ended. One that still runs is no failure."""
-    from quorumshift.domain.messages.execution import Ending
+    from quorumshift.domain.messages.execution import ExecutionResult
 
     return {
-        Ending.RUNNING: ExitCode.DEPLOYED,
-        Ending.DEPLOYED: ExitCode.DEPLOYED,
-        Ending.ROLLED_BACK: ExitCode.ROLLED_BACK,
-        Ending.REFUSED: ExitCode.REFUSED,
-        Ending.SKIPPED: ExitCode.REFUSED,
-        Ending.FAILED: ExitCode.BROKEN,
-        Ending.STOPPED: ExitCode.BROKEN,
-        Ending.TIMED_OUT: ExitCode.BROKEN,
+        ExecutionResult.RUNNING: ExitCode.DEPLOYED,
+        ExecutionResult.DEPLOYED: ExitCode.DEPLOYED,
+        ExecutionResult.ROLLED_BACK: ExitCode.ROLLED_BACK,
+        ExecutionResult.REFUSED: ExitCode.REFUSED,
+        ExecutionResult.SKIPPED: ExitCode.REFUSED,
+        ExecutionResult.FAILED: ExitCode.BROKEN,
+        ExecutionResult.STOPPED: ExitCode.BROKEN,
+        ExecutionResult.TIMED_OUT: ExitCode.BROKEN,
     }[ending]
 
 

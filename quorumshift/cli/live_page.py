@@ -309,5 +309,5 @@ class WebView:
         running = self._service.deployments.active()
         if running is None or running != table(self.story.document, "deployment").get("id"):
             raise QuorumshiftError("the deployment on this page is not under way any more")
-        _, said = self._service.approving.decide(running, pause, approved=approved, who=somebody())
+        _, said = self._service.approver.decide(running, pause, approved=approved, who=somebody())
         return f"Deployment {running} was {said.reason}"

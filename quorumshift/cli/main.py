@@ -41,7 +41,7 @@ VERBS = {
     REHEARSE: "run a whole deployment on this machine, under load",
 }
 """What each verb does, in the order in which a person needs them. All but ``rehearse`` are modules
-of :mod:`quorumshift.cli.verbs`."""
+of :mod:`quorumshift.cli.commands`."""
 _ELSEWHERE = {
     "abort": "stop",
     "apply": "deploy",
@@ -120,7 +120,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def _adds(verb: str) -> Any:
     """What adds a verb's description and options to its parser; nothing if it is not installed."""
     if verb != REHEARSE:
-        return import_module(f"quorumshift.cli.verbs.{verb}").add_to
+        return import_module(f"quorumshift.cli.commands.{verb}").add_to
     from quorumshift.cli.installation import why_no_rehearsals
 
     return None if why_no_rehearsals() else import_module("quorumshift_rehearsal.verb").add_to

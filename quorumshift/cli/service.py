@@ -43,8 +43,8 @@ if TYPE_CHECKING:
     from quorumshift.engines.codedeploy.groups import TrafficShifts
     from quorumshift.engines.ecs.traffic import ServiceShifts
     from quorumshift.ports.deployments import Deployments
-    from quorumshift.usecases.approvals import Approving
-    from quorumshift.usecases.stopping import Stopping
+    from quorumshift.usecases.approvals import Approver
+    from quorumshift.usecases.stopping import DeploymentStopper
     from quorumshift.wiring import Wiring
 
 
@@ -174,10 +174,10 @@ class Service:
         return HandoverHistories(self.account.client("stepfunctions"), machine)
 
     @functools.cached_property
-    def approving(self) -> Approving:
+    def approver(self) -> Approver:
         """Gives a deployment a person's answer, which may start its handover."""
         machine = self.account.arn("states", f"stateMachine:{self.names.handover}")
-        return self._wired(handover=machine).approving
+        return self._wired(handover=machine).approver
 
     @property
     def deployments(self) -> Deployments:
@@ -235,11 +235,11 @@ class Service:
     def serving(self) -> dict[str, str]:
         """The revision that should serve, its image, and what users reach, as measured now."""
         from quorumshift.adapters.aws.listeners import ProductionListener
-        from quorumshift.usecases.ending import Measure
+        from quorumshift.usecases.ending import TrafficMeter
 
         live = self.definitions.live()
         route = ProductionListener(self.account.client("elbv2"), self.shifts.production_listener)
-        users = Measure(route, self.wiring.service, self.wiring.clock).said()
+        users = TrafficMeter(route, self.wiring.service, self.wiring.clock).said()
         return {"taskDefinition": live, "image": self.definitions.image(live), "users": users}
 
     def task_logs(self, revision: str) -> TaskLogs:
@@ -249,18 +249,20 @@ class Service:
         contents = self.definitions.contents(revision)
         return TaskLogs(self.account.client("logs"), contents, self.configuration.service.container)
 
-    def stopping(self, tell: Callable[[str], None], who: str = "", why: str = "") -> Stopping:
+    def stopping(
+        self, tell: Callable[[str], None], who: str = "", why: str = ""
+    ) -> DeploymentStopper:
         """What stops a deployment for the operator ``who``, by default this machine's user.
         ``tell`` is called with what it waits for."""
         from quorumshift.adapters.clock import SystemClock
         from quorumshift.domain.deployment.marks import StopRequest
         from quorumshift.domain.request.request import first_line
-        from quorumshift.usecases.stopping import Stopping
+        from quorumshift.usecases.stopping import DeploymentStopper
         from quorumshift.wiring import evidence
 
         impatient = functools.partial(self.account.client, read_seconds=_RECORD_SECONDS)
 
-        return Stopping(
+        return DeploymentStopper(
             executions=self.executions,
             deployments=self.deployments,
             look=lambda deployment: self.observe_at_once.look(deployment).cluster,

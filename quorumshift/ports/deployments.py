@@ -6,18 +6,18 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.deployment.progress import Alarm, HookResult, Rollout
-from quorumshift.domain.messages.execution import Execution, Place
+from quorumshift.domain.deployment.progress import Alarm, Deployment, HookResult
+from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.domain.recovery.rollback import HandBack
 
 
 class DeploymentReader(Protocol):
     """Tells how deployments stand."""
 
-    def describe(self, deployment: str) -> Rollout:
+    def describe(self, deployment: str) -> Deployment:
         """How this deployment stands. Raises ``MissingResource``."""
 
-    def brief(self, deployment: str) -> Rollout:
+    def brief(self, deployment: str) -> Deployment:
         """The same without its stages and its traffic, which may cost the engine a call less."""
 
     def active(self) -> str | None:
@@ -130,7 +130,7 @@ class Executions(Protocol):
     def describe(self, arn: str) -> Execution:
         """One execution."""
 
-    def place(self, arn: str) -> Place:
+    def place(self, arn: str) -> Position:
         """The state it is in."""
 
     def stop(self, arn: str, cause: str) -> None:

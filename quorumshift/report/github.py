@@ -8,9 +8,9 @@ from datetime import UTC, datetime
 from itertools import pairwise
 from typing import TextIO
 
-from quorumshift.domain.messages.execution import Ending
+from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.messages.findings import Document
-from quorumshift.domain.messages.timeline import Chronicle, News, Visit
+from quorumshift.domain.messages.timeline import Timeline, TimelineEntry, Visit
 from quorumshift.domain.text import as_json, job_data, job_line, markdown, page
 from quorumshift.report.timeline import facts, line, titled, word, worth_a_line
 
@@ -22,7 +22,7 @@ class JobLog:
         self._stream = stream
         self._chapter = ""
 
-    def show(self, told: Iterable[News], chapter: str) -> None:
+    def show(self, told: Iterable[TimelineEntry], chapter: str) -> None:
         """Write the news that people want to read. Then open the group of ``chapter``, the current
         one."""
         for news in worth_a_line(told):
@@ -76,24 +76,24 @@ class JobLog:
 LONGEST = 1_000_000
 """The most characters of a page. GitHub accepts 1 MiB for each step. A longer page is cut off."""
 _SIGNS = {
-    Ending.DEPLOYED: "✅",
-    Ending.RUNNING: "⏳",
-    Ending.ROLLED_BACK: "↩️",
-    Ending.SKIPPED: "⏭️",
+    ExecutionResult.DEPLOYED: "✅",
+    ExecutionResult.RUNNING: "⏳",
+    ExecutionResult.ROLLED_BACK: "↩️",
+    ExecutionResult.SKIPPED: "⏭️",
 }
 _COLOURS = {
-    Ending.DEPLOYED: "#2da44e",
-    Ending.RUNNING: "#0969da",
-    Ending.SKIPPED: "#6e7781",
+    ExecutionResult.DEPLOYED: "#2da44e",
+    ExecutionResult.RUNNING: "#0969da",
+    ExecutionResult.SKIPPED: "#6e7781",
 }
 _LONGEST_EVIDENCE = 4000
 
 
-def as_markdown(record: Document, chronicle: Chronicle, console: str = "", footer: str = "") -> str:
+def as_markdown(record: Document, chronicle: Timeline, console: str = "", footer: str = "") -> str:
     """The whole page. ``record``: see ``report/timeline.py``. ``console``: a link to the
     execution.
     ``footer``: the last paragraph."""
-    ending = Ending(record["ending"])
+    ending = ExecutionResult(record["ending"])
     parts = [
         f"## {_SIGNS.get(ending, '❌')} {markdown(titled(record))}",
         markdown(record["cause"]),
@@ -151,7 +151,7 @@ def _evidence(check: Document) -> str:
     )
 
 
-def _timeline(told: Sequence[News]) -> str:
+def _timeline(told: Sequence[TimelineEntry]) -> str:
     if not told:
         return ""
     head = f"| {_time(told[0]):%Y-%m-%d}, UTC | | | |"
@@ -159,7 +159,7 @@ def _timeline(told: Sequence[News]) -> str:
     return "\n".join(rows)
 
 
-def _rows(told: Sequence[News]) -> Iterator[str]:
+def _rows(told: Sequence[TimelineEntry]) -> Iterator[str]:
     first = _time(told[0]).date()
     for news in told:
         days = (_time(news).date() - first).days
@@ -168,5 +168,5 @@ def _rows(told: Sequence[News]) -> Iterator[str]:
         yield f"| {at} | {cells} |"
 
 
-def _time(news: News) -> datetime:
+def _time(news: TimelineEntry) -> datetime:
     return datetime.fromtimestamp(news.at, UTC)

@@ -11,7 +11,7 @@ from quorumshift.domain.deployment.approval import HANDOVER, HANDOVER_MINUTES, T
 from quorumshift.domain.deployment.marks import unread_text
 from quorumshift.domain.deployment.progress import TrafficStep
 from quorumshift.domain.deployment.strategy import risk_of_baking
-from quorumshift.domain.messages.execution import Ending, execution_page
+from quorumshift.domain.messages.execution import ExecutionResult, execution_page
 from quorumshift.domain.messages.findings import cluster_line, short, stop_request
 from quorumshift.domain.messages.notice import voter_lines
 from quorumshift.domain.recovery.gaps import Gap
@@ -95,7 +95,7 @@ def _execution(execution: Mapping[str, Any] | None) -> str:
 def _last(last: Mapping[str, Any] | None) -> str:
     if last is None:
         return "nothing has been deployed yet"
-    how = HEADS[Ending(last["ending"])].lower()
+    how = HEADS[ExecutionResult(last["ending"])].lower()
     return f"{last['execution']}, {last['started']}: {how}. {last['cause']}".strip()
 
 
@@ -134,7 +134,7 @@ def history_page(records: Sequence[Mapping[str, Any]]) -> str:
 def last_rollback(records: Iterable[Mapping[str, Any]], image: str) -> str:
     """Says so if the newest of them that deployed this image was rolled back; else empty."""
     last = next((one for one in records if (one["revision"] or {}).get("image") == image), None)
-    if last is None or last["ending"] != Ending.ROLLED_BACK:
+    if last is None or last["ending"] != ExecutionResult.ROLLED_BACK:
         return ""
     why = f" ({last['error']})" if last["error"] else ""
     return (
@@ -152,7 +152,7 @@ def _row(record: Mapping[str, Any]) -> tuple[str, ...]:
     to = short(revision.get("to")) or _cut(what(record["request"]))
     return (
         str(record["started"]).replace("T", " ").removesuffix("Z"),
-        HEADS[Ending(record["ending"])],
+        HEADS[ExecutionResult(record["ending"])],
         to,
         clock(float(record["seconds"])),
         _cut(str(record["request"].get("initiator") or "-")),

@@ -14,7 +14,7 @@ from rich.panel import Panel
 from rich.table import Table
 from rich.text import Text
 
-from quorumshift.domain.messages.execution import Ending, Execution, Place
+from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position
 from quorumshift.domain.messages.findings import (
     Document,
     alarms,
@@ -31,7 +31,7 @@ from quorumshift.domain.messages.findings import (
     verdict,
     waits_for_approval,
 )
-from quorumshift.domain.messages.timeline import Chronicle, News, Visit
+from quorumshift.domain.messages.timeline import Timeline, TimelineEntry, Visit
 from quorumshift.report.terminal import traffic_bar
 from quorumshift.report.timeline import (
     clock,
@@ -55,7 +55,11 @@ _STAGES = {
     "pending": ("·", "dim"),
     "skipped": ("–", "dim"),
 }
-_EDGES = {Ending.RUNNING: "blue", Ending.DEPLOYED: "green", Ending.ROLLED_BACK: "yellow"}
+_EDGES = {
+    ExecutionResult.RUNNING: "blue",
+    ExecutionResult.DEPLOYED: "green",
+    ExecutionResult.ROLLED_BACK: "yellow",
+}
 _STATES = 4
 """How many of the last states are shown."""
 
@@ -74,15 +78,15 @@ class Scene:
     """
 
     execution: Execution
-    place: Place
+    place: Position
     visits: tuple[Visit, ...]
-    news: tuple[News, ...]
+    news: tuple[TimelineEntry, ...]
     seen: float
     note: str = ""
     page: str = ""
 
 
-def scene(execution: Execution, chronicle: Chronicle, seen: float) -> Scene:
+def scene(execution: Execution, chronicle: Timeline, seen: float) -> Scene:
     """What is known after the events in ``chronicle``."""
     last = tuple(worth_a_line(chronicle.news)[-NEWS:])
     return Scene(execution, chronicle.place, tuple(chronicle.visits), last, seen)
@@ -97,7 +101,7 @@ class Picture:
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         found = record(self.scene.execution, self.scene.place, self.now)
-        ending = Ending(found["ending"])
+        ending = ExecutionResult(found["ending"])
         panel = Panel(
             _grid(_rows(self.scene, found, self.now)),
             title=Text(f"{title(found)} · {found['execution']} · {clock(found['seconds'])}"),
@@ -248,9 +252,11 @@ class Drawn:
     def __init__(self, execution: Execution, page: str = "") -> None:
         self.redraw: Callable[[], None] = lambda: None
         self._page = page
-        self._scene = replace(scene(execution, Chronicle(), time.time()), page=page)
+        self._scene = replace(scene(execution, Timeline(), time.time()), page=page)
 
-    def show(self, execution: Execution, chronicle: Chronicle, told: Sequence[News]) -> None:
+    def show(
+        self, execution: Execution, chronicle: Timeline, told: Sequence[TimelineEntry]
+    ) -> None:
         """Show this scene from now on."""
         self._scene = replace(scene(execution, chronicle, time.time()), page=self._page)
         self.redraw()

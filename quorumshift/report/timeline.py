@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Any
 
-from quorumshift.domain.messages.execution import Ending, Execution, Place, ending
+from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position, ending
 from quorumshift.domain.messages.findings import (
     Document,
     checks,
@@ -19,27 +19,27 @@ from quorumshift.domain.messages.findings import (
     waits_for_approval,
 )
 from quorumshift.domain.messages.outcome import after_failure
-from quorumshift.domain.messages.timeline import News
+from quorumshift.domain.messages.timeline import TimelineEntry
 from quorumshift.domain.text import one_line
 from quorumshift.report.terminal import folded
 from quorumshift.states import SKIPPED, STATES
 
 HEADS = {
-    Ending.RUNNING: "Under way",
-    Ending.DEPLOYED: "Deployed",
-    Ending.ROLLED_BACK: "Rolled back",
-    Ending.REFUSED: "Refused",
-    Ending.SKIPPED: "Skipped",
-    Ending.FAILED: "Failed",
-    Ending.STOPPED: "Stopped",
-    Ending.TIMED_OUT: "Timed out",
+    ExecutionResult.RUNNING: "Under way",
+    ExecutionResult.DEPLOYED: "Deployed",
+    ExecutionResult.ROLLED_BACK: "Rolled back",
+    ExecutionResult.REFUSED: "Refused",
+    ExecutionResult.SKIPPED: "Skipped",
+    ExecutionResult.FAILED: "Failed",
+    ExecutionResult.STOPPED: "Stopped",
+    ExecutionResult.TIMED_OUT: "Timed out",
 }
 """The words for each ending."""
 _REMARKS = {
-    Ending.REFUSED: "nothing was touched",
-    Ending.SKIPPED: "nothing was touched",
+    ExecutionResult.REFUSED: "nothing was touched",
+    ExecutionResult.SKIPPED: "nothing was touched",
     **dict.fromkeys(
-        (Ending.FAILED, Ending.STOPPED, Ending.TIMED_OUT),
+        (ExecutionResult.FAILED, ExecutionResult.STOPPED, ExecutionResult.TIMED_OUT),
         "it did not see how its deployment ended: look at the deployment",
     ),
 }
@@ -51,7 +51,7 @@ _STATUS = {
 }
 
 
-def worth_a_line(told: Iterable[News]) -> list[News]:
+def worth_a_line(told: Iterable[TimelineEntry]) -> list[TimelineEntry]:
     """The news that people want to read. The page itself says how the execution ended."""
     return [
         news
@@ -65,12 +65,12 @@ def is_quiet(state: str) -> bool:
     return state in STATES and STATES[state].quiet
 
 
-def line(news: News) -> str:
+def line(news: TimelineEntry) -> str:
     """The news as one line, without its time."""
     return one_line(f"{word(news):<11} {news.text}")
 
 
-def word(news: News) -> str:
+def word(news: TimelineEntry) -> str:
     """The word for its kind."""
     return _WORDS.get(news.kind, news.kind)
 
@@ -90,9 +90,9 @@ def moment(at: float) -> str:
 def title(document: Document, about: str = "") -> str:
     """How an execution ended, in a few words, with the name of its error (docs/troubleshooting.md).
     ``about``: what it deploys."""
-    ended = Ending(document["ending"])
+    ended = ExecutionResult(document["ending"])
     remark = _REMARKS.get(ended)
-    if ended is Ending.REFUSED and document.get("replaces"):
+    if ended is ExecutionResult.REFUSED and document.get("replaces"):
         remark = f"deployment {document['replaces']} was stopped for it"
     remarks = "; ".join(filter(None, (document.get("error"), remark)))
     return f"{HEADS[ended]}{about and f': {about}'}{remarks and f' ({remarks})'}"
@@ -103,7 +103,7 @@ def titled(document: Document) -> str:
     revision = table(document, "revision")
     old, new = (short(revision.get(key)) for key in ("from", "to"))
     about = new or what(document["request"])
-    if new and old not in ("", new) and document["ending"] == Ending.ROLLED_BACK:
+    if new and old not in ("", new) and document["ending"] == ExecutionResult.ROLLED_BACK:
         about = f"{new}, back to {old}"
     return title(document, about)
 
@@ -121,14 +121,14 @@ def as_text(document: Document) -> str:
 
 def next_command(document: Document, data: Document) -> str:
     """The command that people need next, and what it does. ``data``: the execution's."""
-    ended, name = Ending(document["ending"]), document["execution"]
-    if ended is Ending.RUNNING:
+    ended, name = ExecutionResult(document["ending"]), document["execution"]
+    if ended is ExecutionResult.RUNNING:
         if waits_for_approval(data):
             return "quorumshift approve  (or reject: then it is rolled back)"
         if "rollback" in data:
             return "quorumshift status  (it is being rolled back)"
         return f"quorumshift stop {name}  (rolls it back; Ctrl-C only stops watching)"
-    if ended is Ending.DEPLOYED:
+    if ended is ExecutionResult.DEPLOYED:
         return "quorumshift rollback  (goes back to the revision before)"
     first = after_failure(document["error"], name, tasks_stopped=bool(failures(data)))
     return f"{first.line}  ({first.does})"
@@ -152,7 +152,7 @@ def facts(document: Document) -> dict[str, str]:
         "traffic": request.get("deploymentConfig"),
         "deployment": document["deployment"],
         "rollback": document["rollback"],
-        "stands at": document["state"] if document["ending"] == Ending.RUNNING else "",
+        "stands at": document["state"] if document["ending"] == ExecutionResult.RUNNING else "",
         "started": document["started"],
         "took": clock(document["seconds"]),
         "next": document["cause"] and document.get("next"),
@@ -160,7 +160,7 @@ def facts(document: Document) -> dict[str, str]:
     return {name: str(text) for name, text in rows.items() if text}
 
 
-def record(execution: Execution, place: Place, now: float) -> dict[str, Any]:
+def record(execution: Execution, place: Position, now: float) -> dict[str, Any]:
     """An execution as JSON values: what it deploys, and how far it got. ``now``: epoch seconds."""
     document = place.document
     end = now if execution.stopped is None else execution.stopped

@@ -16,7 +16,7 @@ from quorumshift.domain.deployment.approval import (
     asking,
     asking_for_handover,
 )
-from quorumshift.domain.deployment.progress import HookResult, Rollout
+from quorumshift.domain.deployment.progress import Deployment, HookResult
 from quorumshift.domain.errors import InvalidRequest, Transient
 from quorumshift.domain.messages.notice import approval_wanted, handover_approval_wanted
 from quorumshift.ports.deployments import Evidence, Handovers, HookAnswers
@@ -28,7 +28,7 @@ _PAUSE_SECONDS = 1.0
 
 
 @dataclass(frozen=True, slots=True)
-class Asking:
+class ApprovalGate:
     """The hooks' side. The ports are described in ``ports``. ``service``: its name. ``test_url``:
     where green answers. ``dashboard``: a link to the service's.
 
@@ -43,7 +43,7 @@ class Asking:
     clock: Clock
 
     def before_traffic(
-        self, rollout: Rollout, question: str, check: Callable[[str], HookResult]
+        self, rollout: Deployment, question: str, check: Callable[[str], HookResult]
     ) -> HookResult | None:
         """What the hook answers: the result of ``check``, or after it what a person says. ``None``:
         nobody has said anything yet. ``question``: the id of the hook's call."""
@@ -61,7 +61,7 @@ class Asking:
             self.evidence.write(rollout.id, asking(found, question, self.test_url))
         return known.answer
 
-    def before_handover(self, rollout: Rollout, question: str = "") -> bool | None:
+    def before_handover(self, rollout: Deployment, question: str = "") -> bool | None:
         """Whether the votes may move. ``None``: a person must say that, and nobody has yet.
         ``question``: the id of CodeDeploy's call."""
         if HANDOVER.name not in rollout.approve:
@@ -77,7 +77,7 @@ class Asking:
 
 
 @dataclass(frozen=True, slots=True)
-class Approving:
+class Approver:
     """The person's side. The ports are described in ``ports``."""
 
     evidence: Evidence

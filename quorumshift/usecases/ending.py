@@ -11,7 +11,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.approval import may_be_final, must_go_on
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.marks import build_mark
-from quorumshift.domain.deployment.progress import Progress, Rollout, StageStatus
+from quorumshift.domain.deployment.progress import Deployment, Progress, StageStatus
 from quorumshift.domain.deployment.serving import Serving, who_serves
 from quorumshift.domain.errors import ClusterUnsafe, TrafficAstray
 from quorumshift.domain.handover.locks import unneeded_locks
@@ -30,7 +30,7 @@ PAUSE_SECONDS = 5
 
 
 @dataclass(frozen=True, slots=True)
-class Measure:
+class TrafficMeter:
     """Needs the production listener and the tasks; see ``ports``."""
 
     route: ProductionRoute
@@ -93,7 +93,7 @@ class Verified:
 
 
 @dataclass(frozen=True, slots=True)
-class Left:
+class CleanupResult:
     """What is left of an execution that could not go on."""
 
     touched: bool
@@ -105,7 +105,7 @@ class Left:
 
 
 @dataclass(frozen=True, slots=True)
-class Ending:
+class Finalizer:
     """The ports are described in ``ports``."""
 
     observer: Observer
@@ -219,7 +219,7 @@ class Ending:
         seen = self.observer.look(None)
         return bool(unneeded_locks(seen, self.policy)) and not members_to_remove(seen)
 
-    def after_failure(self, execution: str, since: str, known: str = "") -> Left:
+    def after_failure(self, execution: str, since: str, known: str = "") -> CleanupResult:
         """Leave everything safe after an execution that could not go on. ``known``: the id of its
         deployment; empty: it is looked for.
 
@@ -233,13 +233,13 @@ class Ending:
             ended = _try(said, lambda: self._stop_if_running(deployment))
             kept = _try(said, lambda: self.clean_up(deployment))
             standing = ". ".join(each for each in (ended, *said, kept) if each)
-            return Left(True, standing, runs_on=ended is None)
+            return CleanupResult(True, standing, runs_on=ended is None)
         touched = "Whether a deployment was started is not known" if said else "Nothing was touched"
         build = _try(said, lambda: self.builds.stop(build_mark(execution)))
         said += [f"Build {build} still ran and was stopped"] if build else []
-        return Left(False, ". ".join([*said, touched]))
+        return CleanupResult(False, ". ".join([*said, touched]))
 
-    def _is_final(self, rollout: Rollout) -> bool:
+    def _is_final(self, rollout: Deployment) -> bool:
         if may_be_final(rollout):
             return must_go_on(rollout, self.observer.look(rollout.id))
         # Blue may be ending. A cluster that cannot be seen does not hold up the stop.

@@ -19,7 +19,7 @@ _EVIDENCE_SECONDS = 30.0
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class HookInvocation:
     """One hook call: the ids of the deployment and of CodeDeploy's call, which is empty if there is
     none. ``green``: percent of the users that green has, if ECS asks between two steps.
     ``asked``: what ECS says that the deployment is for, which it may not show again."""
@@ -30,7 +30,7 @@ class Question:
     asked: Mapping[str, Any] = field(default_factory=dict)
 
     @classmethod
-    def read(cls, event: Any) -> Question:
+    def read(cls, event: Any) -> HookInvocation:
         """Read the event of a hook. Raises ``ValueError`` if it is another event."""
         try:
             return cls(str(event["DeploymentId"]), str(event["LifecycleEventHookExecutionId"]))
@@ -43,7 +43,7 @@ class Question:
 
 def ask(
     name: str,
-    question: Question,
+    question: HookInvocation,
     answers: HookAnswers,
     evidence: Callable[[], Evidence],
     check: Callable[[str], HookResult | None],
@@ -74,7 +74,7 @@ def ask(
 
 
 def answer(
-    question: Question,
+    question: HookInvocation,
     found: HookResult,
     answers: HookAnswers,
     evidence: Callable[[], Evidence],

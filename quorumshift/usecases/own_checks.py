@@ -29,11 +29,11 @@ from quorumshift.domain.deployment.checks import (
     judged,
     read_status,
 )
-from quorumshift.domain.deployment.poll import RolloutObservation
+from quorumshift.domain.deployment.poll import DeploymentObservation
 from quorumshift.domain.deployment.progress import (
+    Deployment,
     HookResult,
     Progress,
-    Rollout,
     answers_that_count,
     given_at,
 )
@@ -61,7 +61,7 @@ class OwnChecks:
     probe: Probe
     clock: Clock
 
-    def ask(self, rollout: Rollout, so_far: HookResult) -> HookResult:
+    def ask(self, rollout: Deployment, so_far: HookResult) -> HookResult:
         """``so_far``, a yes, if all checks say yes too. The first other answer makes it a no, and
         the rest is not asked. Never raises.
 
@@ -97,13 +97,13 @@ class OwnChecks:
 # Reads the metrics that a team's checks compare, and holds the votes until they are good.
 
 
-def votes_may_move(rollout: Rollout, evidence: Evidence) -> bool:
+def votes_may_move(rollout: Deployment, evidence: Evidence) -> bool:
     """For a service whose checks compare metrics. Raises ``Transient``."""
     return not is_analysed(rollout) or has_passed(evidence.read(rollout.id))
 
 
 @dataclass(frozen=True, slots=True)
-class Analysing:
+class MetricAnalyzer:
     """``checks``: those of metrics. ``balancer``, ``groups``: the load balancer and both target
     groups, as CloudWatch's dimensions name them. The others are described in ``ports``."""
 
@@ -115,7 +115,7 @@ class Analysing:
     tasks: TaskRevisions
     evidence: Evidence
 
-    def look(self, seen: RolloutObservation) -> RolloutObservation:
+    def look(self, seen: DeploymentObservation) -> DeploymentObservation:
         """``seen``, with what the metrics say by now. If AWS does not answer, that is no data."""
         if seen.rollout.progress is not Progress.RUNNING or not is_analysed(seen.rollout):
             return seen
@@ -133,7 +133,7 @@ class Analysing:
         checks = answers_that_count((*seen.checks, analysis.found))
         return replace(seen, analysis=analysis, checks=checks)
 
-    def _judged(self, analysis: Analysis, seen: RolloutObservation) -> Analysis:
+    def _judged(self, analysis: Analysis, seen: DeploymentObservation) -> Analysis:
         series, unread = {}, ""
         try:
             analysis = replace(analysis, colours=analysis.colours or self._colours(seen.cluster))

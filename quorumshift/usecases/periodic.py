@@ -44,8 +44,8 @@ from quorumshift.ports.deployments import (
 from quorumshift.ports.system import Clock, Notifier, SentMessages
 from quorumshift.ports.tasks import AutoScaling
 from quorumshift.usecases.bootstrap import Bootstrapper
-from quorumshift.usecases.ending import Ending
-from quorumshift.usecases.hooks import Question, answer
+from quorumshift.usecases.ending import Finalizer
+from quorumshift.usecases.hooks import HookInvocation, answer
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconciling import Reconciling, Replacing
 from quorumshift.usecases.retries import Patience, other_deployment
@@ -83,7 +83,7 @@ class Keeping:
     followers: Followers
     answers: HookAnswers
     evidence: Callable[[], Evidence]
-    ending: Ending
+    finalizer: Finalizer
     scaling: AutoScaling
     reconciling: Reconciling
     replacing: Replacing
@@ -226,7 +226,9 @@ class Keeping:
             reason = "the handover ended without an answer, and nobody else gave one"
             check = HookResult(HANDOVER_STAGE, False, reason)
             once = Patience(self.clock, self.clock.now())
-            answer(Question(rollout, facts.question), check, self.answers, self.evidence, once)
+            answer(
+                HookInvocation(rollout, facts.question), check, self.answers, self.evidence, once
+            )
             return f"{HANDOVER_STAGE} of deployment {rollout} is answered with Failed: {reason}."
         elif deed is KeeperAction.STOP:
             self.deployments.stop(rollout)
@@ -275,7 +277,7 @@ class Keeping:
         )
 
     def _clean_up(self, deployment: str) -> str:
-        kept = self.ending.clean_up(deployment)
+        kept = self.finalizer.clean_up(deployment)
         said = f"Deployment {deployment} has ended, and automatic scaling was still suspended for "
         return f"{said}it. It goes on as before." + (f" {kept}." if kept else "")
 

@@ -31,7 +31,7 @@ from quorumshift.domain.text import one_line
 from quorumshift.ports.deployments import DeploymentReader, Handovers
 from quorumshift.ports.tasks import AutoScaling, ServiceSize
 from quorumshift.usecases.handover import Handover
-from quorumshift.usecases.hooks import Question
+from quorumshift.usecases.hooks import HookInvocation
 
 if TYPE_CHECKING:
     from quorumshift.usecases.bootstrap import Bootstrapper
@@ -104,7 +104,7 @@ class Resuming:
     deployments: DeploymentReader
     handovers: Handovers
 
-    def after(self, ended: EndedHandover, question: Question) -> Recovery:
+    def after(self, ended: EndedHandover, question: HookInvocation) -> Recovery:
         """Resume the handover if that makes sense, and return what was decided.
 
         If CodeDeploy waits for an answer it must get one, so every error here ends in ``ANSWER``.
@@ -118,7 +118,7 @@ class Resuming:
             print(one_line(f"not resumed: {type(error).__name__}: {error}"), file=sys.stderr)
             return Recovery.ANSWER
 
-    def _after(self, ended: EndedHandover, question: Question) -> Recovery:
+    def _after(self, ended: EndedHandover, question: HookInvocation) -> Recovery:
         rollout = self.deployments.describe(question.deployment) if question.execution else None
         found = recovery_of(ended, rollout, LONGEST_SECONDS)
         if found is not Recovery.RESUME:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TypeVar
 
-from quorumshift.domain.deployment.progress import Progress, Rollout, overtaken
+from quorumshift.domain.deployment.progress import Deployment, Progress, overtaken
 from quorumshift.domain.errors import MissingResource, Transient
 from quorumshift.domain.text import one_line
 from quorumshift.ports.deployments import DeploymentReader
@@ -61,7 +61,7 @@ PAUSE = 2.0
 """Seconds between two looks."""
 
 
-def describe_asked(deployments: DeploymentReader, deployment: str) -> Rollout:
+def describe_asked(deployments: DeploymentReader, deployment: str) -> Deployment:
     """The deployment that the engine asks a hook about. It exists, so if AWS does not know it, this
     raises ``Transient``."""
     try:
@@ -102,13 +102,13 @@ def other_deployment(
     return "" if deployments.describe(active).undoes == deployment else active
 
 
-def describe_owner(deployments: DeploymentReader, deployment: str) -> tuple[Rollout, str]:
+def describe_owner(deployments: DeploymentReader, deployment: str) -> tuple[Deployment, str]:
     """The deployment, and why votes and locks no longer belong to it; empty: they do."""
     rollout = deployments.describe(deployment)
     return rollout, look_overtaken(deployments, rollout)
 
 
-def look_overtaken(deployments: DeploymentReader, rollout: Rollout) -> str:
+def look_overtaken(deployments: DeploymentReader, rollout: Deployment) -> str:
     """Why votes and locks no longer belong to this deployment; empty: they do (``overtaken``)."""
     if rollout.progress is Progress.RUNNING:  # CodeDeploy runs one at a time
         return ""

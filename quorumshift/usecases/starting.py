@@ -17,7 +17,7 @@ from quorumshift.domain.text import one_line
 from quorumshift.ports.deployments import RECONCILE, DeploymentHistory, DeploymentReader, Handovers
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.periodic import LONGEST_SECONDS
-from quorumshift.usecases.watching import Pace, Undone, Watch
+from quorumshift.usecases.watching import DeploymentMonitor, PollIntervals, RollbackStatus
 
 WAIT_SECONDS = 15.0
 """How long one try waits for a handover between deployments. Such a handover takes seconds, and
@@ -26,7 +26,7 @@ PAUSE = 0.5
 
 
 @dataclass(frozen=True, slots=True)
-class Beginning:
+class Preflight:
     """See ``ports``."""
 
     deployments: DeploymentReader
@@ -68,7 +68,7 @@ class Beginning:
 # Makes room for a deployment: stops the one that is under way, and follows it to its end.
 
 
-class RoomDecision(StrEnum):
+class PreemptionDecision(StrEnum):
     """``FREE``: nothing is in the way any more."""
 
     WAIT = "wait"
@@ -76,7 +76,7 @@ class RoomDecision(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Room:
+class Preemption:
     """One look at the deployment that is in the way.
 
     ``decision``: what to do next.
@@ -87,7 +87,7 @@ class Room:
     ``stopped``: whether it was stopped to make room.
     """
 
-    decision: RoomDecision
+    decision: PreemptionDecision
     reason: str = ""
     waited: int = 0
     followed: int = 0
@@ -96,13 +96,13 @@ class Room:
 
 
 @dataclass(frozen=True, slots=True)
-class MakingRoom:
+class Preemptor:
     """``watch``: looks at deployments, and stops them. ``history``: the same deployments."""
 
-    watch: Watch
+    monitor: DeploymentMonitor
     history: DeploymentHistory
 
-    def look(self, last: Room | None, poll_seconds: int, why: HookResult) -> Room:
+    def look(self, last: Preemption | None, poll_seconds: int, why: HookResult) -> Preemption:
         """Stop what is under way at the first look, unless it is safer to let it end. After that,
         follow it. A deployment that begins later is left alone. ``why``: for the people who follow
         the other one.
@@ -110,12 +110,12 @@ class MakingRoom:
         Raises ``RollbackFailed`` if a person has to look at the other one, and ``DeploymentActive``
         after :data:`ROOM_SECONDS`; the message says what this has waited for.
         """
-        before = last or Room(RoomDecision.WAIT)
+        before = last or Preemption(PreemptionDecision.WAIT)
         try:
             found = self._look(before, poll_seconds, why)
         except Transient as error:
             found = replace(before, reason=f"AWS could not be asked: {error}")
-        if found.decision is RoomDecision.FREE:
+        if found.decision is PreemptionDecision.FREE:
             return found
         found = replace(found, waited=before.waited + poll_seconds)
         if found.waited > ROOM_SECONDS:
@@ -125,30 +125,30 @@ class MakingRoom:
             )
         return found
 
-    def _look(self, before: Room, poll_seconds: int, why: HookResult) -> Room:
+    def _look(self, before: Preemption, poll_seconds: int, why: HookResult) -> Preemption:
         known = before if before.deployment else self._find(before, why)
         other = known.deployment
         if not other:
-            return replace(known, decision=RoomDecision.FREE, reason="nothing was under way")
-        rollout = self.watch.deployments.describe(other)
+            return replace(known, decision=PreemptionDecision.FREE, reason="nothing was under way")
+        rollout = self.monitor.deployments.describe(other)
         if rollout.progress is not Progress.RUNNING:
             return self._follow(known, poll_seconds)
-        cluster = self.watch.observer.look(other)
+        cluster = self.monitor.observer.look(other)
         if must_go_on(rollout, cluster):
             reason = f"deployment {other} cannot be undone any more, so it goes on to its end"
             return replace(known, reason=reason)
         if not known.stopped:
             self._tell(other, why)
-        self.watch.deployments.stop(other)
+        self.monitor.deployments.stop(other)
         return replace(known, stopped=True, reason=f"deployment {other} is being stopped")
 
-    def _find(self, before: Room, why: HookResult) -> Room:
+    def _find(self, before: Preemption, why: HookResult) -> Preemption:
         """What is in the way. An earlier try may have stopped it, and its reply was lost."""
-        active = self.watch.deployments.active()
+        active = self.monitor.deployments.active()
         if active:  # if it is a rollback, then what it rolls back
-            other = self.watch.deployments.brief(active).undoes or active
+            other = self.monitor.deployments.brief(active).undoes or active
             return replace(before, deployment=other, stopped=self._was_told(other, why))
-        since = datetime.fromtimestamp(self.watch.clock.now() - LONGEST_SECONDS, UTC).isoformat()
+        since = datetime.fromtimestamp(self.monitor.clock.now() - LONGEST_SECONDS, UTC).isoformat()
         last = self.history.newest_of_ours(since)
         if last is None:
             return before
@@ -158,31 +158,33 @@ class MakingRoom:
 
     def _will_be_undone(self, last: str) -> bool:
         """Whether it has failed or was stopped, and the engine has not started the rollback yet."""
-        rollout = self.watch.deployments.describe(last)
+        rollout = self.monitor.deployments.describe(last)
         if rollout.progress is Progress.SUCCEEDED or rollout.undone_by or rollout.replaced_by:
             return False
-        return any(node.colour is Colour.GREEN for node in self.watch.observer.look(last).nodes)
+        return any(node.colour is Colour.GREEN for node in self.monitor.observer.look(last).nodes)
 
-    def _follow(self, known: Room, poll_seconds: int) -> Room:
+    def _follow(self, known: Preemption, poll_seconds: int) -> Preemption:
         other = known.deployment
-        so_far = Undone(RollbackDecision.WAIT, "", known.followed, None, None, None)
-        undone = self.watch.look_at_rollback(other, so_far, Pace(poll_seconds, ROOM_SECONDS))
+        so_far = RollbackStatus(RollbackDecision.WAIT, "", known.followed, None, None, None)
+        undone = self.monitor.look_at_rollback(
+            other, so_far, PollIntervals(poll_seconds, ROOM_SECONDS)
+        )
         known = replace(known, followed=undone.waited, reason=undone.reason)
         if undone.decision is RollbackDecision.SUCCEEDED:  # in the moment of the stop
             known = replace(known, stopped=False)
         elif undone.decision is not RollbackDecision.DONE:
             return known
-        if self.watch.handovers.state(other).running:
+        if self.monitor.handovers.state(other).running:
             return replace(known, reason=f"the handover of deployment {other} has not ended")
-        return replace(known, decision=RoomDecision.FREE)
+        return replace(known, decision=PreemptionDecision.FREE)
 
     def _was_told(self, other: str, why: HookResult) -> bool:
-        return why in self.watch.evidence.read(other)
+        return why in self.monitor.evidence.read(other)
 
     def _tell(self, other: str, why: HookResult) -> None:
         """Write down why it is stopped, first: then whoever sees the end finds the reason. It is
         stopped all the same if that does not work."""
         try:
-            self.watch.evidence.write(other, why)
+            self.monitor.evidence.write(other, why)
         except Exception as error:  # noqa: BLE001 # see above
             print(one_line(f"why {other} is stopped was not logged: {error}"), file=sys.stderr)

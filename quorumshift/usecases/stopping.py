@@ -37,7 +37,7 @@ class StopEffect(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Stopped:
+class StopResult:
     """The result of a stop.
 
     ``deed``: what was stopped.
@@ -53,7 +53,7 @@ class Stopped:
 
 
 @dataclass(frozen=True, slots=True)
-class Stopping:
+class DeploymentStopper:
     """Stops deployments; see ``ports``.
 
     ``executions``: of the state machine ``deploy``.
@@ -73,17 +73,19 @@ class Stopping:
     tell: Callable[[str], None]
     evidence: Evidence
 
-    def stop(self, execution: Execution) -> Stopped:
+    def stop(self, execution: Execution) -> StopResult:
         """Stop the deployment of ``execution``, or the execution itself if there is no deployment
         yet."""
         deployment = self._deployment(execution)
         if deployment is None and execution.running:
             return self._before_a_deployment(execution)
         if deployment is None:
-            return Stopped(StopEffect.NOTHING, f"{execution.name} has ended and deployed nothing")
+            return StopResult(
+                StopEffect.NOTHING, f"{execution.name} has ended and deployed nothing"
+            )
         return self._stop(deployment, execution)
 
-    def _before_a_deployment(self, execution: Execution) -> Stopped:
+    def _before_a_deployment(self, execution: Execution) -> StopResult:
         before = self.executions.place(execution.id)
         if before.state == CREATE_DEPLOYMENT:
             self.tell("the deployment is just being created; it is stopped as soon as it exists")
@@ -100,28 +102,28 @@ class Stopping:
         other = stopped_before(before.document)
         rest = f"{other}, which was stopped for it, is rolled back all the same" if other else ""
         text += f"; {rest or 'nothing was touched'}"
-        return Stopped(StopEffect.STOPPED_EXECUTION, text, replaces=other or None)
+        return StopResult(StopEffect.STOPPED_EXECUTION, text, replaces=other or None)
 
-    def _once_created(self, execution: Execution) -> Stopped:
+    def _once_created(self, execution: Execution) -> StopResult:
         patience = CREATION_SECONDS if execution.running else IN_FLIGHT_SECONDS
         deadline = self.clock.now() + patience
         while (deployment := self._deployment(execution)) is None:
             now = self.executions.describe(execution.id)
             given_up = self.clock.now() >= deadline
             if (now.running and self._left_creating(now)) or given_up:
-                return Stopped(
+                return StopResult(
                     StopEffect.NOTHING if now.running else StopEffect.STOPPED_EXECUTION,
                     f"no deployment of {execution.name} was created",
                 )
             if not now.running and now.status != "ABORTED":
-                return Stopped(StopEffect.NOTHING, f"{now.name} has ended and deployed nothing")
+                return StopResult(StopEffect.NOTHING, f"{now.name} has ended and deployed nothing")
             self.clock.sleep(PAUSE)
         return self._stop(deployment, execution)
 
     def _left_creating(self, execution: Execution) -> bool:
         return not may_have_deployment(self.executions.place(execution.id))
 
-    def _stop(self, deployment: str, execution: Execution) -> Stopped:
+    def _stop(self, deployment: str, execution: Execution) -> StopResult:
         rollout = self.deployments.describe(deployment)
         if may_be_final(rollout) and is_final(rollout, self.look(deployment)):
             return _too_late(deployment)
@@ -131,7 +133,7 @@ class Stopping:
             if self.deployments.describe(deployment).unstoppable:
                 return _too_late(deployment)
             follows = "the execution follows" if execution.running else "the watchdog follows"
-            return Stopped(
+            return StopResult(
                 StopEffect.STOPPED_DEPLOYMENT,
                 f"deployment {deployment} is being stopped and rolled back; {follows} it to its "
                 f"end{unread_text(rollout.unread)}",
@@ -145,7 +147,7 @@ class Stopping:
             text = f"was stopped before, and {rollout.undone_by} {rolls} it back"
         else:
             text = f"has ended before ({rollout.progress.value})"
-        return Stopped(StopEffect.NOTHING, f"deployment {deployment} {text}", deployment)
+        return StopResult(StopEffect.NOTHING, f"deployment {deployment} {text}", deployment)
 
     def _record(self, deployment: str) -> None:
         """Record the request before the stop, so that whoever sees the end finds it."""
@@ -161,8 +163,8 @@ class Stopping:
         return table(self.executions.place(execution.id).document, "deployment").get("id") or None
 
 
-def _too_late(deployment: str) -> Stopped:
-    return Stopped(
+def _too_late(deployment: str) -> StopResult:
+    return StopResult(
         StopEffect.NOTHING,
         f"deployment {deployment} cannot be undone any more, because the last old voter has left. "
         "So it was not stopped. Let it end (quorumshift watch), then repair what is wrong with "

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.hook_call import HookCall, HookReply, HookStatus
-from quorumshift.domain.deployment.progress import Progress, Rollout
+from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.deployment.strategy import GUARDED, RECONCILE
 from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.domain.recovery.periodic import GRACE_SECONDS
@@ -49,8 +49,8 @@ class VotesFirst:
     handovers: Handovers
     clock: Clock
     watch_minutes: int
-    votes_may_move: Callable[[Rollout], bool]
-    approved: Callable[[Rollout], bool | None]
+    votes_may_move: Callable[[Deployment], bool]
+    approved: Callable[[Deployment], bool | None]
     alarms: AlarmReader
 
     def answer(self, call: HookCall) -> HookReply:
@@ -74,7 +74,7 @@ class VotesFirst:
             return HookReply(HookStatus.FAILED)
         return self._hand_over(watched, rollout)
 
-    def _hand_over(self, call: HookCall, rollout: Rollout) -> HookReply:
+    def _hand_over(self, call: HookCall, rollout: Deployment) -> HookReply:
         """While an alarm rings, no handover begins and blue does not end. ECS may not heed alarms
         while it asks a hook, and the poll waits a minute before it stops the deployment."""
         if not self._has_begun(call.deployment) and self._alarm_rings(rollout):
@@ -87,7 +87,7 @@ class VotesFirst:
     def _has_begun(self, deployment: str) -> bool:
         return self.handovers.state(deployment).running or self._handed_over(deployment) is not None
 
-    def _alarm_rings(self, rollout: Rollout) -> bool:
+    def _alarm_rings(self, rollout: Deployment) -> bool:
         """Only for a deployment that the poll would stop. Any other would wait until ECS gives up
         on the hook, and rolls it back."""
         watched = rollout.revision is not None and not rollout.ignores_alarms

@@ -13,12 +13,12 @@ from quorumshift.domain.deployment.approval import must_go_on
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.budgets import MOST_EARLY, seconds_saved
 from quorumshift.domain.deployment.checks import BETWEEN_STEPS, is_due
-from quorumshift.domain.deployment.poll import RolloutDecision, RolloutObservation, interpret
+from quorumshift.domain.deployment.poll import DeploymentDecision, DeploymentObservation, interpret
 from quorumshift.domain.deployment.progress import (
+    Deployment,
     EndedBy,
     HookResult,
     Progress,
-    Rollout,
     StageStatus,
     answers_that_count,
 )
@@ -35,7 +35,7 @@ from quorumshift.ports.deployments import AlarmReader, Deployments, Evidence, Ha
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import GreenTasks
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.own_checks import Analysing, OwnChecks
+from quorumshift.usecases.own_checks import MetricAnalyzer, OwnChecks
 from quorumshift.usecases.retries import describe_owner
 from quorumshift.usecases.vote_locks import VoteLocks
 
@@ -44,7 +44,7 @@ REASON_SECONDS = 5
 
 
 @dataclass(frozen=True, slots=True)
-class Pace:
+class PollIntervals:
     """How long the waits between two looks last."""
 
     poll_seconds: int
@@ -55,7 +55,7 @@ class Pace:
     """By how many seconds an event has shortened the last one."""
 
     @classmethod
-    def of(cls, state: Mapping[str, Any]) -> Pace:
+    def of(cls, state: Mapping[str, Any]) -> PollIntervals:
         """From the execution's data."""
         poll = state["timing"]["pollSeconds"]
         return cls(poll, state["timing"]["deadlineSeconds"], seconds_saved(state, poll))
@@ -69,7 +69,7 @@ class Pace:
 
 
 @dataclass(frozen=True, slots=True)
-class Undone:
+class RollbackStatus:
     """One look at a rollback."""
 
     decision: RollbackDecision
@@ -80,7 +80,7 @@ class Undone:
     """How many seconds the state machine has waited."""
     undo: str | None
     """The id of the deployment that rolls back, if there is one."""
-    rollout: Rollout | None
+    rollout: Deployment | None
     """The deployment that is rolled back, as it was last seen."""
     cluster: ClusterObservation | None
     """The cluster, as it was last seen."""
@@ -90,11 +90,11 @@ class Undone:
     """How many came before their time, because of an event."""
 
 
-_Look = TypeVar("_Look", RolloutObservation, Undone)
+_Look = TypeVar("_Look", DeploymentObservation, RollbackStatus)
 
 
 @dataclass(frozen=True, slots=True)
-class Watch:
+class DeploymentMonitor:
     """Everything a look may ask; see ``ports``. ``own``: the team's own checks, unless a hook asks
     them between two steps of the traffic. ``analysing``: those that compare metrics."""
 
@@ -108,30 +108,34 @@ class Watch:
     clock: Clock
     policy: Policy
     own: OwnChecks | None = None
-    analysing: Analysing | None = None
+    analyzer: MetricAnalyzer | None = None
 
     def look(
-        self, deployment: str, previous: RolloutObservation | None, pace: Pace, missed: int = 0
-    ) -> RolloutObservation:
+        self,
+        deployment: str,
+        previous: DeploymentObservation | None,
+        pace: PollIntervals,
+        missed: int = 0,
+    ) -> DeploymentObservation:
         """One observation and what follows from it. It also keeps a quorum of the votes locked.
 
         If AWS does not answer, the observation says so. ``missed``: how many looks could not be
         made so far.
         """
-        before = previous or RolloutObservation(
-            self.clock.now(), 0, pace.deadline_seconds, Rollout(deployment, Progress.RUNNING)
+        before = previous or DeploymentObservation(
+            self.clock.now(), 0, pace.deadline_seconds, Deployment(deployment, Progress.RUNNING)
         )
         counted = replace(pace.counted(before, missed), unseen="")
         try:
             fresh = self._ask_own(self._gather(deployment, counted), before.checks)
-            fresh = self.analysing.look(fresh) if self.analysing else fresh
+            fresh = self.analyzer.look(fresh) if self.analyzer else fresh
         except Transient as error:
             fresh = replace(counted, at=self.clock.now(), unseen=str(error))
         seen = interpret(fresh, previous, self.policy)
         decision = seen.meaning.decision if seen.meaning and not seen.unseen else None
-        return self._keep_locks(seen) if decision is RolloutDecision.WAIT else seen
+        return self._keep_locks(seen) if decision is DeploymentDecision.WAIT else seen
 
-    def _gather(self, deployment: str, counted: RolloutObservation) -> RolloutObservation:
+    def _gather(self, deployment: str, counted: DeploymentObservation) -> DeploymentObservation:
         """Ask everything, in this order: dead green tasks, the deployment, the evidence.
 
         When a hook ends the deployment, its reason is then seen together with the end. And tasks
@@ -151,7 +155,7 @@ class Watch:
             verdict=assess(cluster, self.policy),
         )
 
-    def _answers(self, rollout: Rollout) -> tuple[HookResult, ...]:
+    def _answers(self, rollout: Deployment) -> tuple[HookResult, ...]:
         """What the hooks have said, with the no that ended the rollout if it can be read soon."""
         checks = self.evidence.read(rollout.id)
         for _ in range(REASON_SECONDS if rollout.ended_by is EndedBy.CHECK else 0):
@@ -162,8 +166,8 @@ class Watch:
         return checks
 
     def _ask_own(
-        self, fresh: RolloutObservation, before: tuple[HookResult, ...]
-    ) -> RolloutObservation:
+        self, fresh: DeploymentObservation, before: tuple[HookResult, ...]
+    ) -> DeploymentObservation:
         """Ask the team's own checks if the traffic has taken a step. ``before``: what the last look
         knew, because the evidence may take a while until it can be read."""
         if self.own is None:
@@ -182,14 +186,14 @@ class Watch:
         return replace(fresh, checks=answers_that_count((*fresh.checks, *asked, found)))
 
     def look_at_rollback(
-        self, deployment: str, last: Undone | None, pace: Pace, missed: int = 0
-    ) -> Undone:
+        self, deployment: str, last: RollbackStatus | None, pace: PollIntervals, missed: int = 0
+    ) -> RollbackStatus:
         """One look at the rollback. It has the votes moved back to blue if they are not there, and
         waits if AWS does not answer.
 
         Raises ``RollbackFailed`` or ``CannotRollBack`` if a person has to look.
         """
-        before = last or Undone(RollbackDecision.WAIT, "", 0, None, None, None)
+        before = last or RollbackStatus(RollbackDecision.WAIT, "", 0, None, None, None)
         counted = pace.counted(before, missed)
         try:
             return self._undone(deployment, counted, pace)
@@ -199,7 +203,9 @@ class Watch:
                 raise _unfinished(deployment, reason) from error
             return replace(counted, decision=RollbackDecision.WAIT, reason=reason)
 
-    def _undone(self, deployment: str, counted: Undone, pace: Pace) -> Undone:
+    def _undone(
+        self, deployment: str, counted: RollbackStatus, pace: PollIntervals
+    ) -> RollbackStatus:
         rollout, over = describe_owner(self.deployments, deployment)
         undo = self.deployments.describe(rollout.undone_by) if rollout.undone_by else None
         seen = RollbackObservation(
@@ -219,7 +225,7 @@ class Watch:
             if rollout.unstoppable:
                 raise _goes_on(deployment, seen.cluster)
             raise _unfinished(deployment, meaning.reason)
-        return Undone(
+        return RollbackStatus(
             meaning.decision,
             meaning.reason,
             seen.waited,
@@ -230,7 +236,7 @@ class Watch:
             counted.early,
         )
 
-    def _keep_locks(self, seen: RolloutObservation) -> RolloutObservation:
+    def _keep_locks(self, seen: DeploymentObservation) -> DeploymentObservation:
         """Keep a quorum locked before and after the handover. During it the handover does that
         itself.
 
@@ -251,7 +257,7 @@ class Watch:
             print(one_line(f"locks not kept: {error}"))
         return seen
 
-    def stop(self, deployment: str, last: RolloutObservation | None) -> tuple[bool, Rollout]:
+    def stop(self, deployment: str, last: DeploymentObservation | None) -> tuple[bool, Deployment]:
         """Stop a deployment and have it rolled back. Returns whether it was still running, and how
         it stands now: it may have succeeded, or become unstoppable, a moment before.
 

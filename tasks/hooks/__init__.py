@@ -15,7 +15,7 @@ from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult, Prog
 from quorumshift.domain.deployment.strategy import RECONCILE
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.text import one_line
-from quorumshift.usecases.hooks import Question, ask, log
+from quorumshift.usecases.hooks import HookInvocation, ask, log
 from quorumshift.usecases.retries import describe_asked
 from quorumshift.wiring import Wiring
 from tasks.wiring import Handler, answers_ping, evidence, hook_answers, patience, wiring
@@ -26,7 +26,7 @@ _AGAIN_SECONDS = 30
 
 def hook(
     stage: str,
-    check: Callable[[Wiring, Question], HookResult | None],
+    check: Callable[[Wiring, HookInvocation], HookResult | None],
     on_ecs: Callable[[Wiring, HookCall], HookReply] | None = None,
 ) -> Handler:
     """The handler of one hook.
@@ -42,15 +42,15 @@ def hook(
             return _returned(
                 stage, call, lambda: on_ecs(wiring(), call) if on_ecs else _ask(call, context)
             )
-        return _answer(Question.read(event), context)
+        return _answer(HookInvocation.read(event), context)
 
     def _ask(call: HookCall, context: object) -> HookReply:
-        found = _answer(Question(call.deployment, "", call.green, call.asked), context)
+        found = _answer(HookInvocation(call.deployment, "", call.green, call.asked), context)
         if not found["answered"]:
             return call.again(_AGAIN_SECONDS)
         return HookReply(HookStatus.SUCCEEDED if found["passed"] else HookStatus.FAILED)
 
-    def _answer(question: Question, context: object) -> dict[str, Any]:
+    def _answer(question: HookInvocation, context: object) -> dict[str, Any]:
         def look(deployment: str) -> HookResult | None:
             w = wiring()
             rollout = describe_asked(w.deployments, deployment)

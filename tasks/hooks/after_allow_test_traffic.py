@@ -10,7 +10,7 @@ from tasks.hooks import hook
 
 handler = hook(
     "AfterAllowTestTraffic",
-    lambda w, asked: w.asking.before_traffic(
+    lambda w, asked: w.approval_gate.before_traffic(
         w.deployments.describe(asked.deployment), asked.execution, w.checks.after_allow_test_traffic
     ),
 )

@@ -8,16 +8,16 @@ from __future__ import annotations
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import Transient
-from quorumshift.usecases.hooks import Question
+from quorumshift.usecases.hooks import HookInvocation
 from quorumshift.wiring import Wiring
 from tasks.hooks import hook
 
 
-def _start(w: Wiring, question: Question) -> HookResult | None:
+def _start(w: Wiring, question: HookInvocation) -> HookResult | None:
     rollout = w.deployments.describe(question.deployment)
     if not w.votes_may_move(rollout):
         raise Transient("the checks of the metrics have not said yes with all users on green")
-    if not w.asking.before_handover(rollout, question.execution):
+    if not w.approval_gate.before_handover(rollout, question.execution):
         return None  # `quorumshift approve` starts the handover, and `reject` says no
     if w.handovers.start(question.deployment, question.execution, Colour.GREEN):
         return None

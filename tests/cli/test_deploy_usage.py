@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 
 import pytest
 
+from quorumshift.cli.commands.deploy import LONGEST_NAME, default_name
 from quorumshift.cli.main import main
-from quorumshift.cli.verbs.deploy import LONGEST_NAME, default_name
 from quorumshift.domain.request.request import first_line
 
 

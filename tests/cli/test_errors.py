@@ -8,8 +8,8 @@ from typing import NoReturn
 
 import pytest
 
+from quorumshift.cli.commands import plan
 from quorumshift.cli.main import main
-from quorumshift.cli.verbs import plan
 from quorumshift_rehearsal import verb as rehearse
 from tests.config.files import ROOT
 

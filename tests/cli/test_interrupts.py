@@ -30,7 +30,7 @@ sys.exit(entry.main())
     ("module", "arguments"),
     [
         ("quorumshift.cli.main", ("rehearse",)),
-        ("quorumshift.cli.verbs.status", ("status",)),
+        ("quorumshift.cli.commands.status", ("status",)),
         ("quorumshift_rehearsal.run", ("rehearse",)),
         ("awsstage.server", ("rehearse", "--baseline")),
         ("quorumshift.adapters.aws.account", ("doctor",)),

@@ -211,7 +211,7 @@ def test_the_spare_is_removed_after_an_interrupt(
 ) -> None:
     """Ctrl-C, twice, while the new node gets its vote."""
     answers: list[Callable[..., None]] = []
-    monkeypatch.setattr("quorumshift.cli.verbs.raft.answer_with", answers.append)
+    monkeypatch.setattr("quorumshift.cli.commands.raft.answer_with", answers.append)
     promote = HttpRaft.promote
 
     def interrupted(self: HttpRaft, *given: Any) -> None:
@@ -299,7 +299,7 @@ def test_a_secret_that_cannot_be_used_is_not_quoted(
     if written:
         file.write_text(written)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("quorumshift.cli.verbs.raft.sys", SimpleNamespace(platform="darwin"))
+        patch.setattr("quorumshift.cli.commands.raft.sys", SimpleNamespace(platform="darwin"))
         assert main(["raft", "check", url, "--secret-file", str(file)]) == 2
     told = capsys.readouterr().err
     assert said in told

@@ -9,9 +9,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from quorumshift.cli.commands import replace as verb
 from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
-from quorumshift.cli.verbs import replace as verb
 from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.cluster.replacement import LONGEST_SECONDS, ReplacementProgress
 from quorumshift.domain.cluster.state import Look

@@ -12,10 +12,10 @@ from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import to_json
-from quorumshift.domain.deployment.poll import RolloutObservation, assess_rollout
-from quorumshift.domain.deployment.progress import EndedBy, Progress, Rollout
+from quorumshift.domain.deployment.poll import DeploymentObservation, assess_deployment
+from quorumshift.domain.deployment.progress import Deployment, EndedBy, Progress
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.messages.execution import Place
+from quorumshift.domain.messages.execution import Position
 from quorumshift.report import pages as history
 from quorumshift.report import timeline as chronicle
 from quorumshift_rehearsal.samples import ETCD
@@ -25,22 +25,22 @@ from tests.usecases.test_stopping import ADA, FAILED, Account, stop
 @pytest.mark.parametrize(
     ("ours", "active", "warns"),
     [
-        (Progress.SUCCEEDED, Rollout("d-2", Progress.RUNNING), True),
+        (Progress.SUCCEEDED, Deployment("d-2", Progress.RUNNING), True),
         (Progress.SUCCEEDED, None, False),
-        (Progress.STOPPED, Rollout("d-2", Progress.RUNNING, undoes="d-1"), False),
-        (Progress.RUNNING, Rollout("d-1", Progress.RUNNING), False),
+        (Progress.STOPPED, Deployment("d-2", Progress.RUNNING, undoes="d-1"), False),
+        (Progress.RUNNING, Deployment("d-1", Progress.RUNNING), False),
     ],
 )
 def test_it_names_a_deployment_that_goes_on(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
     ours: Progress,
-    active: Rollout | None,
+    active: Deployment | None,
     warns: bool,
 ) -> None:
     deployments = SimpleNamespace(
         of_execution=lambda *_: "d-1",
-        describe={"d-1": Rollout("d-1", ours), "d-2": active}.get,
+        describe={"d-1": Deployment("d-1", ours), "d-2": active}.get,
         active=lambda: active and active.id,
         stop=lambda _: None,
     )
@@ -81,7 +81,7 @@ def test_what_was_stopped_to_make_room_is_not_said_to_go_on(
 ) -> None:
     """CodeDeploy still lists a deployment as running while its stop is pending."""
     account = Account(state="WaitForRoom", room={"deployment": "d-0", "stopped": True})
-    pending = {"d-0": Rollout("d-0", Progress.RUNNING)}
+    pending = {"d-0": Deployment("d-0", Progress.RUNNING)}
     assert stopped(monkeypatch, account, active=lambda: "d-0", describe=pending.get) == 0
     said = " ".join(capsys.readouterr().out.split())
     assert "d-0, which was stopped for it" in said
@@ -89,8 +89,10 @@ def test_what_was_stopped_to_make_room_is_not_said_to_go_on(
 
 
 def test_the_operator_and_the_reason_are_in_the_cause_of_the_rollback():
-    ended = Rollout("d-1", Progress.STOPPED, ended_by=EndedBy.REQUEST)
-    meaning = assess_rollout(RolloutObservation(0, 0, 60, ended, checks=(ADA.record,)), Policy())
+    ended = Deployment("d-1", Progress.STOPPED, ended_by=EndedBy.REQUEST)
+    meaning = assess_deployment(
+        DeploymentObservation(0, 0, 60, ended, checks=(ADA.record,)), Policy()
+    )
     assert meaning.error == "StoppedByRequest"
     assert meaning.cause == "the deployment was stopped by ada (before it began): the menu: empty"
     assert "who" not in meaning.advice
@@ -101,7 +103,7 @@ def test_the_operator_and_the_reason_are_in_the_cause_of_the_rollback():
     [(ADA.cause, {}), ("", {"observation": {"checks": [to_json(ADA.record)]}})],
 )
 def test_history_and_the_page_show_who_stopped_it_and_why(cause, data):
-    found = chronicle.record(replace(FAILED, cause=cause), Place("Failed", data), 0)
+    found = chronicle.record(replace(FAILED, cause=cause), Position("Failed", data), 0)
     assert history.history_page([found]).endswith("\n  stopped by ada: the menu: empty")
     facts = chronicle.facts(found)
     assert (facts["stopped by"], facts["because"]) == ("ada", "the menu: empty")

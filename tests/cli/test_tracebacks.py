@@ -26,7 +26,7 @@ def throw_in_a_thread(*_):
 """
 _COMMAND = """
 from quorumshift.cli import entry
-from quorumshift.cli.verbs import plan
+from quorumshift.cli.commands import plan
 plan._run = {act}
 sys.argv = ["quorumshift", "plan", "--debug"]
 sys.exit(entry.main())

@@ -8,9 +8,9 @@ from typing import Any
 
 import pytest
 
-from quorumshift.cli.verbs import watch
+from quorumshift.cli.commands import watch
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.messages.timeline import Chronicle
+from quorumshift.domain.messages.timeline import Timeline
 from tests.report.recorded import replayed
 from tests.report.web.histories import deployment
 
@@ -32,7 +32,7 @@ def test_a_view_that_could_not_ask_aws_is_shown_again(monkeypatch: pytest.Monkey
 
     view: Any = SimpleNamespace(show=show, complain=complaints.append)
     service: Any = SimpleNamespace(executions=executions)
-    assert watch._to_the_end(service, execution, Chronicle(), view) == execution
+    assert watch._to_the_end(service, execution, Timeline(), view) == execution
     assert answers == []
     assert complaints == ["no reply (this command keeps trying, and the deployment goes on)"]
 

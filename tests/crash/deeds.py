@@ -10,7 +10,7 @@ from quorumshift.adapters.aws.logs import EvidenceLog
 from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.engines.codedeploy.deployments import CodeDeployAnswers
-from quorumshift.usecases.approvals import Approving
+from quorumshift.usecases.approvals import Approver
 from tests.crash.aws import ALARM
 from tests.crash.faults import APPROVE, EVENTS, Fault
 from tests.crash.functions import Clock
@@ -105,7 +105,7 @@ class Deeds:
             return
         aws = {name: types.SimpleNamespace(**its) for name, its in self._aws.operations.items()}
         clock = Clock(self._world.functions)
-        approving = Approving(
+        approving = Approver(
             evidence=EvidenceLog(aws["logs"], SETTINGS.evidence_group, clock),
             answers=CodeDeployAnswers(aws["codedeploy"]),
             handovers=StepFunctionsHandovers(aws["stepfunctions"], SETTINGS.handover),

@@ -38,7 +38,7 @@ from quorumshift.domain.handover.steps import LockCover
 from quorumshift.domain.recovery.rollback import RollbackAssessment, RollbackDecision
 from quorumshift.engines.codedeploy.groups import AlarmConfiguration
 from quorumshift.engines.codedeploy.starter import CodeDeployStarter
-from quorumshift.usecases.ending import Ending, Measure
+from quorumshift.usecases.ending import Finalizer, TrafficMeter
 from quorumshift.usecases.periodic import Keeping
 from quorumshift.usecases.vote_locks import VoteLocks
 from tests.crash import machines
@@ -277,7 +277,7 @@ def alarms_that_are_off_ring(patch: Patch) -> None:
 
 def who_serves_is_said_unmeasured(patch: Patch) -> None:
     """15: by the plan, and not by the listener."""
-    patch.setattr(Measure, "require", lambda self, revision, happened: f"{revision} serves")
+    patch.setattr(TrafficMeter, "require", lambda self, revision, happened: f"{revision} serves")
 
 
 def an_empty_page_is_the_last(patch: Patch) -> None:
@@ -307,12 +307,12 @@ def nobody_is_told_that_it_goes_back(patch: Patch) -> None:
 def an_end_unlocks_what_runs(patch: Patch) -> None:
     """2.1: without a look at who is under way, and whose the votes are."""
 
-    def clean_up(self: Ending, deployment: str) -> str:
+    def clean_up(self: Finalizer, deployment: str) -> str:
         seen = self.observer.look(None)
         self.locks.release(quorumshift.domain.handover.locks.our_locks(seen))
         return ""
 
-    patch.setattr(Ending, "clean_up", clean_up)
+    patch.setattr(Finalizer, "clean_up", clean_up)
 
 
 def alarms_of_the_raft_are_not_read(patch: Patch) -> None:

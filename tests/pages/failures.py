@@ -17,7 +17,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.config.tables.checks import OwnCheck
 from quorumshift.domain.errors import ChangeRefused
-from quorumshift.domain.messages.execution import Execution, Place
+from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.report.timeline import record
 from tests.crash.faults import read
 from tests.crash.world import World
@@ -268,7 +268,7 @@ def after(what: str) -> World:
     return world
 
 
-def told(what: str) -> tuple[Execution, Place]:
+def told(what: str) -> tuple[Execution, Position]:
     """What Step Functions knows of it in the end."""
     one = after(what).first
     end = one.ended
@@ -276,7 +276,7 @@ def told(what: str) -> tuple[Execution, Place]:
     execution = Execution(
         one.arn, one.name, one.status, one.started, one.stopped, {}, end.error, end.cause
     )
-    return execution, Place(one.state, dict(end.state))
+    return execution, Position(one.state, dict(end.state))
 
 
 def messages() -> str:

@@ -24,7 +24,7 @@ from quorumshift.config import Configuration
 from quorumshift.config.keys import PORT, KeyRule, rule_of
 from quorumshift.config.schema import MOST_CHARACTERS, MOST_ITEMS, sections
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.execution import Ending
+from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.releases import FORMAT
 from quorumshift.files import MOST_BYTES, MOST_LEVELS
 from quorumshift.function_specs import SPECS, SPECS_BY_ECS, action_of
@@ -91,7 +91,7 @@ def commands() -> str:
         codes = codes[:1].upper() + codes[1:] if first == name else f"Exit codes as for `{first}`."
         parts += [f"## {name}", _markdown(command.description or ""), "\n".join(own)]
         parts.append(f"{also} {codes}".strip())
-    endings = itertools.groupby(sorted(Ending, key=code_of), code_of)
+    endings = itertools.groupby(sorted(ExecutionResult, key=code_of), code_of)
     return _page(
         "Commands",
         "Progress goes to standard error, the result to standard output. `AWS_ENDPOINT_URL` "

@@ -8,7 +8,7 @@ import tomllib
 
 from quorumshift.config import load
 from quorumshift.domain.deployment.checks import Answer, event, read_answer
-from quorumshift.domain.deployment.progress import Progress, Rollout, Traffic
+from quorumshift.domain.deployment.progress import Deployment, Progress, Traffic
 from tests.pages.blocks import ROOT, blocks
 from tests.synthesized import ETCD
 
@@ -18,7 +18,7 @@ _BLOCKS = {one.language: one.text for one in blocks() if one.heading == "Paths a
 def test_the_function_gets_what_the_page_says() -> None:
     told = json.loads(_BLOCKS["json"])
     service, revision = told["taskDefinition"].split(":")
-    rollout = Rollout(
+    rollout = Deployment(
         told["deployment"], Progress.RUNNING, traffic=Traffic(90, 10), revision=int(revision)
     )
     assert event(service, service, told["testUrl"], rollout) == told

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from infra.permissions import callers
-from quorumshift.domain.messages.execution import Ending
+from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.function_specs import SPECS_BY_ECS
 from tests.pages.blocks import ROOT
 from tests.pages.reference import GENERATED, command_parsers
@@ -24,7 +24,11 @@ def test_every_option_has_a_help_text() -> None:
 @pytest.mark.parametrize("page", ["docs/github-actions.md", "action.yml"])
 def test_the_action_names_every_ending_that_it_can_tell(page: str) -> None:
     text = (ROOT / page).read_text()
-    assert [one for one in Ending if one is not Ending.RUNNING and one.value not in text] == []
+    assert [
+        one
+        for one in ExecutionResult
+        if one is not ExecutionResult.RUNNING and one.value not in text
+    ] == []
 
 
 def test_every_command_says_what_its_caller_needs() -> None:

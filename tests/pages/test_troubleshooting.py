@@ -13,7 +13,7 @@ import pytest
 from quorumshift.domain import errors
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment import poll
-from quorumshift.domain.messages.timeline import Chronicle, Event, EventType
+from quorumshift.domain.messages.timeline import Event, EventType, Timeline
 from quorumshift.report.github import as_markdown
 from quorumshift.report.timeline import as_text, record
 from quorumshift.report.web.page import Story, as_html
@@ -67,7 +67,7 @@ def test_every_output_has_the_name_the_evidence_what_was_done_and_the_next_comma
         "message": message,
         "terminal": as_text(found),
         "JSON": json.dumps(found),
-        "GitHub's summary": as_markdown(found, Chronicle()),
+        "GitHub's summary": as_markdown(found, Timeline()),
         "page": " ".join(str(page[key]) for key in ("title", "cause", "next")),
         "report": as_html(page),
     }

@@ -109,8 +109,8 @@ def kept(
             profiles = tmp_path / "profiles"
             profiles.write_text(PROFILE.format(region=REGION))
             monkeypatch.setenv("AWS_CONFIG_FILE", str(profiles))
-            monkeypatch.setattr("quorumshift.cli.verbs.watch.PAUSE_SECONDS", 0.2)
-            monkeypatch.setattr("quorumshift.cli.verbs.replace.PAUSE_SECONDS", 0.5)
+            monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 0.2)
+            monkeypatch.setattr("quorumshift.cli.commands.replace.PAUSE_SECONDS", 0.5)
             endpoint, ended = variables["AWS_ENDPOINT_URL"], json.loads(result.read_text())
             (described,) = re.findall(r"quorumshift status --config (\S+)", told.read_text())
             found = Stage(Path(described), endpoint, ended, tmp_path, monkeypatch, capsys)

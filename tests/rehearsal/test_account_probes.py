@@ -18,8 +18,8 @@ from awsstage.ecs.deployments.uncertain import Uncertain
 from awsstage.ecs.engine import EcsEngine
 from awsstage.server import EmbeddedAws
 from quorumshift.adapters.aws.client import Client
+from quorumshift.cli.commands.probe import PREFIX
 from quorumshift.cli.main import main
-from quorumshift.cli.verbs.probe import PREFIX
 from quorumshift.probe.account import AccountProbes
 from quorumshift.probe.questions import QUESTIONS
 from quorumshift.probe.sandbox.service import EcsSandbox

@@ -19,8 +19,8 @@ import pytest
 from awsstage.core.world import REGION, World
 from awsstage.testing.machines import Machines
 from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
+from quorumshift.cli.commands import watch
 from quorumshift.cli.main import main
-from quorumshift.cli.verbs import watch
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.messages.timeline import Event
 from quorumshift_rehearsal.samples import ETCD

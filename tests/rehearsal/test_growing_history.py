@@ -10,7 +10,7 @@ from awsstage.core.world import World
 from awsstage.testing.machines import Machines, ended, kinds, start
 from awsstage.testing.service import until
 from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
-from quorumshift.domain.messages.timeline import Chronicle
+from quorumshift.domain.messages.timeline import Timeline
 
 
 def test_no_event_is_read_twice(world: World, machine: Machines) -> None:
@@ -46,7 +46,7 @@ def test_no_event_is_read_twice(world: World, machine: Machines) -> None:
         return found
 
     reader = StepFunctionsExecutions(SimpleNamespace(get_execution_history=page), arn)
-    events, chronicle = reader.history(execution, after=1), Chronicle()
+    events, chronicle = reader.history(execution, after=1), Timeline()
     news = [one for event in events for one in chronicle.take(event)]
     assert [one.text for one in news if one.kind == "error"] == []
     numbers = [event.number for event in events]

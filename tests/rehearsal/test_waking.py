@@ -13,8 +13,8 @@ from awsstage.testing.machines import Machines, ended, kinds, start
 from quorumshift.adapters.aws.stepfunctions import handovers as waits
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.adapters.clock import SystemClock
-from quorumshift.domain.messages.timeline import Chronicle
-from quorumshift.usecases.watching import Pace
+from quorumshift.domain.messages.timeline import Timeline
+from quorumshift.usecases.watching import PollIntervals
 from tests.rehearsal.fleet import until
 from tests.workflows.event_costs import BOTH_ENDS, cost
 from workflows.rendered import machine as rendered
@@ -42,12 +42,12 @@ class Waiting:
 
     def saved(self, execution: str) -> int:
         """Wait for its end; by how many seconds the wait was shorter."""
-        return Pace.of(json.loads(ended(self.world, execution)["output"])).saved
+        return PollIntervals.of(json.loads(ended(self.world, execution)["output"])).saved
 
     def news(self, execution: str) -> list[str]:
         steps: Any = self.world.client("stepfunctions")
         events = map(read_event, steps.get_execution_history(executionArn=execution)["events"])
-        chronicle = Chronicle()
+        chronicle = Timeline()
         return [one.text for event in events if event for one in chronicle.take(event) if one.text]
 
 

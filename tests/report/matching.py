@@ -8,8 +8,8 @@ from typing import Any
 
 from jsonschema import Draft202012Validator
 
+from quorumshift.cli.commands.schema import document_of_another
 from quorumshift.cli.documents import DOCUMENTS, schema
-from quorumshift.cli.verbs.schema import document_of_another
 
 
 def closed(schema: Any) -> Any:

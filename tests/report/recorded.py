@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.adapters.aws.stepfunctions.history import read_event, read_execution
-from quorumshift.domain.messages.execution import Ending, Execution, ending
-from quorumshift.domain.messages.timeline import Chronicle
+from quorumshift.domain.messages.execution import Execution, ExecutionResult, ending
+from quorumshift.domain.messages.timeline import Timeline
 from quorumshift.report.github import as_markdown
 from quorumshift.report.timeline import as_text, line, record, worth_a_line
 
@@ -27,10 +27,10 @@ class Told:
     """An execution, and the chronicle that has taken its events."""
 
     execution: Execution
-    chronicle: Chronicle
+    chronicle: Timeline
 
     @property
-    def ending(self) -> Ending:
+    def ending(self) -> ExecutionResult:
         return ending(self.execution.status, self.chronicle.place)
 
     @property
@@ -56,7 +56,7 @@ def recording(name: str) -> dict[str, Any]:
 
 def told(described: Mapping[str, Any], events: Events) -> Told:
     """What these events tell."""
-    chronicle = Chronicle()
+    chronicle = Timeline()
     for event in events:
         if read := read_event(event):
             chronicle.take(read)

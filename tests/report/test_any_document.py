@@ -12,7 +12,7 @@ from rich.console import Console
 
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import Execution
-from quorumshift.domain.messages.timeline import Chronicle, Event, EventType
+from quorumshift.domain.messages.timeline import Event, EventType, Timeline
 from quorumshift.report.github import as_markdown
 from quorumshift.report.picture import Picture, scene
 from quorumshift.report.timeline import as_text, line, record, worth_a_line
@@ -68,7 +68,7 @@ def of_votes(document: dict[str, Any]) -> list[Event]:
 @settings(max_examples=60, deadline=None)
 @given(documents(), st.sampled_from(["RUNNING", "FAILED", "ABORTED"]))
 def test_a_document_of_any_shape_can_be_shown(document: dict[str, Any], status: str) -> None:
-    chronicle = Chronicle()
+    chronicle = Timeline()
     chronicle.take(Event(1, 0.0, EventType.ENTERED, "FromTomorrow"))
     news = chronicle.take(Event(2, 1.0, EventType.LEFT, "FromTomorrow", document))
     assert all(isinstance(line(one), str) for one in worth_a_line(news))

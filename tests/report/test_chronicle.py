@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from quorumshift.domain.messages.execution import Ending, Execution, Place
+from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position
 from quorumshift.report.timeline import (
     HEADS,
     as_text,
@@ -29,7 +29,7 @@ def test_a_deployment_is_told_from_its_history_alone() -> None:
     assert "learners 127.71.2.18; leader 127.71.2.13" in text
     assert "WaitForDeployment" not in text
     assert not any("alarm" in one for one in told.lines)  # quiet ones are no news
-    assert told.ending is Ending.DEPLOYED
+    assert told.ending is ExecutionResult.DEPLOYED
 
 
 def test_only_the_cluster_is_described_twice() -> None:
@@ -49,7 +49,7 @@ def test_a_rollback_tells_why() -> None:
     assert "stop        the deployment was stopped\n" in text
     assert "rollback    deployment d-MMF82CK64 rolls it back\n" in text
     assert "outcome     5 green tasks stopped; the last one: " in text
-    assert told.ending is Ending.ROLLED_BACK
+    assert told.ending is ExecutionResult.ROLLED_BACK
 
 
 def test_a_stopped_deployment_says_where_it_was_and_how_it_was_rolled_back() -> None:
@@ -82,7 +82,7 @@ def test_the_clock(seconds: float, text: str) -> None:
 
 
 def test_every_ending_has_its_words() -> None:
-    for ending in Ending:
+    for ending in ExecutionResult:
         assert title({"ending": ending.value}, "app:2").startswith(f"{HEADS[ending]}: app:2")
     assert title({"ending": "refused"}) == "Refused (nothing was touched)"
 
@@ -109,7 +109,7 @@ def test_no_name_of_a_fact_runs_into_its_text() -> None:
     """``in a freeze`` did."""
     request = {"overrideFreeze": "a fix", "description": "why"}
     found = record(
-        Execution("arn:e", "e", "RUNNING", 0.0, None, request, "", ""), Place("", {}), 1.0
+        Execution("arn:e", "e", "RUNNING", 0.0, None, request, "", ""), Position("", {}), 1.0
     )
     assert "  freeze     overridden: a fix" in as_text(found).splitlines()
     assert all(len(name) < 11 for name in facts(found))

@@ -16,20 +16,20 @@ from rich.text import Text
 
 from awsstage.core.world import EventLog
 from quorumshift.cli import service
+from quorumshift.cli.commands.deploy import confirmed
 from quorumshift.cli.errors import ExitCode, broke, say
 from quorumshift.cli.main import main
 from quorumshift.cli.output import put_out
-from quorumshift.cli.verbs.deploy import confirmed
 from quorumshift.doctor import report as doctor
 from quorumshift.doctor.diagnose import Check as Finding
 from quorumshift.doctor.diagnose import CheckState, Group
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import TrafficStep
-from quorumshift.domain.messages.notice import Notice, unreconciled
+from quorumshift.domain.messages.notice import Notification, unreconciled
 from quorumshift.domain.messages.outcome import failed
 from quorumshift.domain.messages.slack import as_slack
-from quorumshift.domain.messages.timeline import Chronicle
+from quorumshift.domain.messages.timeline import Timeline
 from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.report import pages as history
 from quorumshift.report import pages as preview
@@ -179,7 +179,7 @@ def test_a_picture_on_a_terminal(name: str) -> None:
     stream.isatty = lambda: True
     execution = replace(found.execution, cause=f"[/]{HOSTILE}", request={"image": f"[b]{HOSTILE}"})
     drawn = (
-        Picture(scene(execution, Chronicle(), 1.0), 2.0),
+        Picture(scene(execution, Timeline(), 1.0), 2.0),
         Picture(scene(execution, found.chronicle, 1.0), 2.0),
     )
     for picture in (*drawn, Text(HOSTILE)):
@@ -273,11 +273,11 @@ def test_messages_to_people() -> None:
         assert unsafe(text) == []
 
 
-def notice() -> Notice:
+def notice() -> Notification:
     cause = json.dumps({"errorMessage": f"image: no such image{HOSTILE}"})
     state = {
         "execution": {"id": "arn:e:one"},
         "failure": {"Error": "InvalidRequest", "Cause": cause},
     }
     outcome = failed("app", state, f"as before{HOSTILE}", True)
-    return Notice(outcome.subject, outcome.message)
+    return Notification(outcome.subject, outcome.message)

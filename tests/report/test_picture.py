@@ -10,7 +10,7 @@ from rich.console import Console
 
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.approval import asking_for_handover
-from quorumshift.domain.messages.timeline import Chronicle
+from quorumshift.domain.messages.timeline import Timeline
 from quorumshift.report.picture import Drawn, Picture, Scene, scene
 from quorumshift.report.terminal import can_draw
 from tests.report.recorded import Told, replayed, stands_in_the_docs
@@ -31,7 +31,7 @@ def drawn(seen: Scene, after: float = 1.0, width: int = 80, height: int = 40) ->
 
 def test_before_anything_is_known() -> None:
     told = replayed("deployed", "Receive")
-    text = drawn(scene(told.execution, Chronicle(), told.execution.started))
+    text = drawn(scene(told.execution, Timeline(), told.execution.started))
     assert "Under way" in text
     assert "image v1" in text
     assert "quorumshift stop github-1001-deploy" in text

@@ -30,7 +30,7 @@ def again(world):
 
 
 def decide(approved, who="ada", *pause, **more):
-    return wiring().approving.decide(DEPLOYMENT, *pause, approved=approved, who=who, **more)
+    return wiring().approver.decide(DEPLOYMENT, *pause, approved=approved, who=who, **more)
 
 
 @ENGINES
@@ -50,10 +50,10 @@ def test_the_engine_hears_the_operators_answer_to_the_traffic(world, approved, a
 @pytest.mark.parametrize(("approved", "then"), [(True, ("", ["green"])), (False, ("Failed", []))])
 def test_the_operator_starts_the_handover_and_never_lets_blue_end(world, approved, then):
     waiting(world, LAST)
-    assert (world.handovers, wiring().approving.waits(DEPLOYMENT)) == ({}, "before-handover")
+    assert (world.handovers, wiring().approver.waits(DEPLOYMENT)) == ({}, "before-handover")
     decide(approved)
     assert (world.heard, [*world.handovers]) == then == (world.hook(), [*world.handovers])
-    assert (wiring().approving.waits(DEPLOYMENT), len(world.messages)) == ("", 1)
+    assert (wiring().approver.waits(DEPLOYMENT), len(world.messages)) == ("", 1)
 
 
 @BY_ECS

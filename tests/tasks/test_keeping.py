@@ -13,7 +13,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from quorumshift.cli import service as cluster
-from quorumshift.cli.verbs import status
+from quorumshift.cli.commands import status
 from quorumshift.domain.cluster.state import look_from
 from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS, GRACE_SECONDS

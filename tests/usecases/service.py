@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 
 from quorumshift.domain.cluster.observation import Colour, Replacement, Task
 from quorumshift.domain.cluster.replacement import mark_leaving
-from quorumshift.domain.deployment.progress import Progress, Rollout
+from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.ports.tasks import Roster
 from tests.adapters.raft.memory_cluster import TICK, MemoryCluster
@@ -46,7 +46,7 @@ class MemoryService:
     """Whether there are green tasks."""
     tasks: dict[str, Task] = field(default_factory=dict)
     """The tasks by address."""
-    rollout: Rollout = field(default_factory=lambda: Rollout(DEPLOYMENT, Progress.RUNNING))
+    rollout: Deployment = field(default_factory=lambda: Deployment(DEPLOYMENT, Progress.RUNNING))
     """The only deployment."""
     deeds: list[str] = field(default_factory=list)
     """What AWS was asked to do, in order."""
@@ -143,11 +143,11 @@ class MemoryService:
         if node is not None:
             node.up = False
 
-    def describe(self, deployment: str) -> Rollout:
+    def describe(self, deployment: str) -> Deployment:
         """The only deployment."""
         return self.rollout
 
-    def brief(self, deployment: str) -> Rollout:
+    def brief(self, deployment: str) -> Deployment:
         """The same."""
         return self.describe(deployment)
 

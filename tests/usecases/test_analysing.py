@@ -8,19 +8,21 @@ from typing import Any
 
 from quorumshift.config.tables.checks import OwnCheck
 from quorumshift.domain.deployment.analysis import Analysis, Metric, Series, Share, has_passed
-from quorumshift.domain.deployment.poll import RolloutObservation
-from quorumshift.domain.deployment.progress import HookResult, Progress, Rollout, Traffic
+from quorumshift.domain.deployment.poll import DeploymentObservation
+from quorumshift.domain.deployment.progress import Deployment, HookResult, Progress, Traffic
 from quorumshift.domain.deployment.serving import ForwardedGroup
-from quorumshift.usecases.own_checks import Analysing
+from quorumshift.usecases.own_checks import MetricAnalyzer
 from tests.domain.cluster_builder import cluster
 
 CHECKS = tuple(
     OwnCheck(name, holds="green.n > 0", metrics={"n": f"Orders {name} Sum Revision={{revision}}"})
     for name in ("paid", "sent")
 )
-ROLLOUT = Rollout("d-1", Progress.RUNNING, traffic=Traffic(0, 100), revision=12)
+ROLLOUT = Deployment("d-1", Progress.RUNNING, traffic=Traffic(0, 100), revision=12)
 WAITING = Analysis(0, (Share(100, 60, 60, 0),), waits="waiting for data")
-SEEN = RolloutObservation(300, 240, 3600, ROLLOUT, cluster=cluster(green=("g1",)), analysis=WAITING)
+SEEN = DeploymentObservation(
+    300, 240, 3600, ROLLOUT, cluster=cluster(green=("g1",)), analysis=WAITING
+)
 
 
 class Account:
@@ -47,9 +49,9 @@ class Account:
         self.logged.append(found)
 
 
-def look(account: Any, seen: RolloutObservation = SEEN) -> RolloutObservation:
+def look(account: Any, seen: DeploymentObservation = SEEN) -> DeploymentObservation:
     groups = ("targetgroup/one/1", "targetgroup/two/2")
-    return Analysing(CHECKS, "app/lb/1", groups, account, account, account, account).look(seen)
+    return MetricAnalyzer(CHECKS, "app/lb/1", groups, account, account, account, account).look(seen)
 
 
 def test_the_last_yes_names_every_check_and_ends_the_waiting() -> None:

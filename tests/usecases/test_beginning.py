@@ -7,7 +7,7 @@ from collections.abc import Sequence
 import pytest
 
 from quorumshift.domain.errors import DeploymentActive, Transient
-from quorumshift.usecases.starting import WAIT_SECONDS, Beginning
+from quorumshift.usecases.starting import WAIT_SECONDS, Preflight
 
 
 class Moving:
@@ -39,7 +39,7 @@ class Moving:
 def wait(world: Moving) -> float:
     """How many seconds it took."""
     before = world.seconds
-    beginning = Beginning(world, world, world)
+    beginning = Preflight(world, world, world)
     beginning.wait_until_votes_rest("e-1", "2026-11-22")
     return world.seconds - before
 

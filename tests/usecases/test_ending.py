@@ -9,10 +9,10 @@ import pytest
 from quorumshift.adapters.aws.codebuild import CodeBuilds
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.progress import Progress, RolloutStage, StageStatus
+from quorumshift.domain.deployment.progress import DeploymentStage, Progress, StageStatus
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.ports.tasks import Roster
-from quorumshift.usecases.ending import Ending
+from quorumshift.usecases.ending import Finalizer
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
 from tests.usecases.service import DEPLOYMENT, MemoryService
@@ -35,12 +35,12 @@ class Stopped(MemoryService):
         return self.holds
 
 
-def ending_of(service: MemoryService, *, reconcile: bool = False) -> Ending:
+def ending_of(service: MemoryService, *, reconcile: bool = False) -> Finalizer:
     """``reconcile``: the votes follow the tasks between deployments, and stay locked."""
     policy = Policy(reconcile=reconcile)
     observer = Observer(service, service.raft, service.clock, policy)
     locks, builds = VoteLocks(observer, service, policy), CodeBuilds(None, "", "")
-    return Ending(observer, locks, service, service, builds, policy)
+    return Finalizer(observer, locks, service, service, builds, policy)
 
 
 @pytest.mark.parametrize("progress", [Progress.STOPPED, Progress.FAILED, Progress.SUCCEEDED])
@@ -197,7 +197,7 @@ def test_without_a_rollback_scaling_goes_on_once() -> None:
 
 def test_what_cannot_be_undone_any_more_is_not_stopped_and_keeps_its_votes() -> None:
     service = Stopped(runs=DEPLOYMENT)
-    done = (RolloutStage(HANDOVER_STAGE, StageStatus.DONE),)
+    done = (DeploymentStage(HANDOVER_STAGE, StageStatus.DONE),)
     service.rollout = replace(service.rollout, stages=done, irreversible=True)
     ending = ending_of(service)
     left = ending.after_failure("arn:one", "2026-11-22T10:00:00Z")

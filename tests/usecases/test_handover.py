@@ -8,7 +8,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.state import Look
-from quorumshift.domain.deployment.progress import Progress, Rollout
+from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.errors import (
     ChangeRefused,
     Transient,
@@ -30,10 +30,12 @@ class Service(MemoryService):
     def active(self) -> str | None:
         return self.runs or super().active()
 
-    def describe(self, deployment: str) -> Rollout:
-        return self.rollout if deployment == DEPLOYMENT else Rollout(deployment, Progress.RUNNING)
+    def describe(self, deployment: str) -> Deployment:
+        return (
+            self.rollout if deployment == DEPLOYMENT else Deployment(deployment, Progress.RUNNING)
+        )
 
-    def brief(self, deployment: str) -> Rollout:
+    def brief(self, deployment: str) -> Deployment:
         return self.describe(deployment)
 
     def ends(self, progress: Progress) -> None:

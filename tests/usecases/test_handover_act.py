@@ -8,7 +8,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.state import Look
-from quorumshift.domain.deployment.progress import Progress, Rollout
+from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.handover.turns import next_turn
@@ -16,15 +16,15 @@ from tests.adapters.raft.memory_cluster import MemoryNode
 from tests.usecases.service import DEPLOYMENT, MemoryService
 from tests.usecases.test_turns import POLICY, machine
 
-OTHER = Rollout("d-2", Progress.RUNNING)
+OTHER = Deployment("d-2", Progress.RUNNING)
 
 
 class Engine(MemoryService):
     """A service on which another deployment may be under way (``other``)."""
 
-    other: Rollout | None = None
+    other: Deployment | None = None
 
-    def look(self, deployment: str) -> Rollout:
+    def look(self, deployment: str) -> Deployment:
         return self.other if self.other and deployment == self.other.id else self.rollout
 
     def active(self) -> str | None:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from quorumshift.domain.deployment.progress import Progress, Rollout
+from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.usecases.retries import look_overtaken, other_deployment
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
@@ -23,11 +23,11 @@ class Engine(MemoryService):
     def active(self) -> str | None:
         return self.runs
 
-    def describe(self, deployment: str) -> Rollout:
+    def describe(self, deployment: str) -> Deployment:
         assert deployment == self.runs, "nothing else is asked for"
-        return replace(Rollout(deployment, Progress.RUNNING), undoes=self.undoes)
+        return replace(Deployment(deployment, Progress.RUNNING), undoes=self.undoes)
 
-    def brief(self, deployment: str) -> Rollout:
+    def brief(self, deployment: str) -> Deployment:
         return self.describe(deployment)
 
 
@@ -50,5 +50,5 @@ def test_a_rollback_is_known_from_either_of_its_ends(
 
 
 def test_the_votes_of_a_stopped_deployment_belong_to_the_next_one() -> None:
-    why = look_overtaken(Engine(runs="d-9"), Rollout(DEPLOYMENT, Progress.STOPPED))
+    why = look_overtaken(Engine(runs="d-9"), Deployment(DEPLOYMENT, Progress.STOPPED))
     assert why == "d-9 is under way: votes and locks belong to it."

@@ -12,15 +12,20 @@ import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.deployment.marks import StopRequest
-from quorumshift.domain.deployment.progress import Progress, Rollout, RolloutStage, StageStatus
+from quorumshift.domain.deployment.progress import (
+    Deployment,
+    DeploymentStage,
+    Progress,
+    StageStatus,
+)
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.domain.messages.execution import Execution, Place
+from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.usecases.retries import IN_FLIGHT_SECONDS
 from quorumshift.usecases.stopping import (
     CREATION_SECONDS,
+    DeploymentStopper,
     StopEffect,
-    Stopped,
-    Stopping,
+    StopResult,
 )
 from tests.domain.strategies import fleet
 
@@ -42,7 +47,7 @@ class Account:
 
     execution: Execution = RUNNING
     state: str = "VerifyRaft"
-    rollout: Rollout | None = None
+    rollout: Deployment | None = None
     creates_at: float | None = None
     moves_to: str = ""
     fails_at: float | None = None
@@ -66,10 +71,10 @@ class Account:
     def describe(self, arn: str) -> Execution:
         return self.execution
 
-    def place(self, arn: str) -> Place:
+    def place(self, arn: str) -> Position:
         created = self.rollout is not None and self.state != "CreateDeployment"
         document: dict[str, Any] = {"deployment": {"id": "d-1"}} if created else {}
-        return Place(self.state, {**document, "room": self.room} if self.room else document)
+        return Position(self.state, {**document, "room": self.room} if self.room else document)
 
     def stop_execution(self, arn: str, cause: str) -> None:
         self.done.append("execution")
@@ -80,10 +85,10 @@ class Account:
     def of_execution(self, execution: str, since: str) -> str | None:
         assert since == "1970-01-01T00:16:40+00:00"
         if self.creates_at is not None and self.time >= self.creates_at:
-            self.rollout = Rollout("d-1", Progress.RUNNING)
+            self.rollout = Deployment("d-1", Progress.RUNNING)
         return self.rollout.id if self.rollout else None
 
-    def describe_deployment(self, deployment: str) -> Rollout:
+    def describe_deployment(self, deployment: str) -> Deployment:
         assert self.rollout is not None
         return self.rollout
 
@@ -111,7 +116,7 @@ def stop(
     tell: Callable[[str], None] = lambda _: None,
     sees: Callable[[str], ClusterObservation] | None = None,
     write: Callable[..., None] = lambda *_: None,
-) -> Stopped:
+) -> StopResult:
     machine: Any = Workflow(account)  # no more of the ports than is asked for
     engine: Any = Engine(account)
     green = ("g1", "g2", "g3")
@@ -122,13 +127,13 @@ def stop(
         return seen
 
     log: Any = SimpleNamespace(write=write)
-    stopping = Stopping(machine, engine, sees or look, account, ADA, tell, log)
+    stopping = DeploymentStopper(machine, engine, sees or look, account, ADA, tell, log)
     return stopping.stop(account.execution)
 
 
 def test_before_a_deployment_exists_the_execution_is_stopped() -> None:
     account = Account()
-    assert stop(account) == Stopped(
+    assert stop(account) == StopResult(
         StopEffect.STOPPED_EXECUTION,
         "no deployment existed: the execution one was stopped; nothing was touched",
     )
@@ -144,16 +149,16 @@ def test_what_it_had_stopped_to_make_room_is_rolled_back_all_the_same() -> None:
 
 
 def test_a_running_deployment_is_stopped_and_its_execution_is_not() -> None:
-    account = Account(state="WaitForDeployment", rollout=Rollout("d-1", Progress.RUNNING))
+    account = Account(state="WaitForDeployment", rollout=Deployment("d-1", Progress.RUNNING))
     found = stop(account)
-    assert found == Stopped(StopEffect.STOPPED_DEPLOYMENT, found.text, "d-1")
+    assert found == StopResult(StopEffect.STOPPED_DEPLOYMENT, found.text, "d-1")
     assert account.done == ["d-1"]
 
 
 def test_one_whose_execution_has_died_is_stopped_too() -> None:
-    account = Account(FAILED, rollout=Rollout("d-1", Progress.RUNNING))
+    account = Account(FAILED, rollout=Deployment("d-1", Progress.RUNNING))
     assert "the watchdog follows it" in stop(account).text
-    running = Account(state="WaitForDeployment", rollout=Rollout("d-1", Progress.RUNNING))
+    running = Account(state="WaitForDeployment", rollout=Deployment("d-1", Progress.RUNNING))
     assert "the execution follows it" in stop(running).text
     assert account.done == ["d-1"]
 
@@ -217,12 +222,12 @@ def test_a_creation_that_never_ends_is_given_up() -> None:
 @pytest.mark.parametrize(
     ("rollout", "says"),
     [
-        (Rollout("d-1", Progress.SUCCEEDED), "to go back: quorumshift rollback"),
-        (Rollout("d-1", Progress.STOPPED, undone_by="d-2"), "d-2 has rolled it back"),
-        (Rollout("d-1", Progress.FAILED), "has ended before (failed)"),
+        (Deployment("d-1", Progress.SUCCEEDED), "to go back: quorumshift rollback"),
+        (Deployment("d-1", Progress.STOPPED, undone_by="d-2"), "d-2 has rolled it back"),
+        (Deployment("d-1", Progress.FAILED), "has ended before (failed)"),
     ],
 )
-def test_what_has_ended_is_left_alone(rollout: Rollout, says: str) -> None:
+def test_what_has_ended_is_left_alone(rollout: Deployment, says: str) -> None:
     account = Account(state="WaitForRollback", rollout=rollout)
     found = stop(account)
     assert (found.deed, found.deployment) == (StopEffect.NOTHING, "d-1")
@@ -237,8 +242,8 @@ def test_an_execution_that_ended_without_one_is_left_alone() -> None:
 
 
 def test_what_cannot_be_undone_is_stopped_only_while_an_old_voter_is_left() -> None:
-    moving = (RolloutStage("AfterAllowTraffic", StageStatus.RUNNING),)
-    one_way = Rollout("d-1", Progress.RUNNING, moving, irreversible=True)
+    moving = (DeploymentStage("AfterAllowTraffic", StageStatus.RUNNING),)
+    one_way = Deployment("d-1", Progress.RUNNING, moving, irreversible=True)
     account = Account(state="WaitForDeployment", rollout=one_way)
     found = stop(account)
     assert (found.deed, found.deployment, account.done) == (StopEffect.NOTHING, "d-1", [])
@@ -251,9 +256,9 @@ def test_what_cannot_be_undone_is_stopped_only_while_an_old_voter_is_left() -> N
 def test_a_stop_that_the_engine_refuses_announces_no_rollback() -> None:
     class Late(Account):
         def stop_deployment(self, deployment: str) -> None:
-            self.rollout = Rollout(deployment, Progress.RUNNING, unstoppable=True)
+            self.rollout = Deployment(deployment, Progress.RUNNING, unstoppable=True)
 
-    stopped = stop(Late(rollout=Rollout("d-1", Progress.RUNNING)))
+    stopped = stop(Late(rollout=Deployment("d-1", Progress.RUNNING)))
     assert stopped.deed is StopEffect.NOTHING
     assert "it was not stopped" in stopped.text
 
@@ -263,19 +268,19 @@ def test_a_deployment_whose_mark_cannot_be_read_is_found_through_its_execution()
         def of_execution(self, execution: str, since: str) -> str | None:
             return None
 
-    account = Unmarked(state="PollDeployment", rollout=Rollout("d-1", Progress.RUNNING))
+    account = Unmarked(state="PollDeployment", rollout=Deployment("d-1", Progress.RUNNING))
     assert stop(account).deed is StopEffect.STOPPED_DEPLOYMENT
     assert account.done == ["d-1"]
 
 
 def test_words_of_the_mark_that_were_not_understood_are_reported() -> None:
-    stopped = stop(Account(rollout=Rollout("d-1", Progress.RUNNING, unread=("fast",))))
+    stopped = stop(Account(rollout=Deployment("d-1", Progress.RUNNING, unread=("fast",))))
     assert stopped.deed is StopEffect.STOPPED_DEPLOYMENT
     assert "does not know: fast; update the command" in stopped.text
 
 
 def test_who_and_why_are_recorded_before_the_stop_and_stop_nothing_themselves():
-    account = Account(state="WaitForDeployment", rollout=Rollout("d-1", Progress.RUNNING))
+    account = Account(state="WaitForDeployment", rollout=Deployment("d-1", Progress.RUNNING))
     stop(account, write=lambda _, record: account.done.append(record))
     assert account.done == [ADA.record, "d-1"]
     assert not ADA.record.refused
@@ -285,7 +290,10 @@ def test_a_log_that_fails_does_not_hold_up_the_stop():
     def denied(*_):
         raise ObservationFailed("AccessDenied")
 
-    account, told = Account(state="WaitForDeployment", rollout=Rollout("d-1", Progress.RUNNING)), []
+    account, told = (
+        Account(state="WaitForDeployment", rollout=Deployment("d-1", Progress.RUNNING)),
+        [],
+    )
     stop(account, told.append, write=denied)
     assert account.done == ["d-1"]
     assert "were not recorded (AccessDenied)" in told[0]

@@ -23,9 +23,9 @@ from quorumshift.cli.action.aws_cli import CallFailed, History, call, register
 from quorumshift.cli.action.request import Asked, BadInput, asked
 from quorumshift.cli.errors import ExitCode, code_of, tracebacks_made_safe
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.execution import Ending, Execution
+from quorumshift.domain.messages.execution import Execution, ExecutionResult
 from quorumshift.domain.messages.findings import Document, table, texts
-from quorumshift.domain.messages.timeline import Chronicle, Event
+from quorumshift.domain.messages.timeline import Event, Timeline
 from quorumshift.domain.recovery.rollback import names_of_handovers
 from quorumshift.domain.text import job_line, markdown, one_line, page
 from quorumshift.report.github import JobLog, as_markdown
@@ -53,7 +53,7 @@ class Following:
         self._environment = environment
         self._log = log
         self._every = float(environment.get("QUORUMSHIFT_EVERY_SECONDS") or 10)
-        self._chronicle = Chronicle()
+        self._chronicle = Timeline()
         self._events: list[Event] = []
         self._execution: Execution | None = None
 
@@ -136,16 +136,16 @@ class Following:
 
     def finish(self, found: Document) -> int:
         """Leave summary and outputs; return the exit code."""
-        ending = Ending(found["ending"])
+        ending = ExecutionResult(found["ending"])
         again = "To try again, start a new run: a re-run of this one only reports it."
-        self._summarise("" if ending is Ending.DEPLOYED else again)
+        self._summarise("" if ending is ExecutionResult.DEPLOYED else again)
         self._put_out("ending", ending)
         self._put_out("task-definition", table(found, "revision").get("to") or "")
         self._put_out("deployment-id", found["deployment"] or "")
         self._keep_report(str(found["deployment"] or ""))
         for text in texts(table(found, "revision"), "warnings"):
             self._log.warning("quorumshift", text)
-        if ending is Ending.DEPLOYED:
+        if ending is ExecutionResult.DEPLOYED:
             self._log.notice("quorumshift", titled(found))
         else:
             self._log.error(titled(found), found["cause"])

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field, replace
 
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.checks import LATE_MINUTES, Answer, green_percent
-from quorumshift.domain.deployment.progress import HookResult, Rollout, StageStatus, given_at
+from quorumshift.domain.deployment.progress import Deployment, HookResult, StageStatus, given_at
 
 BALANCER = "AWS/ApplicationELB"
 PERCENT = "percent"
@@ -236,7 +236,7 @@ class _Minute:
     good: bool
 
 
-def is_analysed(rollout: Rollout) -> bool:
+def is_analysed(rollout: Deployment) -> bool:
     """No execution looks at somebody else's deployment, and nothing may block a way back."""
     return rollout.revision is not None and not rollout.ignores_alarms
 
@@ -246,7 +246,7 @@ def has_passed(checks: Iterable[HookResult]) -> bool:
     return any(one.name == METRICS and one.passed and given_at(one, _ALL) for one in checks)
 
 
-def moved(analysis: Analysis, rollout: Rollout, at: float, waited: int) -> Analysis:
+def moved(analysis: Analysis, rollout: Deployment, at: float, waited: int) -> Analysis:
     """The analysis after a look at the traffic. ``at``, ``waited``: see :class:`Share`."""
     shifted = rollout.stage(HANDOVER_STAGE) is StageStatus.RUNNING  # also if no weight is told
     percent, shares = _ALL if shifted else green_percent(rollout), analysis.shares

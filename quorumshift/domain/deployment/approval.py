@@ -12,7 +12,7 @@ from typing import Any
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, quorum
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.progress import HookResult, Progress, Rollout, StageStatus
+from quorumshift.domain.deployment.progress import Deployment, HookResult, Progress, StageStatus
 
 BEFORE_TRAFFIC, BEFORE_HANDOVER = APPROVALS = ("before-traffic", "before-handover")
 """The names of the pauses, in their order."""
@@ -138,12 +138,12 @@ def is_irreversible(state: Mapping[str, Any]) -> bool:
     return declared and (revision.get("from") != revision.get("to") or "moved" in revision)
 
 
-def may_be_final(rollout: Rollout) -> bool:
+def may_be_final(rollout: Deployment) -> bool:
     """Whether :func:`is_final` can be true, so that a look at the cluster is worth it."""
     return rollout.irreversible or rollout.unstoppable
 
 
-def is_final(rollout: Rollout, cluster: ClusterObservation | None) -> bool:
+def is_final(rollout: Deployment, cluster: ClusterObservation | None) -> bool:
     """Whether ``rollout`` runs and must go on to its end: it is irreversible and its last old voter
     has left, or the engine does not stop it any more.
 
@@ -163,13 +163,13 @@ def is_final(rollout: Rollout, cluster: ClusterObservation | None) -> bool:
     return bool(voters) and not any(node.colour is Colour.BLUE for node in voters)
 
 
-def must_go_on(rollout: Rollout, cluster: ClusterObservation | None) -> bool:
+def must_go_on(rollout: Deployment, cluster: ClusterObservation | None) -> bool:
     """Whether ``rollout`` runs, and it is safer to let it end than to stop it: it is final, or the
     engine is ending blue. Then too few blue tasks are left to take the votes back."""
     return is_final(rollout, cluster) or _blue_is_ending(rollout, cluster)
 
 
-def _blue_is_ending(rollout: Rollout, cluster: ClusterObservation | None) -> bool:
+def _blue_is_ending(rollout: Deployment, cluster: ClusterObservation | None) -> bool:
     if rollout.progress is not Progress.RUNNING or cluster is None:
         return False
     blue = sum(node.colour is Colour.BLUE and bool(node.task) for node in cluster.nodes)

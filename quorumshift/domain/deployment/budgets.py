@@ -82,7 +82,7 @@ def pace(asked: int, loops: Sequence[tuple[int, int]]) -> int:
 # holds. The rollout and the rollback are counted apart.
 
 
-OF_ROLLOUT = "missed"
+OF_DEPLOYMENT = "missed"
 """The key of the execution's data that counts those of the rollout."""
 OF_ROLLBACK = "missedOfRollback"
 """The key that counts those of the rollback."""
@@ -90,7 +90,7 @@ OF_ROLLBACK = "missedOfRollback"
 
 def no_failed_polls() -> dict[str, dict[str, int]]:
     """Both counts at the start of an execution."""
-    return {count: {"looks": 0, "most": MOST_FAILED} for count in (OF_ROLLOUT, OF_ROLLBACK)}
+    return {count: {"looks": 0, "most": MOST_FAILED} for count in (OF_DEPLOYMENT, OF_ROLLBACK)}
 
 
 def failed_polls(state: Mapping[str, Any], count: str) -> int:
@@ -102,7 +102,7 @@ def failed_polls(state: Mapping[str, Any], count: str) -> int:
 def error_if_given_up(state: Mapping[str, Any]) -> Mapping[str, Any] | None:
     """The error of the last failed poll, ``{"Error", "Cause"}``, if so many failed that the
     deployment or its rollback was given up. Otherwise ``None``."""
-    for count in (OF_ROLLBACK, OF_ROLLOUT):
+    for count in (OF_ROLLBACK, OF_DEPLOYMENT):
         if failed_polls(state, count) >= MOST_FAILED:
             return state[count].get("last") or {}
     return None

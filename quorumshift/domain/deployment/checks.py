@@ -7,7 +7,13 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from quorumshift.domain.deployment.progress import HookResult, Progress, Rollout, at_step, given_at
+from quorumshift.domain.deployment.progress import (
+    Deployment,
+    HookResult,
+    Progress,
+    at_step,
+    given_at,
+)
 
 LATE_MINUTES = 8
 """How much longer than its ``minutes`` a check may go without a yes: two minutes are not whole, and
@@ -39,7 +45,7 @@ class Answer:
     reason: str = ""
 
 
-def event(service: str, family: str, test_url: str, rollout: Rollout) -> dict[str, Any]:
+def event(service: str, family: str, test_url: str, rollout: Deployment) -> dict[str, Any]:
     """What a function is asked with; ``docs/configuration.md`` describes it for teams."""
     green = green_percent(rollout)
     revision = rollout.revision
@@ -106,7 +112,7 @@ def refused_by_own(check: HookResult) -> bool:
     return any(row["ok"] is False for row in rows)
 
 
-def is_due(rollout: Rollout, checks: Iterable[HookResult]) -> bool:
+def is_due(rollout: Deployment, checks: Iterable[HookResult]) -> bool:
     """Whether green has a share of the users at which the team's checks have not been asked.
 
     At 100 percent there is no further step that they could prevent. ``checks``: what is known.
@@ -119,7 +125,7 @@ def is_due(rollout: Rollout, checks: Iterable[HookResult]) -> bool:
     return all(check.passed and not given_at(check, green) for check in asked)
 
 
-def green_percent(rollout: Rollout) -> float:
+def green_percent(rollout: Deployment) -> float:
     """Green's share of the users; 0 if it is not known."""
     return rollout.traffic.green if rollout.traffic else 0.0
 

@@ -24,10 +24,10 @@ from quorumshift.domain.deployment.checks import BETWEEN_STEPS, refused_by_own
 from quorumshift.domain.deployment.marks import CONTINUE, find_stop
 from quorumshift.domain.deployment.progress import (
     Alarm,
+    Deployment,
     EndedBy,
     HookResult,
     Progress,
-    Rollout,
     StageStatus,
     TaskFailure,
 )
@@ -52,7 +52,7 @@ class OngoingProblem:
     at: float
 
 
-class RolloutDecision(StrEnum):
+class DeploymentDecision(StrEnum):
     """``DANGER``: the rollout still runs and must be stopped. ``FAILED``: it has ended by
     itself."""
 
@@ -63,7 +63,7 @@ class RolloutDecision(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class RolloutAssessment:
+class DeploymentAssessment:
     """What a look at a rollout means.
 
     ``decision``: what happens next.
@@ -72,14 +72,14 @@ class RolloutAssessment:
     ``advice``: what a person should do.
     """
 
-    decision: RolloutDecision
+    decision: DeploymentDecision
     error: str = ""
     cause: str = ""
     advice: str = ""
 
 
 @dataclass(frozen=True, slots=True)
-class RolloutObservation:
+class DeploymentObservation:
     """Everything known of a rollout at one time.
 
     ``at``: epoch seconds.
@@ -105,14 +105,14 @@ class RolloutObservation:
     at: float
     waited: int
     deadline: int
-    rollout: Rollout
+    rollout: Deployment
     alarms: tuple[Alarm, ...] = ()
     failures: tuple[TaskFailure, ...] = ()
     checks: tuple[HookResult, ...] = ()
     cluster: ClusterObservation | None = None
     verdict: Verdict | None = None
     worries: tuple[OngoingProblem, ...] = ()
-    meaning: RolloutAssessment | None = None
+    meaning: DeploymentAssessment | None = None
     unseen: str = ""
     missed: int = 0
     renewed: int = 0
@@ -121,8 +121,8 @@ class RolloutObservation:
 
 
 def interpret(
-    fresh: RolloutObservation, previous: RolloutObservation | None, policy: Policy
-) -> RolloutObservation:
+    fresh: DeploymentObservation, previous: DeploymentObservation | None, policy: Policy
+) -> DeploymentObservation:
     """``fresh``, with the trouble that lasts since the look before, and with what follows from
     it."""
     before = {worry.what: worry for worry in previous.worries} if previous else {}
@@ -130,23 +130,23 @@ def interpret(
         before.get(what, OngoingProblem(what, fresh.waited, fresh.at)) for what in _worries(fresh)
     )
     carried = replace(fresh, worries=worries)
-    return replace(carried, meaning=assess_rollout(carried, policy))
+    return replace(carried, meaning=assess_deployment(carried, policy))
 
 
-def assess_rollout(seen: RolloutObservation, policy: Policy) -> RolloutAssessment:
+def assess_deployment(seen: DeploymentObservation, policy: Policy) -> DeploymentAssessment:
     """What follows from the observation. Never raises.
 
     If AWS could not be asked, the answer is to wait: an older observation decides nothing. Once
     blue is being ended, or cannot take its votes back, only the deadline stops the rollout.
     """
     if seen.unseen:
-        return _late(seen) or RolloutAssessment(RolloutDecision.WAIT)
+        return _late(seen) or DeploymentAssessment(DeploymentDecision.WAIT)
     if seen.rollout.progress is Progress.SUCCEEDED:
-        return RolloutAssessment(RolloutDecision.SUCCEEDED)
+        return DeploymentAssessment(DeploymentDecision.SUCCEEDED)
     if seen.rollout.progress is Progress.RUNNING:
         final = must_go_on(seen.rollout, seen.cluster)
         found = _late(seen) if final else _danger(seen, policy)
-        return found or RolloutAssessment(RolloutDecision.WAIT)
+        return found or DeploymentAssessment(DeploymentDecision.WAIT)
     return _ending(seen)
 
 
@@ -157,7 +157,7 @@ def failure_limit(desired: int) -> int:
     return max(3, math.ceil(desired / 2))
 
 
-def _danger(seen: RolloutObservation, policy: Policy) -> RolloutAssessment | None:
+def _danger(seen: DeploymentObservation, policy: Policy) -> DeploymentAssessment | None:
     desired = seen.cluster.desired if seen.cluster else 0
     if len(seen.failures) >= failure_limit(desired):
         return _tasks_do_not_start(seen)
@@ -183,14 +183,14 @@ def _danger(seen: RolloutObservation, policy: Policy) -> RolloutAssessment | Non
     return _late(seen)
 
 
-def _late(seen: RolloutObservation) -> RolloutAssessment | None:
+def _late(seen: DeploymentObservation) -> DeploymentAssessment | None:
     if seen.waited < seen.deadline:
         return None
     where = _where(seen)
     if seen.unseen:
         where = f"last seen {where}; after that AWS could not be asked: {seen.unseen}"
-    return RolloutAssessment(
-        RolloutDecision.DANGER,
+    return DeploymentAssessment(
+        DeploymentDecision.DANGER,
         "DeadlinePassed",
         f"the rollout was still running after {seen.deadline // 60} minutes ({where})",
         "Find out why it took so long at that stage. If it only needs more time, raise the "
@@ -198,10 +198,10 @@ def _late(seen: RolloutObservation) -> RolloutAssessment | None:
     )
 
 
-def _ending(seen: RolloutObservation) -> RolloutAssessment:
+def _ending(seen: DeploymentObservation) -> DeploymentAssessment:
     if seen.rollout.replaced_by:
-        return RolloutAssessment(
-            RolloutDecision.FAILED,
+        return DeploymentAssessment(
+            DeploymentDecision.FAILED,
             REPLACED,
             f"somebody else deployed the service, so {seen.rollout.replaced_by} took the place of "
             f"this rollout ({_where(seen)})",
@@ -210,23 +210,23 @@ def _ending(seen: RolloutObservation) -> RolloutAssessment:
         )
     failed = [check for check in seen.checks if check.refused]
     if seen.rollout.ended_by is EndedBy.ALARM:
-        return replace(_alarm(seen), decision=RolloutDecision.FAILED)
+        return replace(_alarm(seen), decision=DeploymentDecision.FAILED)
     if failed and seen.rollout.ended_by is not EndedBy.REQUEST:
-        return replace(_check_failed(failed[0]), decision=RolloutDecision.FAILED)
+        return replace(_check_failed(failed[0]), decision=DeploymentDecision.FAILED)
     if seen.rollout.ended_by is EndedBy.REQUEST:
         for check in failed:
             if check.name == CONTINUE:
-                return replace(_check_failed(check), decision=RolloutDecision.FAILED)
+                return replace(_check_failed(check), decision=DeploymentDecision.FAILED)
         return _stopped(seen)
     if seen.rollout.ended_by is EndedBy.CHECK and approval_of(seen.checks).is_open:
-        return replace(_not_approved(seen), decision=RolloutDecision.FAILED)
+        return replace(_not_approved(seen), decision=DeploymentDecision.FAILED)
     if seen.failures:
-        return replace(_tasks_do_not_start(seen), decision=RolloutDecision.FAILED)
+        return replace(_tasks_do_not_start(seen), decision=DeploymentDecision.FAILED)
     broken = [stage for stage in seen.rollout.stages if stage.status is StageStatus.FAILED]
     where = "; ".join(f"stage {one.name} failed: {one.message or 'no reason'}" for one in broken)
     said = seen.rollout.message or "the engine gave no reason"
-    return RolloutAssessment(
-        RolloutDecision.FAILED,
+    return DeploymentAssessment(
+        DeploymentDecision.FAILED,
         "RolloutFailed",
         f"{where}: {said}" if where else said,
         "A hook left no reason. Read the log of its function in CloudWatch Logs."
@@ -235,17 +235,17 @@ def _ending(seen: RolloutObservation) -> RolloutAssessment:
     )
 
 
-def _stopped(seen: RolloutObservation) -> RolloutAssessment:
+def _stopped(seen: DeploymentObservation) -> DeploymentAssessment:
     if request := find_stop(seen.checks):
         cause = f"the deployment was {request.text(f' ({_where(seen)})')}"
         advice = "Deploy again when the reason for the stop is gone."
     else:
         cause = f"somebody stopped the rollout ({_where(seen)})"
         advice = "No name was recorded; CloudTrail shows who stopped it. Then deploy again."
-    return RolloutAssessment(RolloutDecision.FAILED, "StoppedByRequest", cause, advice)
+    return DeploymentAssessment(DeploymentDecision.FAILED, "StoppedByRequest", cause, advice)
 
 
-def _not_approved(seen: RolloutObservation) -> RolloutAssessment:
+def _not_approved(seen: DeploymentObservation) -> DeploymentAssessment:
     if approval_of(seen.checks).pause is HANDOVER:
         cause = f"nobody approved the handover within {HANDOVER_MINUTES} minutes"
         look = "watch green while it serves the users"
@@ -253,63 +253,63 @@ def _not_approved(seen: RolloutObservation) -> RolloutAssessment:
         cause = "nobody approved the deployment in time, so users never got the new version"
         look = "look at green through the test listener"
     advice = f"Deploy again, {look}, and then use `quorumshift approve`."
-    return RolloutAssessment(RolloutDecision.DANGER, "NotApproved", cause, advice)
+    return DeploymentAssessment(DeploymentDecision.DANGER, "NotApproved", cause, advice)
 
 
-def _tasks_do_not_start(seen: RolloutObservation) -> RolloutAssessment:
+def _tasks_do_not_start(seen: DeploymentObservation) -> DeploymentAssessment:
     last = seen.failures[-1]
     code = f", exit code {last.exit_code}" if last.exit_code is not None else ""
-    return RolloutAssessment(
-        RolloutDecision.DANGER,
+    return DeploymentAssessment(
+        DeploymentDecision.DANGER,
         "TasksDoNotStart",
         f"{len(seen.failures)} green tasks stopped; the last one: {last.reason}{code}",
         "Read what the tasks wrote (`quorumshift report`), fix the image, and deploy it again.",
     )
 
 
-def _check_failed(check: HookResult) -> RolloutAssessment:
+def _check_failed(check: HookResult) -> DeploymentAssessment:
     if check.name in (TRAFFIC.answer, HANDOVER.answer):
-        return RolloutAssessment(
-            RolloutDecision.DANGER,
+        return DeploymentAssessment(
+            DeploymentDecision.DANGER,
             "Rejected",
             f"the deployment was {check.reason}",
             "Ask them what is wrong, fix it, and deploy again.",
         )
     if check.name == CONTINUE:
-        return RolloutAssessment(
-            RolloutDecision.DANGER,
+        return DeploymentAssessment(
+            DeploymentDecision.DANGER,
             "StoppedForAnother",
             f"the rollout was stopped to make room for another one: {check.reason}",
             f"Follow that one: `quorumshift watch {check.evidence.get('execution', '')}`.",
         )
     if check.unmade:
-        return RolloutAssessment(
-            RolloutDecision.DANGER,
+        return DeploymentAssessment(
+            DeploymentDecision.DANGER,
             "CheckNotMade",
             f"{check.name} could not check anything: {check.reason}",
             "Deploy again when AWS answers (see https://health.aws.amazon.com). As far as we know, "
             "nothing is wrong with green.",
         )
     if refused_by_own(check):
-        return RolloutAssessment(
-            RolloutDecision.DANGER,
+        return DeploymentAssessment(
+            DeploymentDecision.DANGER,
             "OwnCheckFailed",
             check.reason,
             "Fix what it found, or the check itself, then deploy again.",
         )
-    return RolloutAssessment(
-        RolloutDecision.DANGER,
+    return DeploymentAssessment(
+        DeploymentDecision.DANGER,
         "CheckFailed",
         f"{check.name} said no: {check.reason}",
         f"Fix what {check.name} found, then deploy again.",
     )
 
 
-def _alarm(seen: RolloutObservation) -> RolloutAssessment:
+def _alarm(seen: DeploymentObservation) -> DeploymentAssessment:
     ringing = [alarm for alarm in seen.alarms if alarm.ringing]
     names = "; ".join(f"{alarm.name} ({alarm.reason})" for alarm in ringing)
-    return RolloutAssessment(
-        RolloutDecision.DANGER,
+    return DeploymentAssessment(
+        DeploymentDecision.DANGER,
         "AlarmRang",
         f"an alarm went into ALARM state: {names or seen.rollout.message}",
         "Compare the alarm's metric for the old and the new version, then fix the image or the "
@@ -317,17 +317,17 @@ def _alarm(seen: RolloutObservation) -> RolloutAssessment:
     )
 
 
-def _cluster(seen: RolloutObservation, worry: OngoingProblem) -> RolloutAssessment:
+def _cluster(seen: DeploymentObservation, worry: OngoingProblem) -> DeploymentAssessment:
     reasons = seen.verdict.sentence if seen.verdict else ""
-    return RolloutAssessment(
-        RolloutDecision.DANGER,
+    return DeploymentAssessment(
+        DeploymentDecision.DANGER,
         "ClusterInDanger",
         f"the Raft cluster has not been healthy for {seen.at - worry.at:.0f} s: {reasons}",
         "Bring the voters of the cluster back before you deploy again.",
     )
 
 
-def _cluster_patience(seen: RolloutObservation, policy: Policy) -> float:
+def _cluster_patience(seen: DeploymentObservation, policy: Policy) -> float:
     """How many seconds the cluster may be unhealthy. A handover changes votes and leader on purpose
     and checks every step itself, so it gets as long as an election may take."""
     handing_over = seen.rollout.stage(HANDOVER_STAGE) is StageStatus.RUNNING
@@ -337,7 +337,7 @@ def _cluster_patience(seen: RolloutObservation, policy: Policy) -> float:
     return policy.settle_deadline_seconds
 
 
-def _worries(seen: RolloutObservation) -> Iterator[str]:
+def _worries(seen: DeploymentObservation) -> Iterator[str]:
     for check in seen.checks:
         if check.refused:
             yield f"check {check.name}"
@@ -350,7 +350,7 @@ def _worries(seen: RolloutObservation) -> Iterator[str]:
         yield HANDOVER.name
 
 
-def _where(seen: RolloutObservation) -> str:
+def _where(seen: DeploymentObservation) -> str:
     running = [one.name for one in seen.rollout.stages if one.status is StageStatus.RUNNING]
     done = [one.name for one in seen.rollout.stages if one.status is StageStatus.DONE]
     done = done or [check.name for check in seen.checks if check.passed]  # ECS forgets its stages
@@ -373,7 +373,7 @@ _UNITS = {GREEN_TRAFFIC: "Percent"}
 
 
 def poll_metrics(
-    service: str, seen: RolloutObservation, previous: RolloutObservation | None
+    service: str, seen: DeploymentObservation, previous: DeploymentObservation | None
 ) -> dict[str, Any]:
     """The metrics of one poll. What was not seen is left out.
 

@@ -42,7 +42,7 @@ class EndedBy(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class RolloutStage:
+class DeploymentStage:
     """One stage, under the name of CodeDeploy's lifecycle event, whatever the engine.
 
     ``name``: such as ``BeforeInstall``.
@@ -67,7 +67,7 @@ class Traffic:
 
 
 @dataclass(frozen=True, slots=True)
-class Rollout:
+class Deployment:
     """One rollout, as the engine reports it.
 
     ``id``: the deployment's id.
@@ -92,7 +92,7 @@ class Rollout:
 
     id: str
     progress: Progress
-    stages: tuple[RolloutStage, ...] = ()
+    stages: tuple[DeploymentStage, ...] = ()
     traffic: Traffic | None = None
     ended_by: EndedBy = EndedBy.NOTHING
     message: str = ""
@@ -249,7 +249,7 @@ def at_once() -> tuple[TrafficStep, ...]:
 # is under way, votes and locks belong to that one.
 
 
-def overtaken(rollout: Rollout, another: str) -> str:
+def overtaken(rollout: Deployment, another: str) -> str:
     """Why ``rollout`` may not change anything any more, as a sentence. Empty if it still may.
 
     ``another``: id of a rollout that is under way, and is neither this one nor its rollback.

@@ -12,7 +12,7 @@ from typing import Any
 
 from quorumshift.domain.deployment.approval import HOOK_MINUTES
 from quorumshift.domain.deployment.progress import (
-    RolloutStage,
+    DeploymentStage,
     StageStatus,
     TrafficStep,
     at_once,
@@ -79,21 +79,21 @@ def stage_of_hook(hook: str) -> str:
     return next(stage for stage, name in _NAMES.items() if name == hook)
 
 
-def stages_at(stage: str) -> tuple[RolloutStage, ...]:
+def stages_at(stage: str) -> tuple[DeploymentStage, ...]:
     """How far each stage has got when ECS is at ``stage``; empty: it has not begun. A stage that we
     do not know stands alone."""
     if stage and stage not in (*_NAMES, *_OVER, RECONCILE):
-        return (RolloutStage(stage, StageStatus.RUNNING),)
+        return (DeploymentStage(stage, StageStatus.RUNNING),)
     done = stage in _OVER
     before = stage in _NAMES
     found = []
     for each, name in _NAMES.items():
         if each == stage:
             before = False
-            found.append(RolloutStage(name, StageStatus.RUNNING))
+            found.append(DeploymentStage(name, StageStatus.RUNNING))
         else:
             over = done or before
-            found.append(RolloutStage(name, StageStatus.DONE if over else StageStatus.PENDING))
+            found.append(DeploymentStage(name, StageStatus.DONE if over else StageStatus.PENDING))
     return tuple(found)
 
 

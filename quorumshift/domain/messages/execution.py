@@ -46,7 +46,7 @@ class Execution:
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class Position:
     """Where an execution is, or ended: the last state that it entered, and the state's input."""
 
     state: str
@@ -56,7 +56,7 @@ class Place:
 # How an execution of `deploy` ended, from its status and the last state that it entered.
 
 
-class Ending(StrEnum):
+class ExecutionResult(StrEnum):
     """How an execution ended, or that it still runs.
 
     ``REFUSED``: it ended before there was a deployment. Nothing was touched.
@@ -76,23 +76,23 @@ class Ending(StrEnum):
     TIMED_OUT = "timedOut"
 
 
-_UNFINISHED = {"ABORTED": Ending.STOPPED, "TIMED_OUT": Ending.TIMED_OUT}
+_UNFINISHED = {"ABORTED": ExecutionResult.STOPPED, "TIMED_OUT": ExecutionResult.TIMED_OUT}
 
 
-def ending(status: str, place: Place) -> Ending:
+def ending(status: str, place: Position) -> ExecutionResult:
     """``status``: as Step Functions calls it."""
     if status in ("RUNNING", "PENDING_REDRIVE"):
-        return Ending.RUNNING
+        return ExecutionResult.RUNNING
     if status == "SUCCEEDED":
-        return Ending.SKIPPED if place.state == SKIPPED else Ending.DEPLOYED
+        return ExecutionResult.SKIPPED if place.state == SKIPPED else ExecutionResult.DEPLOYED
     if status == "FAILED" and place.state == ROLLED_BACK:
-        return Ending.ROLLED_BACK
+        return ExecutionResult.ROLLED_BACK
     if not may_have_deployment(place):
-        return Ending.REFUSED
-    return _UNFINISHED.get(status, Ending.FAILED)
+        return ExecutionResult.REFUSED
+    return _UNFINISHED.get(status, ExecutionResult.FAILED)
 
 
-def may_have_deployment(place: Place) -> bool:
+def may_have_deployment(place: Position) -> bool:
     """Whether there is a deployment, or may be one: while it is being created nobody knows."""
     if place.state == CREATE_DEPLOYMENT:
         return True

@@ -34,7 +34,7 @@ _LONGEST_CUT = 30
 
 
 @dataclass(frozen=True, slots=True)
-class Notice:
+class Notification:
     """One message. ``subject``: see :func:`subject_line`. ``message``: plain text."""
 
     subject: str
@@ -58,7 +58,7 @@ def compose(
     error: str = "",
     *,
     link: str = "",
-) -> Notice:
+) -> Notification:
     """Put a message together.
 
     ``happened``: in a word or two, for the subject. ``state``: the execution's data, as far as it
@@ -76,7 +76,7 @@ def compose(
         [f"Console: {link}"] if link else [],
     ]
     message = "\n\n".join("\n".join(lines) for lines in parts if lines)
-    return Notice(subject_line(subject), page(message) + "\n")
+    return Notification(subject_line(subject), page(message) + "\n")
 
 
 def subject_line(text: str) -> str:
@@ -96,7 +96,7 @@ def _width(text: str) -> int:
     return len(text.encode("utf-16-le")) // 2
 
 
-def started(service: str, state: Mapping[str, Any]) -> Notice:
+def started(service: str, state: Mapping[str, Any]) -> Notification:
     """A deployment was created. For the users of the service, nothing has changed yet."""
     final = is_irreversible(state)
     text = (
@@ -109,7 +109,9 @@ def started(service: str, state: Mapping[str, Any]) -> Notice:
     return compose(service, "started", state, text, (watch(state, "follow it"), stop))
 
 
-def approval_wanted(service: str, deployment: str, found: str, test_url: str, link: str) -> Notice:
+def approval_wanted(
+    service: str, deployment: str, found: str, test_url: str, link: str
+) -> Notification:
     """Green is ready, and a person must say whether users get it. ``found``: what the hook
     found. ``link``: where the person sees how the service is."""
     text = (
@@ -119,7 +121,9 @@ def approval_wanted(service: str, deployment: str, found: str, test_url: str, li
     return _asks(service, deployment, TRAFFIC, "waits for your approval", text, link)
 
 
-def handover_approval_wanted(service: str, deployment: str, link: str, *, final: bool) -> Notice:
+def handover_approval_wanted(
+    service: str, deployment: str, link: str, *, final: bool
+) -> Notification:
     """Green serves, and a person must say whether it gets the votes. ``final``: the deployment
     cannot be undone after that."""
     text = (
@@ -130,7 +134,9 @@ def handover_approval_wanted(service: str, deployment: str, link: str, *, final:
     return _asks(service, deployment, HANDOVER, "the handover waits for your approval", text, link)
 
 
-def _asks(service: str, deployment: str, pause: Pause, title: str, text: str, link: str) -> Notice:
+def _asks(
+    service: str, deployment: str, pause: Pause, title: str, text: str, link: str
+) -> Notification:
     """The commands name the pause, so that whoever reads this late does not answer the next one."""
     at = f"--at {pause.name}"
     # An id of ECS may begin with a hyphen, and would be taken for an option.
@@ -144,7 +150,7 @@ def _asks(service: str, deployment: str, pause: Pause, title: str, text: str, li
     return compose(service, title, state, text, commands, link=link)
 
 
-def resumed(service: str, deployment: str, handover: str) -> Notice:
+def resumed(service: str, deployment: str, handover: str) -> Notification:
     """Somebody stopped a handover (``handover``: its execution's ARN), and it goes on. That may not
     be what they wanted."""
     text = (
@@ -161,7 +167,7 @@ def resumed(service: str, deployment: str, handover: str) -> Notice:
     return compose(service, "handover resumed", state, text, commands)
 
 
-def unreconciled(service: str, reason: str) -> Notice:
+def unreconciled(service: str, reason: str) -> Notification:
     """Between deployments, a vote is not where a task is, or a voter is unhealthy, and we cannot
     repair it."""
     why = reason.rstrip(". ")
@@ -177,7 +183,7 @@ def unreconciled(service: str, reason: str) -> Notice:
     return compose(service, "the Raft cluster is not healthy", {}, text, commands)
 
 
-def no_cluster(service: str, happened: str, reason: str) -> Notice:
+def no_cluster(service: str, happened: str, reason: str) -> Notification:
     """The Raft cluster cannot be bootstrapped, or all of its members are lost."""
     text = f"{service} has no working Raft cluster, so nobody can read or write. {reason}"
     commands = (
@@ -187,7 +193,7 @@ def no_cluster(service: str, happened: str, reason: str) -> Notice:
     return compose(service, happened, {}, text, commands)
 
 
-def kept(service: str, news: Iterable[str]) -> Notice:
+def kept(service: str, news: Iterable[str]) -> Notification:
     """The keeper did what an execution could not do."""
     text = " ".join(news)
     commands = (
@@ -197,7 +203,7 @@ def kept(service: str, news: Iterable[str]) -> Notice:
     return compose(service, "cleaned up", {}, text, commands)
 
 
-def not_guarded(service: str, gaps: Iterable[str]) -> Notice:
+def not_guarded(service: str, gaps: Iterable[str]) -> Notification:
     """quorumshift cannot protect the quorum. ``gaps``: why and what to do, a sentence each."""
     commands = (
         Command("quorumshift status", "what serves, what runs, how the cluster stands"),
@@ -206,7 +212,7 @@ def not_guarded(service: str, gaps: Iterable[str]) -> Notice:
     return compose(service, "the quorum is not guarded", {}, "\n\n".join(gaps), commands)
 
 
-def cleaned_up(service: str, execution: str, standing: str) -> Notice:
+def cleaned_up(service: str, execution: str, standing: str) -> Notification:
     """An execution has failed and told people, and the watchdog has cleaned up after it."""
     text = (
         "The execution failed, as an earlier message said, and could not clean up. The watchdog "
@@ -219,7 +225,7 @@ def cleaned_up(service: str, execution: str, standing: str) -> Notice:
     return compose(service, "cleaned up", {"execution": {"id": execution}}, text, commands)
 
 
-def still_waiting(service: str, deployment: str, reason: str) -> Notice:
+def still_waiting(service: str, deployment: str, reason: str) -> Notification:
     """The votes should go back to blue, but nothing moves."""
     text = (
         f"The votes of {service} should go back to the old tasks, but nothing has moved for a "
@@ -301,7 +307,7 @@ DO_NOT = (
 )
 
 
-def quorum_lost(service: str, lost: LostQuorum) -> Notice:
+def quorum_lost(service: str, lost: LostQuorum) -> Notification:
     """Between deployments, the quorum is lost and has not come back."""
     answer = "answers" if len(lost.answering) == 1 else "answer"
     text = (

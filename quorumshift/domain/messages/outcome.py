@@ -17,14 +17,21 @@ from quorumshift.domain.deployment.approval import is_irreversible
 from quorumshift.domain.deployment.budgets import error_if_given_up
 from quorumshift.domain.deployment.poll import (
     REPLACED,
-    RolloutAssessment,
-    RolloutDecision,
-    RolloutObservation,
-    assess_rollout,
+    DeploymentAssessment,
+    DeploymentDecision,
+    DeploymentObservation,
+    assess_deployment,
 )
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.messages.findings import failures, stopped_before, table
-from quorumshift.domain.messages.notice import Command, Notice, command, compose, revision, watch
+from quorumshift.domain.messages.notice import (
+    Command,
+    Notification,
+    command,
+    compose,
+    revision,
+    watch,
+)
 from quorumshift.domain.request.request import CURRENT, REPLACE, SKIP
 
 _LONGEST_CAUSE = 4000
@@ -123,11 +130,11 @@ def deployed(service: str, state: Mapping[str, Any], another: str = "") -> Outco
     if is_irreversible(state):
         text += f" It cannot be undone: {revision(state, 'from')} may not be able to read the data."
         back = STATUS
-    meaning = RolloutAssessment(RolloutDecision.SUCCEEDED, "", text)
+    meaning = DeploymentAssessment(DeploymentDecision.SUCCEEDED, "", text)
     return _outcome(service, "deployed", state, meaning, "", (watch(state, _STORY), back))
 
 
-def rolling_back(service: str, state: Mapping[str, Any], policy: Policy) -> Notice:
+def rolling_back(service: str, state: Mapping[str, Any], policy: Policy) -> Notification:
     """The rollback begins, unless another deployment took the place of this one, or the engine
     refuses to stop it. Another message says how it ends."""
     meaning = why_undone(state, (), policy)
@@ -189,7 +196,7 @@ def failed(service: str, state: Mapping[str, Any], standing: str, touched: bool)
     advice = _TOO_LATE if late else _advice(failure.error)
     if _is_saving(state) and _may_go_back(table(state, "request")):
         advice = f"{advice} {_WITHOUT_SNAPSHOT}".lstrip()
-    meaning = RolloutAssessment(RolloutDecision.FAILED, failure.error, happened, advice)
+    meaning = DeploymentAssessment(DeploymentDecision.FAILED, failure.error, happened, advice)
     stop = Command(command(state, "stop"), "stop its deployment if it still runs")
     commands = (STATUS, stop, PLAN) if touched else (watch(state, _STORY), VERIFY)
     standing += "" if touched else _made_room(state)
@@ -207,20 +214,20 @@ def _made_room(state: Mapping[str, Any]) -> str:
 
 def why_undone(
     state: Mapping[str, Any], checks: Iterable[HookResult], policy: Policy
-) -> RolloutAssessment:
+) -> DeploymentAssessment:
     """Why the deployment was rolled back, with everything that is known by now."""
     if (caught := _caught(state)) is not None:
         failure = read_failure(caught)
-        return RolloutAssessment(
-            RolloutDecision.DANGER, failure.error, failure.message, _advice(failure.error)
+        return DeploymentAssessment(
+            DeploymentDecision.DANGER, failure.error, failure.message, _advice(failure.error)
         )
     if "observation" not in state:
-        return RolloutAssessment(
-            RolloutDecision.DANGER, "Unknown", "nobody has looked at the deployment"
+        return DeploymentAssessment(
+            DeploymentDecision.DANGER, "Unknown", "nobody has looked at the deployment"
         )
-    last = from_json(RolloutObservation, state["observation"])
-    again = assess_rollout(replace(last, checks=tuple(checks) or last.checks), policy)
-    if again.decision is RolloutDecision.FAILED or last.meaning is None:
+    last = from_json(DeploymentObservation, state["observation"])
+    again = assess_deployment(replace(last, checks=tuple(checks) or last.checks), policy)
+    if again.decision is DeploymentDecision.FAILED or last.meaning is None:
         return again
     return last.meaning
 
@@ -260,7 +267,7 @@ def _outcome(
     service: str,
     ended: str,
     state: Mapping[str, Any],
-    meaning: RolloutAssessment,
+    meaning: DeploymentAssessment,
     standing: str,
     commands: Iterable[Command],
 ) -> Outcome:
@@ -278,7 +285,7 @@ def _outcome(
     )
 
 
-def _cause(meaning: RolloutAssessment, standing: str) -> str:
+def _cause(meaning: DeploymentAssessment, standing: str) -> str:
     parts = (meaning.cause, standing, f"Next: {meaning.advice}" if meaning.advice else "")
     return f"{'. '.join(part.rstrip('. ') for part in parts if part)}."[:_LONGEST_CAUSE]
 

@@ -11,10 +11,10 @@ from enum import StrEnum
 from typing import Any
 
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC
-from quorumshift.domain.deployment.poll import RolloutDecision
+from quorumshift.domain.deployment.poll import DeploymentDecision
 from quorumshift.domain.deployment.progress import StageStatus
 from quorumshift.domain.deployment.strategy import STAGES
-from quorumshift.domain.messages.execution import Place
+from quorumshift.domain.messages.execution import Position
 from quorumshift.domain.messages.findings import Document, approval, findings, stages, table
 from quorumshift.states import DEPLOYMENT, STATES, WAITS
 
@@ -55,7 +55,7 @@ class Event:
 
 
 @dataclass(frozen=True, slots=True)
-class News:
+class TimelineEntry:
     """Something that people may want to know.
 
     ``at``: epoch seconds.
@@ -90,7 +90,7 @@ class Visit:
     failures: int = 0
 
 
-class Chronicle:
+class Timeline:
     """What the events so far add up to. They are taken oldest first.
 
     ``visits``: the stays in states, in their order.
@@ -100,7 +100,7 @@ class Chronicle:
 
     def __init__(self) -> None:
         self.visits: list[Visit] = []
-        self.news: list[News] = []
+        self.news: list[TimelineEntry] = []
         self.document: Mapping[str, Any] = {}
         self._part = ""
         self._stage = ""
@@ -112,9 +112,9 @@ class Chronicle:
         return self.visits[-1].state if self.visits else ""
 
     @property
-    def place(self) -> Place:
+    def place(self) -> Position:
         """Where the execution is."""
-        return Place(self.state, dict(self.document))
+        return Position(self.state, dict(self.document))
 
     @property
     def chapter(self) -> str:
@@ -122,13 +122,13 @@ class Chronicle:
         staged = self._part == DEPLOYMENT and self._stage
         return f"{DEPLOYMENT}: {self._stage}" if staged else self._part
 
-    def take(self, event: Event) -> list[News]:
+    def take(self, event: Event) -> list[TimelineEntry]:
         """Add one event, and return its news."""
         if event.type is EventType.FAILED and self.state in WAITS:
             return []  # no event has come, or none could: the next look follows anyway
         self._visit(event)
         found = [
-            News(event.at, kind, " ".join(text.split()), data, self.chapter)
+            TimelineEntry(event.at, kind, " ".join(text.split()), data, self.chapter)
             for kind, text, data in self._read(event)
         ]
         self.news += found
@@ -181,7 +181,7 @@ class Chronicle:
 ASKS = {"approval": TRAFFIC, "handover-approval": HANDOVER}
 POINTS = (*STAGES, *ASKS)
 """What can be waited for: that a stage has begun, or that a person can approve the deployment."""
-_GOES_ON = (RolloutDecision.WAIT, RolloutDecision.SUCCEEDED)
+_GOES_ON = (DeploymentDecision.WAIT, DeploymentDecision.SUCCEEDED)
 _BEGUN = (StageStatus.RUNNING, StageStatus.DONE)
 
 

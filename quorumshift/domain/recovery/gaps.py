@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import find_lost_quorum
-from quorumshift.domain.deployment.progress import Progress, Rollout
+from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.handover.locks import is_locked, is_ours, is_pinned, locked
 from quorumshift.domain.text import and_list
 
@@ -61,7 +61,7 @@ def find_gaps(seen: ClusterObservation, policy: Policy, unguarded: str = "") -> 
     return tuple(gap for gap in found if gap)
 
 
-def needs_hooks(rollout: Rollout, seen: ClusterObservation) -> bool:
+def needs_hooks(rollout: Deployment, seen: ClusterObservation) -> bool:
     """Whether somebody else started this deployment, and it is past its first hook. If no hook has
     left evidence by then, it has none. ``seen``: as observed for this deployment."""
     foreign = rollout.revision is None and not (rollout.undoes or rollout.founds)

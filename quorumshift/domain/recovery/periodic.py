@@ -16,7 +16,7 @@ from quorumshift.domain.cluster.replacement import ReplacementProgress, progress
 from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.deployment.approval import must_go_on
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.progress import Progress, Rollout, StageStatus
+from quorumshift.domain.deployment.progress import Deployment, Progress, StageStatus
 from quorumshift.domain.handover.between_deployments import votes_in_place
 from quorumshift.domain.handover.locks import is_locked, our_locks, unneeded_locks
 from quorumshift.domain.recovery.gaps import Gap, find_gaps, first_expiry
@@ -94,7 +94,7 @@ class KeeperObservation:
     """
 
     cluster: ClusterObservation
-    rollout: Rollout | None = None
+    rollout: Deployment | None = None
     undoing: bool = False
     other: str = ""
     followed: bool = True
@@ -102,7 +102,7 @@ class KeeperObservation:
     called: int = 0
     question: str = ""
     suspended_for: str | None = None
-    foreign: Rollout | None = None
+    foreign: Deployment | None = None
     unguarded: str = ""
 
     @property

@@ -9,7 +9,7 @@ from quorumshift.domain.cluster.health import claimants
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
 from quorumshift.domain.cluster.policy import Policy, is_limited
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.progress import Progress, Rollout, StageStatus
+from quorumshift.domain.deployment.progress import Deployment, Progress, StageStatus
 from quorumshift.domain.handover.locks import unneeded_locks
 
 APPEARS = 10
@@ -60,8 +60,8 @@ class RollbackObservation:
 
     waited: int
     deadline: int
-    rollout: Rollout
-    undo: Rollout | None
+    rollout: Deployment
+    undo: Deployment | None
     cluster: ClusterObservation
     hand_back: HandBack
     minimum_voters: int
@@ -210,7 +210,7 @@ class EndedHandover:
     age: float
 
 
-def recovery_of(ended: EndedHandover, rollout: Rollout | None, longest: float) -> Recovery:
+def recovery_of(ended: EndedHandover, rollout: Deployment | None, longest: float) -> Recovery:
     """``rollout``: the one that waits for an answer, or ``None`` if no answer was asked for.
     ``longest``: seconds after which a handover gives up by itself.
 
@@ -227,6 +227,6 @@ def recovery_of(ended: EndedHandover, rollout: Rollout | None, longest: float) -
     return Recovery.NOTHING if answered else Recovery.ANSWER
 
 
-def _rolls_back(rollout: Rollout) -> bool:
+def _rolls_back(rollout: Deployment) -> bool:
     """Whether the votes have to go back to blue, whatever was answered."""
     return rollout.progress in (Progress.FAILED, Progress.STOPPED)

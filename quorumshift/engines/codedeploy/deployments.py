@@ -11,10 +11,10 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import code, every
 from quorumshift.domain.deployment.marks import Mark, mark_for, read_mark
 from quorumshift.domain.deployment.progress import (
+    Deployment,
+    DeploymentStage,
     EndedBy,
     Progress,
-    Rollout,
-    RolloutStage,
     StageStatus,
     Traffic,
 )
@@ -112,7 +112,7 @@ class CodeDeployDeployments:
         self._marked = MarkedDeployments(codedeploy, application, group)
         self._target = target
 
-    def describe(self, deployment: str) -> Rollout:
+    def describe(self, deployment: str) -> Deployment:
         """The deployment and its only target, in the domain's words."""
         rollout = self.brief(deployment)
         target = self._look_at_target(deployment)
@@ -122,7 +122,7 @@ class CodeDeployDeployments:
             traffic=_traffic(target.get("taskSetsInfo") or []),
         )
 
-    def brief(self, deployment: str) -> Rollout:
+    def brief(self, deployment: str) -> Deployment:
         """Only what the deployment itself tells."""
         try:
             info = self._codedeploy.get_deployment(deploymentId=deployment)["deploymentInfo"]
@@ -138,7 +138,7 @@ class CodeDeployDeployments:
         override = info.get("overrideAlarmConfiguration") or {}
         mark = read_mark(info.get("description"))
         irreversible = mark is not None and mark.irreversible
-        return Rollout(
+        return Deployment(
             id=deployment,
             progress=progress,
             ended_by=_ended_by(progress, str(said.get("code") or "")),
@@ -200,11 +200,11 @@ class CodeDeployDeployments:
         return dict(found["deploymentTarget"].get("ecsTarget") or {})
 
 
-def _stage(event: dict[str, Any]) -> RolloutStage:
+def _stage(event: dict[str, Any]) -> DeploymentStage:
     diagnostics = event.get("diagnostics") or {}
     status = _STAGES.get(str(event.get("status")), StageStatus.PENDING)
     failed = status is StageStatus.FAILED
-    return RolloutStage(
+    return DeploymentStage(
         str(event["lifecycleEventName"]),
         status,
         str(diagnostics.get("message") or diagnostics.get("errorCode") or "") if failed else "",

@@ -15,7 +15,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import code
 from quorumshift.domain.deployment.marks import Mark, mark_for
-from quorumshift.domain.deployment.progress import Alarm, EndedBy, Progress, Rollout, Traffic
+from quorumshift.domain.deployment.progress import Alarm, Deployment, EndedBy, Progress, Traffic
 from quorumshift.domain.deployment.serving import Deployed
 from quorumshift.domain.deployment.strategy import BAKE_TIME, CLEAN_UP, SHIFT, stages_at
 from quorumshift.domain.errors import MissingResource
@@ -58,7 +58,7 @@ def is_replaced(found: Mapping[str, Any]) -> bool:
     return found["status"] in _STOPS
 
 
-def rollout(found: Mapping[str, Any], mark: Mark | None) -> Rollout:
+def rollout(found: Mapping[str, Any], mark: Mark | None) -> Deployment:
     """A deployment as DescribeServiceDeployments returns it. ``mark``: of the execution that
     started it."""
     status, traffic = str(found["status"]), _traffic(found)
@@ -67,7 +67,7 @@ def rollout(found: Mapping[str, Any], mark: Mark | None) -> Rollout:
     ended_by = EndedBy.NOTHING if forward or status == _SUCCESSFUL else _ended_by(found)
     alarms = (found.get("deploymentConfiguration") or {}).get("alarms") or {}
     irreversible = mark is not None and mark.irreversible
-    return Rollout(
+    return Deployment(
         id=id_of(found),
         progress=_progress(status, ended_by),
         stages=stages_at(CLEAN_UP if status == _SUCCESSFUL else stage)
@@ -87,12 +87,12 @@ def rollout(found: Mapping[str, Any], mark: Mark | None) -> Rollout:
     )
 
 
-def rollback(found: Mapping[str, Any]) -> Rollout:
+def rollback(found: Mapping[str, Any]) -> Deployment:
     """The rollback of a deployment. ``statusReason`` says why it failed, and ``rollback.reason``
     only why it began."""
     progress = _ENDS_BACK.get(str(found["status"]), Progress.RUNNING)
     failed = progress is Progress.FAILED
-    return Rollout(
+    return Deployment(
         id=rollback_of(id_of(found)),
         progress=progress,
         traffic=_traffic(found),
@@ -162,7 +162,7 @@ class ServiceDeployments:
         self._moved = moved
         self._listed = ListedDeployments(ecs, cluster, service, asked)
 
-    def describe(self, deployment: str) -> Rollout:
+    def describe(self, deployment: str) -> Deployment:
         """The deployment, or its rollback, in the domain's words."""
         itself, back = reading.without_rollback(deployment)
         found = next(self._listed.described([self._listed.arn(itself)]), None)
@@ -199,7 +199,7 @@ class ServiceDeployments:
         running = (*(service.get("deployments") or ()), *(service.get("taskSets") or ()))
         return any(one["id"] != own and one.get("runningCount") for one in running)
 
-    def brief(self, deployment: str) -> Rollout:
+    def brief(self, deployment: str) -> Deployment:
         """It costs no call more to tell all."""
         return self.describe(deployment)
 

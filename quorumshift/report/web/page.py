@@ -9,9 +9,9 @@ from importlib.resources import files
 from typing import Any
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.execution import Ending, Execution, execution_page
+from quorumshift.domain.messages.execution import Execution, ExecutionResult, execution_page
 from quorumshift.domain.messages.findings import failures, short
-from quorumshift.domain.messages.timeline import Chronicle, Event, News
+from quorumshift.domain.messages.timeline import Event, Timeline, TimelineEntry
 from quorumshift.domain.text import as_json
 from quorumshift.report.timeline import facts, record, titled, word, worth_a_line
 from quorumshift.report.web.snapshots import Film
@@ -56,14 +56,14 @@ def _hash(text: str) -> str:
 # Everything that the page of a deployment shows, as JSON values.
 
 
-_NOT_SEEN = (Ending.FAILED, Ending.STOPPED, Ending.TIMED_OUT)
+_NOT_SEEN = (ExecutionResult.FAILED, ExecutionResult.STOPPED, ExecutionResult.TIMED_OUT)
 _LAST_SEEN = (
     "The execution did not see how its deployment ended. This page shows what it saw last; "
     "`quorumshift status` says who serves now."
 )
 
 
-class Story(Chronicle):
+class Story(Timeline):
     """The chronicle of a deployment, and what it looked like at each moment."""
 
     def __init__(self, policy: Policy) -> None:
@@ -73,7 +73,7 @@ class Story(Chronicle):
         """What the film has yet to take, and how."""
         self._frames = self._told_news = 0
 
-    def take(self, event: Event) -> list[News]:
+    def take(self, event: Event) -> list[TimelineEntry]:
         """Add one event of ``deploy``, and return its news."""
         self._unseen.append((event, self._film.take))
         return super().take(event)
@@ -129,7 +129,7 @@ class Story(Chronicle):
         self._unseen.clear()
 
 
-def _shown(news: News) -> dict[str, Any]:
+def _shown(news: TimelineEntry) -> dict[str, Any]:
     bad = news.kind in ("error", "task") or " NO. " in news.text
     told = {"at": round(news.at, 2), "kind": word(news), "text": news.text}
     return {**told, "bad": True} if bad else told

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.messages.execution import Ending, ending
-from quorumshift.domain.messages.timeline import Chronicle, Event, EventType, News, Visit
+from quorumshift.domain.messages.execution import ExecutionResult, ending
+from quorumshift.domain.messages.timeline import Event, EventType, Timeline, TimelineEntry, Visit
 from tests.report.recorded import NAMES, entries, recording, replayed, told
 from workflows.rendered import machine
 
@@ -23,9 +23,9 @@ FORMER = {
 and NotifyRollingBack."""
 
 
-def poll(**observation: Any) -> list[News]:
+def poll(**observation: Any) -> list[TimelineEntry]:
     document = {"observation": observation}
-    return Chronicle().take(Event(1, 0.0, EventType.LEFT, "PollDeployment", document))
+    return Timeline().take(Event(1, 0.0, EventType.LEFT, "PollDeployment", document))
 
 
 def test_news_is_told_once_and_in_order() -> None:
@@ -74,7 +74,7 @@ def test_what_goes_wrong_is_told() -> None:
 
 
 def test_an_alarm_that_becomes_quiet_again_is_news() -> None:
-    chronicle = Chronicle()
+    chronicle = Timeline()
     for ringing, says in (
         (False, []),
         (True, ["slow is in ALARM state: r"]),
@@ -86,7 +86,7 @@ def test_an_alarm_that_becomes_quiet_again_is_news() -> None:
 
 
 def test_a_build_is_told_from_its_start() -> None:
-    chronicle, told = Chronicle(), []
+    chronicle, told = Timeline(), []
     for state, build in (
         ("StartBuild", {"id": "b:1", "waited": 0}),
         ("PollBuild", {"id": "b:1", "status": "running", "phase": "BUILD", "log": "https://l"}),
@@ -103,7 +103,7 @@ def test_a_build_is_told_from_its_start() -> None:
 
 
 def test_the_traffic_of_the_rollback_replaces_that_of_the_rollout() -> None:
-    chronicle = Chronicle()
+    chronicle = Timeline()
     document: dict[str, Any] = {
         "observation": {"rollout": {"traffic": {"blue": 20.0, "green": 80.0}}}
     }
@@ -114,7 +114,7 @@ def test_the_traffic_of_the_rollback_replaces_that_of_the_rollout() -> None:
 
 
 def test_a_step_that_failed_and_is_tried_again_is_told() -> None:
-    chronicle = Chronicle()
+    chronicle = Timeline()
     chronicle.take(Event(1, 0.0, EventType.ENTERED, "VerifyRaft"))
     news = chronicle.take(
         Event(2, 0.0, EventType.FAILED, error="Transient", cause="nobody\nanswers")
@@ -135,14 +135,14 @@ def test_a_step_that_failed_and_is_tried_again_is_told() -> None:
 def test_data_and_states_of_another_version_can_be_read(
     document: dict[str, Any],
 ) -> None:
-    chronicle = Chronicle()
+    chronicle = Timeline()
     chronicle.take(Event(1, 0.0, EventType.ENTERED, "StartBuild"))
     news = chronicle.take(Event(2, 1.0, EventType.ENTERED, "FromTomorrow"))
     assert [(one.kind, one.text, one.chapter) for one in news] == [
         ("state", "FromTomorrow", "Build")
     ]
     assert chronicle.take(Event(3, 2.0, EventType.LEFT, "FromTomorrow", document)) == []
-    assert ending("ABORTED", chronicle.place) is Ending.REFUSED
+    assert ending("ABORTED", chronicle.place) is ExecutionResult.REFUSED
 
 
 def test_every_recording_follows_the_definition() -> None:
@@ -178,24 +178,24 @@ def test_a_redriven_execution_goes_on_in_the_state_where_it_had_ended(entered_an
     history = [*events[: at + 1], *between, *events[at + 1 :]]
     plain, redriven = told(found["described"], events), told(found["described"], history)
     assert redriven.chronicle.visits == plain.chronicle.visits
-    assert redriven.ending is Ending.DEPLOYED
+    assert redriven.ending is ExecutionResult.DEPLOYED
     assert set(redriven.lines) - set(plain.lines) == {
         "redrive     redrive 1: the execution goes on where it had ended"
     }
     midway = told({**found["described"], "status": "RUNNING"}, history[: at + 3])
-    assert midway.ending is Ending.RUNNING
+    assert midway.ending is ExecutionResult.RUNNING
     assert midway.chronicle.state == "VerifyRaft"
 
 
 def test_before_the_first_event_nothing_is_known() -> None:
-    chronicle = Chronicle()
+    chronicle = Timeline()
     assert (chronicle.state, chronicle.chapter, chronicle.visits) == ("", "", [])
     chronicle.take(Event(1, 0.0, EventType.ENTERED, "CreateDeployment"))
     assert (chronicle.state, chronicle.chapter) == ("CreateDeployment", "Deployment")
 
 
 def test_each_stay_is_a_visit_whatever_of_it_was_told() -> None:
-    chronicle = Chronicle()
+    chronicle = Timeline()
     for at, mark, state in (
         (0.0, EventType.ENTERED, "PollBuild"),
         (1.0, EventType.LEFT, "PollBuild"),
@@ -213,7 +213,7 @@ def test_each_stay_is_a_visit_whatever_of_it_was_told() -> None:
 
 
 def test_what_the_engine_says_is_news_with_its_data() -> None:
-    chronicle = Chronicle()
+    chronicle = Timeline()
     for event, kind, text, data in (
         (Event(1, 0.0, EventType.STARTED), None, "", {}),
         (Event(2, 0.0, EventType.FAILED, error="Transient"), "error", " failed: Transient", None),
@@ -245,7 +245,7 @@ def test_what_the_engine_says_is_news_with_its_data() -> None:
 
 
 def test_an_event_without_data_keeps_the_known_data() -> None:
-    chronicle = Chronicle()
+    chronicle = Timeline()
     chronicle.take(Event(1, 0.0, EventType.LEFT, "StartBuild", {"build": {"id": "b:1"}}))
     chronicle.take(Event(2, 0.0, EventType.ENTERED, "VerifyRaft", {"build": {"id": "b:2"}}))
     assert chronicle.take(Event(3, 0.0, EventType.LEFT, "VerifyRaft", {})) == []
@@ -255,6 +255,6 @@ def test_an_event_without_data_keeps_the_known_data() -> None:
 
 
 def test_a_wait_that_no_event_ended_is_no_news() -> None:
-    chronicle = Chronicle()
+    chronicle = Timeline()
     chronicle.take(Event(1, 0.0, EventType.ENTERED, "WaitForDeployment", {}))
     assert chronicle.take(Event(2, 30.0, EventType.FAILED, "", {})) == []

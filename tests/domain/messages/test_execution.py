@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.messages.execution import (
-    Ending,
     Execution,
-    Place,
+    ExecutionResult,
+    Position,
     ending,
     may_have_deployment,
 )
@@ -20,25 +20,27 @@ TOUCHED = {"deployment": {"id": "d-1"}}
 @pytest.mark.parametrize(
     ("status", "last", "document", "expected"),
     [
-        ("RUNNING", "PollDeployment", TOUCHED, Ending.RUNNING),
-        ("SUCCEEDED", "Deployed", TOUCHED, Ending.DEPLOYED),
-        ("SUCCEEDED", "Skipped", {}, Ending.SKIPPED),
-        ("FAILED", "RolledBack", TOUCHED, Ending.ROLLED_BACK),
-        ("FAILED", "Failed", {}, Ending.REFUSED),
-        ("PENDING_REDRIVE", "Observe", TOUCHED, Ending.RUNNING),
-        ("FAILED", "Failed", TOUCHED, Ending.FAILED),
-        ("FAILED", "Failed", {"outcome": {"touched": True}}, Ending.FAILED),
-        ("FAILED", "Failed", {"outcome": "another version's"}, Ending.REFUSED),
-        ("ABORTED", "VerifyRaft", {}, Ending.REFUSED),
-        ("ABORTED", "CreateDeployment", {}, Ending.STOPPED),
-        ("ABORTED", "WaitForDeployment", TOUCHED, Ending.STOPPED),
-        ("ABORTED", "RolledBack", TOUCHED, Ending.STOPPED),
-        ("TIMED_OUT", "PollRollback", TOUCHED, Ending.TIMED_OUT),
-        ("TIMED_OUT", "VerifyRaft", {}, Ending.REFUSED),
+        ("RUNNING", "PollDeployment", TOUCHED, ExecutionResult.RUNNING),
+        ("SUCCEEDED", "Deployed", TOUCHED, ExecutionResult.DEPLOYED),
+        ("SUCCEEDED", "Skipped", {}, ExecutionResult.SKIPPED),
+        ("FAILED", "RolledBack", TOUCHED, ExecutionResult.ROLLED_BACK),
+        ("FAILED", "Failed", {}, ExecutionResult.REFUSED),
+        ("PENDING_REDRIVE", "Observe", TOUCHED, ExecutionResult.RUNNING),
+        ("FAILED", "Failed", TOUCHED, ExecutionResult.FAILED),
+        ("FAILED", "Failed", {"outcome": {"touched": True}}, ExecutionResult.FAILED),
+        ("FAILED", "Failed", {"outcome": "another version's"}, ExecutionResult.REFUSED),
+        ("ABORTED", "VerifyRaft", {}, ExecutionResult.REFUSED),
+        ("ABORTED", "CreateDeployment", {}, ExecutionResult.STOPPED),
+        ("ABORTED", "WaitForDeployment", TOUCHED, ExecutionResult.STOPPED),
+        ("ABORTED", "RolledBack", TOUCHED, ExecutionResult.STOPPED),
+        ("TIMED_OUT", "PollRollback", TOUCHED, ExecutionResult.TIMED_OUT),
+        ("TIMED_OUT", "VerifyRaft", {}, ExecutionResult.REFUSED),
     ],
 )
-def test_the_ending(status: str, last: str, document: dict[str, Any], expected: Ending) -> None:
-    assert ending(status, Place(last, document)) is expected
+def test_the_ending(
+    status: str, last: str, document: dict[str, Any], expected: ExecutionResult
+) -> None:
+    assert ending(status, Position(last, document)) is expected
 
 
 @pytest.mark.parametrize(
@@ -71,6 +73,6 @@ def test_whether_it_runs_and_since_when(status: str, running: bool) -> None:
 def test_a_place_tells_whether_there_may_be_a_deployment(
     state: str, document: dict[str, Any], has: bool
 ) -> None:
-    place = Place(state, document)
+    place = Position(state, document)
     assert may_have_deployment(place) is has
-    assert ending("ABORTED", place) is (Ending.STOPPED if has else Ending.REFUSED)
+    assert ending("ABORTED", place) is (ExecutionResult.STOPPED if has else ExecutionResult.REFUSED)

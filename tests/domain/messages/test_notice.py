@@ -13,7 +13,7 @@ from quorumshift.cli.main import parser
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.notice import (
     Command,
-    Notice,
+    Notification,
     approval_wanted,
     cleaned_up,
     compose,
@@ -36,7 +36,7 @@ def told(**more: Any) -> dict[str, Any]:
 
 
 UNDONE = told(observation=observed((SAID_NO,)), stop={"wasRunning": False})
-MESSAGES: dict[str, Callable[[], Notice | Outcome]] = {
+MESSAGES: dict[str, Callable[[], Notification | Outcome]] = {
     "started": lambda: started("sample", told()),
     "rolling back": lambda: rolling_back("sample", UNDONE, Policy()),
     "rolled back": lambda: rolled_back("sample", UNDONE, (), Policy()),
@@ -196,7 +196,7 @@ def test_a_message_has_every_fact_and_the_latest_evidence() -> None:
         },
     )
     said = compose("sample", "done", known, "So it went.", [Command("quorumshift status", "look")])
-    assert said == Notice("sample: done", WHOLE)
+    assert said == Notification("sample: done", WHOLE)
 
 
 def test_no_traffic_is_named_before_there_is_a_deployment() -> None:

@@ -11,12 +11,12 @@ import pytest
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.poll import (
-    RolloutAssessment,
-    RolloutDecision,
-    RolloutObservation,
+    DeploymentAssessment,
+    DeploymentDecision,
+    DeploymentObservation,
     interpret,
 )
-from quorumshift.domain.deployment.progress import EndedBy, HookResult, Progress, Rollout
+from quorumshift.domain.deployment.progress import Deployment, EndedBy, HookResult, Progress
 from quorumshift.domain.messages.notice import started
 from quorumshift.domain.messages.outcome import (
     deployed,
@@ -47,8 +47,8 @@ def state(**more: Any) -> dict[str, Any]:
 
 
 def observed(checks: tuple[HookResult, ...]) -> dict[str, Any]:
-    rollout = Rollout("d-1", Progress.FAILED, ended_by=EndedBy.CHECK, message="hook failed")
-    fresh = RolloutObservation(1.0, 15, 3600, rollout, checks=checks)
+    rollout = Deployment("d-1", Progress.FAILED, ended_by=EndedBy.CHECK, message="hook failed")
+    fresh = DeploymentObservation(1.0, 15, 3600, rollout, checks=checks)
     return dict(to_json(interpret(fresh, None, Policy())))
 
 
@@ -80,8 +80,8 @@ def test_a_rollback_names_the_hook_its_error_and_what_to_do() -> None:
 
 
 def test_a_replaced_deployment_is_not_called_rolled_back() -> None:
-    rollout = Rollout("d-1", Progress.STOPPED, replaced_by="d-9")
-    fresh = RolloutObservation(1.0, 15, 3600, rollout)
+    rollout = Deployment("d-1", Progress.STOPPED, replaced_by="d-9")
+    fresh = DeploymentObservation(1.0, 15, 3600, rollout)
     seen = state(observation=dict(to_json(interpret(fresh, None, Policy()))))
     outcome = rolled_back("sample", seen, (), Policy(), "d-9")
     assert (outcome.error, outcome.subject) == (
@@ -253,15 +253,15 @@ def test_a_success_says_what_serves_and_where_the_votes_are() -> None:
 
 @pytest.mark.parametrize("replaced_by", [None, "d-9"])
 def test_advice_waits_for_the_end_of_the_rollback(replaced_by: str | None) -> None:
-    rollout = Rollout("d-1", Progress.STOPPED, replaced_by=replaced_by)
-    seen = {"observation": to_json(RolloutObservation(1.0, 15, 3600, rollout))}
+    rollout = Deployment("d-1", Progress.STOPPED, replaced_by=replaced_by)
+    seen = {"observation": to_json(DeploymentObservation(1.0, 15, 3600, rollout))}
     assert "Next:" not in rolling_back("sample", seen, Policy()).message
     assert "Next:" in rolled_back("sample", seen, (), Policy()).message
 
 
 def test_what_made_a_poll_stop_the_rollout_stays_the_reason() -> None:
-    late = RolloutObservation(1.0, 3600, 3600, Rollout("d-1", Progress.RUNNING))
-    rang = replace(late, meaning=RolloutAssessment(RolloutDecision.DANGER, "AlarmRang"))
+    late = DeploymentObservation(1.0, 3600, 3600, Deployment("d-1", Progress.RUNNING))
+    rang = replace(late, meaning=DeploymentAssessment(DeploymentDecision.DANGER, "AlarmRang"))
     for seen, error in ((late, "DeadlinePassed"), (rang, "AlarmRang")):
         assert rolled_back("sample", state(observation=to_json(seen)), (), Policy()).error == error
 

@@ -19,13 +19,13 @@ from quorumshift.domain.deployment.approval import (
 )
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.deployment.strategy import stages_at
-from quorumshift.domain.messages.timeline import POINTS, Chronicle, has_reached
+from quorumshift.domain.messages.timeline import POINTS, Timeline, has_reached
 from tests.report.recorded import NAMES, recording
 
 
 def documents(name: str) -> Iterator[Any]:
     """The execution's data after each event."""
-    chronicle = Chronicle()
+    chronicle = Timeline()
     for event in recording(name)["events"]:
         if read := read_event(event):
             chronicle.take(read)

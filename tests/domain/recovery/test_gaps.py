@@ -9,7 +9,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Membership
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.progress import Progress, Rollout
+from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.recovery.gaps import Gap, find_gaps, needs_hooks
 from quorumshift.domain.recovery.periodic import KeeperAction, KeeperObservation, decide, gaps_of
 from quorumshift.domain.recovery.rollback import ATTEMPTS
@@ -18,8 +18,8 @@ from tests.domain.strategies import NOW, fleet
 
 POLICY = Policy()
 WHOLE = POLICY.lock_minutes * 60
-FOREIGN = Rollout("d-9", Progress.RUNNING)
-STOPPED = Rollout("d-9", Progress.STOPPED)
+FOREIGN = Deployment("d-9", Progress.RUNNING)
+STOPPED = Deployment("d-9", Progress.STOPPED)
 
 
 def held(seen: ClusterObservation, theirs: str = "", **left: float) -> ClusterObservation:
@@ -95,7 +95,7 @@ def test_a_gap_says_what_to_do_and_by_when() -> None:
     ],
 )
 def test_hooks_are_expected_of_a_foreign_deployment_that_has_tasks(
-    rollout: Rollout, green: int, needed: bool
+    rollout: Deployment, green: int, needed: bool
 ) -> None:
     assert needs_hooks(rollout, fleet(3, green)) is needed
 

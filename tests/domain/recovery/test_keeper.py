@@ -17,7 +17,12 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import LONGEST_SECONDS
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.progress import Progress, Rollout, RolloutStage, StageStatus
+from quorumshift.domain.deployment.progress import (
+    Deployment,
+    DeploymentStage,
+    Progress,
+    StageStatus,
+)
 from quorumshift.domain.recovery.periodic import (
     EVERY_SECONDS,
     RENEW_BELOW,
@@ -33,10 +38,10 @@ from tests.domain.strategies import LATER, fleet
 
 POLICY = Policy()
 LOCKED = POLICY.lock_minutes * 60
-ASKED = (RolloutStage(HANDOVER_STAGE, StageStatus.RUNNING),)
-RUNNING = Rollout("d-1", Progress.RUNNING, ASKED)
-STOPPED = Rollout("d-1", Progress.STOPPED)
-SUCCEEDED = Rollout("d-1", Progress.SUCCEEDED)
+ASKED = (DeploymentStage(HANDOVER_STAGE, StageStatus.RUNNING),)
+RUNNING = Deployment("d-1", Progress.RUNNING, ASKED)
+STOPPED = Deployment("d-1", Progress.STOPPED)
+SUCCEEDED = Deployment("d-1", Progress.SUCCEEDED)
 
 
 def cluster(
@@ -69,7 +74,7 @@ def deeds(facts: KeeperObservation, policy: Policy = POLICY) -> set[KeeperAction
 @pytest.mark.parametrize("rollout", [RUNNING, STOPPED, SUCCEEDED, None])
 @pytest.mark.parametrize("green", [(), ("g1",)])
 def test_while_an_execution_runs_the_keeper_only_renews_locks(
-    rollout: Rollout | None, green: tuple[str, ...]
+    rollout: Deployment | None, green: tuple[str, ...]
 ) -> None:
     seen = KeeperObservation(cluster(*green), rollout, suspended_for="d-1")
     for live in (
@@ -126,7 +131,7 @@ def test_the_keeper_answers_for_a_dead_handover() -> None:
     seen = KeeperObservation(cluster(), RUNNING, question="hook-1")
     assert deeds(seen) == {KeeperAction.ANSWER}
     assert deeds(replace(seen, moving=True)) == set()
-    assert deeds(replace(seen, rollout=Rollout("d-1", Progress.RUNNING))) == set()
+    assert deeds(replace(seen, rollout=Deployment("d-1", Progress.RUNNING))) == set()
 
 
 def test_without_reconcile_votes_still_leave_running_tasks_of_a_failed_rollout() -> None:
@@ -165,7 +170,7 @@ def let_go(facts: KeeperObservation, policy: Policy = ALONE) -> set[str]:
 
 
 @pytest.mark.parametrize("rollout", [STOPPED, SUCCEEDED, None])
-def test_locks_that_nothing_needs_are_given_back(rollout: Rollout | None) -> None:
+def test_locks_that_nothing_needs_are_given_back(rollout: Deployment | None) -> None:
     seen = KeeperObservation(cluster(left=OLD), rollout, followed=False)
     assert let_go(seen) == {"b1", "b2", "b3"}
     assert let_go(seen, POLICY) == set(), "a vote stays locked"
@@ -196,7 +201,7 @@ def test_locks_of_others_are_never_given_back() -> None:
 @pytest.mark.parametrize("followed", [True, False])
 @pytest.mark.parametrize("rollout", [RUNNING, STOPPED])
 def test_a_lock_on_a_task_that_does_not_vote_is_given_back_unless_votes_are_moved(
-    rollout: Rollout, followed: bool
+    rollout: Deployment, followed: bool
 ) -> None:
     """CodeDeploy could not end the task, because its lock was never removed."""
     seen = KeeperObservation(outside(cluster(), "g1", "g2"), rollout, followed=followed)
@@ -224,7 +229,7 @@ def test_a_lost_quorum_is_told_even_if_every_event_was_missed() -> None:
 
 
 def test_a_rollout_that_cannot_be_undone_any_more_goes_on_though_nobody_follows_it() -> None:
-    done = (RolloutStage(HANDOVER_STAGE, StageStatus.DONE),)
+    done = (DeploymentStage(HANDOVER_STAGE, StageStatus.DONE),)
     final = replace(RUNNING, stages=done, irreversible=True)
     seen = KeeperObservation(cluster("g1"), final, followed=False, suspended_for="d-1")
     assert deeds(seen) == {KeeperAction.HOLD}

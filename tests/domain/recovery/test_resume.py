@@ -7,7 +7,12 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.progress import Progress, Rollout, RolloutStage, StageStatus
+from quorumshift.domain.deployment.progress import (
+    Deployment,
+    DeploymentStage,
+    Progress,
+    StageStatus,
+)
 from quorumshift.domain.recovery.rollback import EndedHandover, Recovery, recovery_of
 
 LONGEST = 2400.0
@@ -21,8 +26,8 @@ DEATHS = {
 }
 
 
-def rollout(progress: Progress, stage: StageStatus) -> Rollout:
-    return Rollout("d-1", progress, stages=(RolloutStage(HANDOVER_STAGE, stage),))
+def rollout(progress: Progress, stage: StageStatus) -> Deployment:
+    return Deployment("d-1", progress, stages=(DeploymentStage(HANDOVER_STAGE, stage),))
 
 
 @pytest.mark.parametrize("stage", [StageStatus.RUNNING, StageStatus.PENDING])

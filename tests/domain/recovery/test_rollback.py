@@ -9,7 +9,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.progress import Progress, Rollout
+from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.recovery.rollback import (
     ATTEMPTS,
     GRACE,
@@ -24,8 +24,8 @@ from quorumshift.domain.recovery.rollback import (
 from tests.domain.cluster_builder import cluster
 from tests.domain.strategies import fleet
 
-STOPPED = Rollout("d-1", Progress.STOPPED, undone_by="d-2")
-UNDONE = Rollout("d-2", Progress.SUCCEEDED, undoes="d-1")
+STOPPED = Deployment("d-1", Progress.STOPPED, undone_by="d-2")
+UNDONE = Deployment("d-2", Progress.SUCCEEDED, undoes="d-1")
 GREEN = ("g1", "g2", "g3")
 
 
@@ -70,7 +70,11 @@ ALONE = replace(STOPPED, undone_by=None)
             "failed",
             "3 green tasks still run",
         ),
-        ({"rollout": Rollout("d-1", Progress.RUNNING, unstoppable=True)}, "wait", "blue is ending"),
+        (
+            {"rollout": Deployment("d-1", Progress.RUNNING, unstoppable=True)},
+            "wait",
+            "blue is ending",
+        ),
         ({"hand_back": HandBack(running=True)}, "wait", "handed back"),
         ({"cluster": cluster(membership=Membership.LOCAL)}, "wait", "no quorum confirms"),
         ({"cluster": cluster(membership=Membership.UNKNOWN)}, "wait", "no quorum confirms"),

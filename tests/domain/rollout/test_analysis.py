@@ -14,7 +14,7 @@ from quorumshift.domain.deployment.analysis import (
     moved,
 )
 from quorumshift.domain.deployment.checks import Answer
-from quorumshift.domain.deployment.progress import HookResult, Progress, Rollout, Traffic
+from quorumshift.domain.deployment.progress import Deployment, HookResult, Progress, Traffic
 
 
 def said(percent: float, *, passed: bool = True, name: str = "Metrics") -> HookResult:
@@ -35,7 +35,7 @@ def test_it_is_over_after_any_no_and_after_the_last_yes() -> None:
 def test_each_step_is_kept_with_the_first_and_the_last_look_at_it() -> None:
     analysis = Analysis(0)
     for look, green in enumerate((0, 1, 1, 20, 50, 50, 50), start=1):
-        rollout = Rollout("d-1", Progress.RUNNING, traffic=Traffic(100 - green, green))
+        rollout = Deployment("d-1", Progress.RUNNING, traffic=Traffic(100 - green, green))
         analysis = moved(analysis, rollout, 1000 + look, look)
     shares = (Share(1, 1002, 1003, 2), Share(20, 1004, 1004, 4), Share(50, 1005, 1007, 5))
     assert analysis == Analysis(1001, shares)

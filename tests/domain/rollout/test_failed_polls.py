@@ -7,7 +7,7 @@ import re
 
 from quorumshift.domain.deployment.budgets import (
     MOST_FAILED,
-    OF_ROLLOUT,
+    OF_DEPLOYMENT,
     error_if_given_up,
     no_failed_polls,
 )
@@ -20,5 +20,5 @@ def test_the_counts_are_where_the_rendered_state_machine_looks_for_them() -> Non
 
 
 def test_too_many_end_the_rollout_also_if_the_last_error_is_not_known() -> None:
-    assert error_if_given_up({OF_ROLLOUT: {"looks": MOST_FAILED - 1}}) is None
-    assert error_if_given_up({OF_ROLLOUT: {"looks": MOST_FAILED}}) == {}
+    assert error_if_given_up({OF_DEPLOYMENT: {"looks": MOST_FAILED - 1}}) is None
+    assert error_if_given_up({OF_DEPLOYMENT: {"looks": MOST_FAILED}}) == {}

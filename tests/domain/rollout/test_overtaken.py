@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.deployment.progress import Progress, Rollout, overtaken
+from quorumshift.domain.deployment.progress import Deployment, Progress, overtaken
 
 
 @pytest.mark.parametrize(
@@ -23,4 +23,4 @@ from quorumshift.domain.deployment.progress import Progress, Rollout, overtaken
 def test_votes_belong_to_a_rollout_until_it_succeeds_or_another_starts(
     progress: Progress, another: str, says: str
 ) -> None:
-    assert overtaken(Rollout("d-1", progress), another) == says
+    assert overtaken(Deployment("d-1", progress), another) == says

@@ -18,9 +18,9 @@ from quorumshift.domain.deployment.checks import (
     read_status,
     refused_by_own,
 )
-from quorumshift.domain.deployment.progress import HookResult, Progress, Rollout, Traffic
+from quorumshift.domain.deployment.progress import Deployment, HookResult, Progress, Traffic
 
-ROLLOUT = Rollout("d-1", Progress.RUNNING, traffic=Traffic(90, 10), revision=7)
+ROLLOUT = Deployment("d-1", Progress.RUNNING, traffic=Traffic(90, 10), revision=7)
 SO_FAR = HookResult(BETWEEN_STEPS, True, "", {"kept": 1})
 
 
@@ -79,7 +79,7 @@ def test_somebody_elses_deployment_has_no_revision_that_we_know() -> None:
 
 
 def test_they_are_due_once_at_each_step_that_is_not_the_last() -> None:
-    def at(green: float) -> Rollout:
+    def at(green: float) -> Deployment:
         return replace(ROLLOUT, traffic=Traffic(100 - green, green))
 
     assert [is_due(at(green), ()) for green in (0, 1, 99, 100)] == [False, True, True, False]

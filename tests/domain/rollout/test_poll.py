@@ -19,19 +19,19 @@ from quorumshift.domain.deployment.approval import (
 )
 from quorumshift.domain.deployment.marks import make_room
 from quorumshift.domain.deployment.poll import (
-    RolloutDecision,
-    RolloutObservation,
-    assess_rollout,
+    DeploymentDecision,
+    DeploymentObservation,
+    assess_deployment,
     failure_limit,
     interpret,
 )
 from quorumshift.domain.deployment.progress import (
     Alarm,
+    Deployment,
+    DeploymentStage,
     EndedBy,
     HookResult,
     Progress,
-    Rollout,
-    RolloutStage,
     StageStatus,
     TaskFailure,
     Traffic,
@@ -39,21 +39,21 @@ from quorumshift.domain.deployment.progress import (
 from tests.domain.cluster_builder import cluster
 
 POLICY = Policy(stabilisation_seconds=2, settle_deadline_seconds=10)
-RUNNING = Rollout(
+RUNNING = Deployment(
     "d-1",
     Progress.RUNNING,
     (
-        RolloutStage("BeforeInstall", StageStatus.DONE),
-        RolloutStage("AllowTraffic", StageStatus.RUNNING),
+        DeploymentStage("BeforeInstall", StageStatus.DONE),
+        DeploymentStage("AllowTraffic", StageStatus.RUNNING),
     ),
     Traffic(70, 30),
 )
 DIED = TaskFailure("arn:t", "Essential container in task exited", 1)
 
 
-def seen(**changes: Any) -> RolloutObservation:
+def seen(**changes: Any) -> DeploymentObservation:
     healthy = cluster()
-    base = RolloutObservation(
+    base = DeploymentObservation(
         at=1000.0,
         waited=15,
         deadline=3600,
@@ -64,12 +64,12 @@ def seen(**changes: Any) -> RolloutObservation:
     return replace(base, **changes)
 
 
-def sick(at: float = 1000.0, **changes: Any) -> RolloutObservation:
+def sick(at: float = 1000.0, **changes: Any) -> DeploymentObservation:
     broken = cluster(down=("b2", "b3"), at=at)
     return seen(at=at, cluster=broken, verdict=assess(broken, POLICY), **changes)
 
 
-def follow(*looks: RolloutObservation) -> RolloutObservation:
+def follow(*looks: DeploymentObservation) -> DeploymentObservation:
     previous = None
     for look in looks:
         previous = interpret(look, previous, POLICY)
@@ -77,7 +77,7 @@ def follow(*looks: RolloutObservation) -> RolloutObservation:
     return previous
 
 
-def decision(look: RolloutObservation) -> tuple[str, str]:
+def decision(look: DeploymentObservation) -> tuple[str, str]:
     assert look.meaning is not None
     return look.meaning.decision.value, look.meaning.error
 
@@ -89,8 +89,8 @@ def test_a_rollout_that_goes_on_is_waited_for() -> None:
 def test_a_success_counts_whatever_else_is_seen() -> None:
     ended = replace(RUNNING, progress=Progress.SUCCEEDED)
     assert (
-        assess_rollout(sick(rollout=ended, waited=9999), POLICY).decision
-        is RolloutDecision.SUCCEEDED
+        assess_deployment(sick(rollout=ended, waited=9999), POLICY).decision
+        is DeploymentDecision.SUCCEEDED
     )
 
 
@@ -120,12 +120,12 @@ def test_a_broken_cluster_is_danger_once_it_lasts_a_stabilisation_time() -> None
     assert decision(follow(sick(1000), sick(1003))) == ("danger", "ClusterInDanger")
 
 
-def blue_goes(left: int) -> RolloutObservation:
+def blue_goes(left: int) -> DeploymentObservation:
     """Green votes, one of it has just died, and so many blue tasks still run."""
     green = ("g1", "g2", "g3")
     found = cluster(("b1", "b2", "b3")[:left], green, voters=green, down=("g1",))
     found = replace(found, desired=3)
-    done = replace(RUNNING, stages=(RolloutStage("AfterAllowTraffic", StageStatus.DONE),))
+    done = replace(RUNNING, stages=(DeploymentStage("AfterAllowTraffic", StageStatus.DONE),))
     return seen(rollout=done, cluster=found, verdict=assess(found, POLICY))
 
 
@@ -133,7 +133,7 @@ def test_while_blue_ends_only_the_deadline_counts() -> None:
     """Its votes would go back to tasks that no longer exist."""
     ringing = (Alarm("5xx", ringing=True, reason="so"),)
 
-    def later(look: RolloutObservation) -> tuple[str, str]:
+    def later(look: DeploymentObservation) -> tuple[str, str]:
         look = replace(look, alarms=ringing, failures=(DIED, DIED, DIED))
         return decision(follow(look, replace(look, at=1060.0, waited=120)))
 
@@ -156,7 +156,7 @@ def test_a_healthy_look_ends_the_problem() -> None:
 
 
 def test_an_election_is_only_waited_for_until_the_settle_deadline() -> None:
-    def election(at: float) -> RolloutObservation:
+    def election(at: float) -> DeploymentObservation:
         voting = cluster(at=at, leader="nobody")
         return seen(at=at, cluster=voting, verdict=assess(voting, POLICY))
 
@@ -165,7 +165,7 @@ def test_an_election_is_only_waited_for_until_the_settle_deadline() -> None:
 
 
 def test_during_the_handover_the_cluster_may_be_unhealthy_for_longer() -> None:
-    moving = replace(RUNNING, stages=(RolloutStage("AfterAllowTraffic", StageStatus.RUNNING),))
+    moving = replace(RUNNING, stages=(DeploymentStage("AfterAllowTraffic", StageStatus.RUNNING),))
     looks = [sick(1000, rollout=moving), sick(1005, rollout=moving), sick(1010, rollout=moving)]
     assert decision(follow(*looks[:2])) == ("wait", "")
     assert decision(follow(*looks)) == ("danger", "ClusterInDanger")
@@ -198,7 +198,7 @@ def test_the_votes_wait_for_a_person_for_a_quarter_of_an_hour() -> None:
     )
 
 
-def ended(by: EndedBy, **changes: Any) -> RolloutObservation:
+def ended(by: EndedBy, **changes: Any) -> DeploymentObservation:
     stopped = replace(RUNNING, progress=Progress.FAILED, ended_by=by, message="said (CODE)")
     return follow(seen(rollout=stopped, **changes))
 
@@ -237,17 +237,17 @@ def test_an_ended_rollout_is_explained_by_what_ended_it() -> None:
 
 
 def test_a_failed_hook_without_evidence_is_named_by_its_stage() -> None:
-    stages = (RolloutStage("AfterInstall", StageStatus.FAILED, "no reply"),)
-    stopped = Rollout("d-1", Progress.FAILED, stages, ended_by=EndedBy.CHECK, message="failed")
-    meaning = assess_rollout(seen(rollout=stopped), POLICY)
+    stages = (DeploymentStage("AfterInstall", StageStatus.FAILED, "no reply"),)
+    stopped = Deployment("d-1", Progress.FAILED, stages, ended_by=EndedBy.CHECK, message="failed")
+    meaning = assess_deployment(seen(rollout=stopped), POLICY)
     assert meaning.cause == "stage AfterInstall failed: no reply: failed"
 
 
 def test_a_no_after_the_end_is_not_the_reason() -> None:
     no = HookResult("AfterAllowTraffic", False, "the rollout was stopped", consequence=True)
-    stages = (RolloutStage("AfterAllowTraffic", StageStatus.FAILED, "no answer within an hour"),)
-    timed_out = Rollout("d-1", Progress.FAILED, stages, ended_by=EndedBy.CHECK, message="failed")
-    meaning = assess_rollout(seen(rollout=timed_out, checks=(no,)), POLICY)
+    stages = (DeploymentStage("AfterAllowTraffic", StageStatus.FAILED, "no answer within an hour"),)
+    timed_out = Deployment("d-1", Progress.FAILED, stages, ended_by=EndedBy.CHECK, message="failed")
+    meaning = assess_deployment(seen(rollout=timed_out, checks=(no,)), POLICY)
     assert (meaning.error, meaning.cause) == (
         "RolloutFailed",
         "stage AfterAllowTraffic failed: no answer within an hour: failed",
@@ -258,14 +258,14 @@ def test_a_no_after_the_end_is_not_the_reason() -> None:
 def test_an_observation_survives_the_state_machine() -> None:
     checks = (HookResult("BeforeInstall", True, "fine", {"term": 7, "voters": ["b1"]}),)
     look = follow(sick(1000, alarms=(Alarm("a", True),), checks=checks, failures=(DIED,)))
-    assert from_json(RolloutObservation, to_json(look)) == look
+    assert from_json(DeploymentObservation, to_json(look)) == look
 
 
 def test_an_alarm_stops_an_irreversible_rollout_at_once_but_not_after_the_last_old_voter() -> None:
     """The engine does not watch its alarms, so it gets no time to act on them."""
     ringing = (Alarm("slow", True, "2 datapoints over 1.0"),)
     green = ("g1", "g2", "g3")
-    moving = (RolloutStage("AfterAllowTraffic", StageStatus.RUNNING),)
+    moving = (DeploymentStage("AfterAllowTraffic", StageStatus.RUNNING),)
     one_way = replace(RUNNING, stages=moving, irreversible=True)
     before = cluster(green=green, voters=("b1", *green))
     after = cluster(green=green, voters=green)
@@ -284,7 +284,8 @@ def test_an_alarm_stops_an_irreversible_rollout_at_once_but_not_after_the_last_o
 def test_a_larger_service_may_lose_more_green_tasks() -> None:
     three = seen(failures=(replace(DIED, exit_code=None),) * 3, cluster=None)
     assert (
-        assess_rollout(three, POLICY).cause == f"3 green tasks stopped; the last one: {DIED.reason}"
+        assess_deployment(three, POLICY).cause
+        == f"3 green tasks stopped; the last one: {DIED.reason}"
     )
     assert decision(follow(replace(three, cluster=replace(cluster(), desired=7)))) == ("wait", "")
 
@@ -294,7 +295,9 @@ def test_a_larger_service_may_lose_more_green_tasks() -> None:
     [(EndedBy.CHECK, "A hook left no reason."), (EndedBy.ENGINE, "Read that message.")],
 )
 def test_an_end_without_a_reason_says_where_to_look(by: EndedBy, advice: str) -> None:
-    meaning = assess_rollout(seen(rollout=Rollout("d-1", Progress.FAILED, ended_by=by)), POLICY)
+    meaning = assess_deployment(
+        seen(rollout=Deployment("d-1", Progress.FAILED, ended_by=by)), POLICY
+    )
     assert meaning.cause == "the engine gave no reason"
     assert meaning.advice.startswith(advice)
 
@@ -303,8 +306,8 @@ def test_a_cluster_in_danger_is_explained_by_the_verdict_if_there_is_one() -> No
     look = follow(sick(1000), sick(1010))
     assert look.verdict is not None
     since = "the Raft cluster has not been healthy for 10 s: "
-    assert assess_rollout(look, POLICY).cause == since + look.verdict.sentence
-    assert assess_rollout(replace(look, verdict=None), POLICY).cause == since
+    assert assess_deployment(look, POLICY).cause == since + look.verdict.sentence
+    assert assess_deployment(replace(look, verdict=None), POLICY).cause == since
 
 
 @pytest.mark.parametrize(
@@ -318,13 +321,13 @@ def test_a_cluster_in_danger_is_explained_by_the_verdict_if_there_is_one() -> No
 def test_the_stages_or_else_the_hooks_tell_how_far_it_came(
     install: StageStatus, passed: bool, where: str
 ) -> None:
-    stages = (RolloutStage("Install", install),)
-    stopped = Rollout("d-1", Progress.STOPPED, stages, ended_by=EndedBy.REQUEST)
+    stages = (DeploymentStage("Install", install),)
+    stopped = Deployment("d-1", Progress.STOPPED, stages, ended_by=EndedBy.REQUEST)
     look = seen(rollout=stopped, checks=(HookResult("BeforeInstall", passed, ""),))
-    assert assess_rollout(look, POLICY).cause == f"somebody stopped the rollout ({where})"
+    assert assess_deployment(look, POLICY).cause == f"somebody stopped the rollout ({where})"
 
 
 def test_counts_that_an_earlier_release_did_not_keep_begin_at_nothing() -> None:
     known = to_json(follow(seen(missed=0, renewed=0)))
     earlier = {key: value for key, value in known.items() if key not in ("missed", "renewed")}
-    assert to_json(from_json(RolloutObservation, earlier)) == known
+    assert to_json(from_json(DeploymentObservation, earlier)) == known

@@ -8,18 +8,18 @@ from dataclasses import replace
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.poll import RolloutObservation, poll_metrics
-from quorumshift.domain.deployment.progress import Progress, Rollout, Traffic
+from quorumshift.domain.deployment.poll import DeploymentObservation, poll_metrics
+from quorumshift.domain.deployment.progress import Deployment, Progress, Traffic
 from tests.domain.cluster_builder import cluster
 
 
-def look(seen: ClusterObservation | None, green: float | None = None) -> RolloutObservation:
+def look(seen: ClusterObservation | None, green: float | None = None) -> DeploymentObservation:
     traffic = None if green is None else Traffic(100 - green, green)
-    return RolloutObservation(
+    return DeploymentObservation(
         at=1700000000.25,
         waited=30,
         deadline=3600,
-        rollout=Rollout("d-1", Progress.RUNNING, traffic=traffic),
+        rollout=Deployment("d-1", Progress.RUNNING, traffic=traffic),
         cluster=seen,
         verdict=None if seen is None else assess(seen, Policy()),
     )

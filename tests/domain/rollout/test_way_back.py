@@ -13,15 +13,20 @@ from quorumshift.domain.deployment.approval import (
     may_be_final,
     must_go_on,
 )
-from quorumshift.domain.deployment.progress import Progress, Rollout, RolloutStage, StageStatus
+from quorumshift.domain.deployment.progress import (
+    Deployment,
+    DeploymentStage,
+    Progress,
+    StageStatus,
+)
 from tests.domain.cluster_builder import cluster
 
 GREEN = ("g1", "g2", "g3")
 
 
-def rollout(stage: StageStatus) -> Rollout:
-    stages = (RolloutStage("AfterAllowTraffic", stage),)
-    return Rollout("d-1", Progress.RUNNING, stages, irreversible=True)
+def rollout(stage: StageStatus) -> Deployment:
+    stages = (DeploymentStage("AfterAllowTraffic", stage),)
+    return Deployment("d-1", Progress.RUNNING, stages, irreversible=True)
 
 
 @pytest.mark.parametrize(
@@ -65,7 +70,7 @@ def test_the_same_revision_again_can_always_be_undone() -> None:
 
 @pytest.mark.parametrize("irreversible", [True, False])
 def test_what_the_engine_does_not_stop_any_more_is_final(irreversible: bool) -> None:
-    ending = Rollout("d-1", Progress.RUNNING, irreversible=irreversible, unstoppable=True)
+    ending = Deployment("d-1", Progress.RUNNING, irreversible=irreversible, unstoppable=True)
     assert may_be_final(ending)
     assert is_final(ending, None)
 

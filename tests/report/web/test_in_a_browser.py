@@ -217,7 +217,7 @@ def test_a_person_approves(page: Page) -> None:
         names=None,
         handovers=SimpleNamespace(news=lambda _: []),
         deployments=SimpleNamespace(active=lambda: which[-1]),
-        approving=SimpleNamespace(decide=decide),
+        approver=SimpleNamespace(decide=decide),
     )
     with contextlib.closing(WebView(service, running)) as view:
         for event in deploy:

@@ -9,18 +9,18 @@ from typing import Any
 
 from awsstage.core.world import ACCOUNT, REGION, Event, World
 from quorumshift.adapters.aws.stepfunctions.history import read_event
-from quorumshift.domain.messages.execution import Ending, ending
+from quorumshift.domain.messages.execution import ExecutionResult, ending
 from quorumshift.domain.messages.findings import checks
-from quorumshift.domain.messages.timeline import Chronicle
+from quorumshift.domain.messages.timeline import Timeline
 from quorumshift.names import Names
 from quorumshift.states import STATES, StateType
 from quorumshift_rehearsal.result import INITIATOR, Hook, Outcome
 
 _OUTCOMES = {
-    Ending.DEPLOYED: Outcome.DEPLOYED,
-    Ending.ROLLED_BACK: Outcome.ROLLED_BACK,
-    Ending.REFUSED: Outcome.FAILED,
-    Ending.FAILED: Outcome.FAILED,
+    ExecutionResult.DEPLOYED: Outcome.DEPLOYED,
+    ExecutionResult.ROLLED_BACK: Outcome.ROLLED_BACK,
+    ExecutionResult.REFUSED: Outcome.FAILED,
+    ExecutionResult.FAILED: Outcome.FAILED,
 }
 RUNNING = "RUNNING"
 
@@ -35,7 +35,7 @@ class Execution:
         self._client = world.client("stepfunctions")
         self.arn = ""
         self._told: dict[tuple[str, str], str] = {}
-        self._whole: Chronicle | None = None
+        self._whole: Timeline | None = None
         world.events.listen(self._hear)
 
     def start(self) -> None:
@@ -96,7 +96,7 @@ class Execution:
             self._told[event.data["machine"], event.data["execution"]] = event.data["status"]
             self._whole = None
 
-    def _chronicle(self) -> Chronicle:
+    def _chronicle(self) -> Timeline:
         """Read once after its end, when it has hundreds of events and grows no more."""
         ended = self.ended()
         found = self._whole or self._read()
@@ -104,8 +104,8 @@ class Execution:
             self._whole = found
         return found
 
-    def _read(self) -> Chronicle:
-        found = Chronicle()
+    def _read(self) -> Timeline:
+        found = Timeline()
         pages = self._client.get_paginator("get_execution_history").paginate(executionArn=self.arn)
         for page in pages:
             for event in filter(None, map(read_event, page["events"])):

@@ -13,7 +13,7 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import code, every
 from quorumshift.adapters.aws.stepfunctions.history import read_event, read_execution
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.messages.execution import Execution, Place
+from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.domain.messages.timeline import Event, EventType
 from quorumshift.domain.recovery.rollback import names_of_handovers
 
@@ -94,15 +94,15 @@ class StepFunctionsExecutions:
             executionArn=arn, error="StoppedByRequest", cause=cause[:32768]
         )
 
-    def place(self, arn: str) -> Place:
+    def place(self, arn: str) -> Position:
         """The state that it is in, and the last complete data, read from the end of its history."""
         state = ""
         for event in self._backwards(arn, _TAIL):
             if event.type in (EventType.ENTERED, EventType.LEFT):
                 state = state or event.state
                 if event.document:
-                    return Place(state, dict(event.document))
-        return Place(state, {})
+                    return Position(state, dict(event.document))
+        return Position(state, {})
 
     def history(self, arn: str, after: int = 0) -> list[Event]:
         """The events after number ``after``, oldest first. They are read from the end, so that

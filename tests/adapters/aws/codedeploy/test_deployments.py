@@ -10,9 +10,9 @@ import pytest
 from quorumshift.adapters.aws.client import Client
 from quorumshift.domain.deployment.marks import describe, mark_for
 from quorumshift.domain.deployment.progress import (
+    DeploymentStage,
     EndedBy,
     Progress,
-    RolloutStage,
     StageStatus,
     Traffic,
 )
@@ -89,9 +89,9 @@ def test_a_running_deployment_is_told_stage_by_stage() -> None:
     rollout = looked_at({"status": "InProgress", "description": description}, target)
     assert rollout.progress is Progress.RUNNING
     assert rollout.stages == (
-        RolloutStage("BeforeInstall", StageStatus.DONE),
-        RolloutStage("AfterInstall", StageStatus.FAILED, "said no"),
-        RolloutStage("AllowTraffic", StageStatus.PENDING),
+        DeploymentStage("BeforeInstall", StageStatus.DONE),
+        DeploymentStage("AfterInstall", StageStatus.FAILED, "said no"),
+        DeploymentStage("AllowTraffic", StageStatus.PENDING),
     )
     assert rollout.traffic == Traffic(70, 30)
     assert rollout.revision == 12

@@ -10,7 +10,7 @@ import pytest
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.progress import Progress, Rollout
+from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.handover.turns import next_turn
@@ -70,10 +70,10 @@ class Service:
         for task in tasks:
             self.until.pop(task, None)
 
-    def describe(self, deployment: str) -> Rollout:
-        return Rollout(deployment, self.progress)
+    def describe(self, deployment: str) -> Deployment:
+        return Deployment(deployment, self.progress)
 
-    def brief(self, deployment: str) -> Rollout:
+    def brief(self, deployment: str) -> Deployment:
         return self.describe(deployment)
 
     def active(self) -> str | None:

@@ -6,9 +6,9 @@ import argparse
 import sys
 from typing import TYPE_CHECKING, Any
 
+from quorumshift.cli.commands.deploy import confirmed
 from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import Service, add_options, explained, put, tell
-from quorumshift.cli.verbs.deploy import confirmed
 from quorumshift.domain.errors import ObservationFailed
 
 if TYPE_CHECKING:

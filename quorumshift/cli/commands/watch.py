@@ -23,7 +23,7 @@ from quorumshift.cli.service import (
     tell,
 )
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.messages.timeline import POINTS, Chronicle, News, has_reached
+from quorumshift.domain.messages.timeline import POINTS, Timeline, TimelineEntry, has_reached
 
 if TYPE_CHECKING:
     from quorumshift.cli.live_page import WebView
@@ -102,7 +102,7 @@ def follow(
     """Tell the news of ``execution`` until it has ended, then how; ``from_now``: not what was
     before; ``until``: or until it has reached this point. Interrupted, it says how to stop the
     deployment, which goes on."""
-    chronicle, name = Chronicle(), execution.name
+    chronicle, name = Timeline(), execution.name
     goes_on = (
         f"the deployment goes on; to watch it again: quorumshift watch {name}; "
         f"to stop it: quorumshift stop {name}"
@@ -139,7 +139,9 @@ def conclude(
 class _View(Protocol):
     """Shows what is told; ``complain``: of the watching itself."""
 
-    def show(self, execution: Execution, chronicle: Chronicle, told: Sequence[News]) -> None: ...
+    def show(
+        self, execution: Execution, chronicle: Timeline, told: Sequence[TimelineEntry]
+    ) -> None: ...
 
     def complain(self, text: str) -> None: ...
 
@@ -150,7 +152,9 @@ class _Lines:
     def __init__(self, silent: bool) -> None:
         self._silent = silent
 
-    def show(self, execution: Execution, chronicle: Chronicle, told: Sequence[News]) -> None:
+    def show(
+        self, execution: Execution, chronicle: Timeline, told: Sequence[TimelineEntry]
+    ) -> None:
         from quorumshift.report.timeline import clock, line, worth_a_line
 
         for news in () if self._silent else worth_a_line(told):
@@ -167,7 +171,9 @@ class _Both:
     def __init__(self, view: _View, page: WebView) -> None:
         self._view, self._page = view, page
 
-    def show(self, execution: Execution, chronicle: Chronicle, told: Sequence[News]) -> None:
+    def show(
+        self, execution: Execution, chronicle: Timeline, told: Sequence[TimelineEntry]
+    ) -> None:
         self._view.show(execution, chronicle, told)
         self._page.show(execution)
 
@@ -179,14 +185,14 @@ class _Both:
 @contextlib.contextmanager
 def _view(
     service: Service, execution: Execution, options: argparse.Namespace, from_now: bool
-) -> Iterator[tuple[Chronicle, _View]]:
+) -> Iterator[tuple[Timeline, _View]]:
     """What takes the events, and what shows them: a picture on a terminal, lines elsewhere and
     beside JSON, and a page in the browser if it was asked for."""
 
     tell(f"watching {execution.name} (Ctrl-C ends this command, not the deployment)")
     if not options.web:
         with _in_terminal(execution, options.output, from_now) as view:
-            yield Chronicle(), view
+            yield Timeline(), view
         return
     from quorumshift.cli.live_page import WebView
 
@@ -214,7 +220,7 @@ def _in_terminal(
 def _to_the_end(
     service: Service,
     execution: Execution,
-    chronicle: Chronicle,
+    chronicle: Timeline,
     view: _View,
     until: str | None = None,
     timeout: float | None = None,

@@ -6,6 +6,7 @@ import argparse
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from quorumshift.cli.commands.watch import follow
 from quorumshift.cli.service import (
     CODES,
     Service,
@@ -17,11 +18,10 @@ from quorumshift.cli.service import (
     put,
     tell,
 )
-from quorumshift.cli.verbs.watch import follow
 from quorumshift.domain.errors import ObservationFailed
 
 if TYPE_CHECKING:
-    from quorumshift.usecases.stopping import Stopped
+    from quorumshift.usecases.stopping import StopResult
 
 ACKNOWLEDGED = 0
 
@@ -69,7 +69,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     return ACKNOWLEDGED
 
 
-def _with_what_goes_on(service: Service, done: Stopped) -> Stopped:
+def _with_what_goes_on(service: Service, done: StopResult) -> StopResult:
     """Whoever reads that there was nothing to stop must not think that nothing is deployed."""
     from quorumshift.adapters.aws.account import readable_errors
     from quorumshift.usecases.stopping import StopEffect

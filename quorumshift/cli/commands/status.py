@@ -12,7 +12,7 @@ from quorumshift.domain.errors import ObservationFailed
 from quorumshift.report.terminal import width
 
 if TYPE_CHECKING:
-    from quorumshift.domain.deployment.progress import Rollout
+    from quorumshift.domain.deployment.progress import Deployment
     from quorumshift.report.nodes import NodeRow
 
 TOLD = 0
@@ -58,7 +58,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     return ExitCode.BROKEN if found["trouble"] else TOLD
 
 
-def _under_way(service: Service) -> Rollout | None:
+def _under_way(service: Service) -> Deployment | None:
     active = service.deployments.active()
     return service.deployments.describe(active) if active else None
 
@@ -71,19 +71,19 @@ def _record(service: Service, last: Any) -> dict[str, Any] | None:
     return record(last, service.executions.place(last.id), time.time())
 
 
-def _deployment(service: Service, rollout: Rollout | None) -> dict[str, Any] | None:
+def _deployment(service: Service, rollout: Deployment | None) -> dict[str, Any] | None:
     from quorumshift.domain.data import to_json
     from quorumshift.domain.deployment.progress import StageStatus
 
     if rollout is None:
         return None
     began = [one.name for one in rollout.stages if one.status is not StageStatus.PENDING]
-    waits = service.approving.waits(rollout.id) if rollout.approve else ""
+    waits = service.approver.waits(rollout.id) if rollout.approve else ""
     return {**to_json(rollout), "stage": began[-1] if began else None, "waits": waits}
 
 
 def _cluster(
-    service: Service, rollout: Rollout | None
+    service: Service, rollout: Deployment | None
 ) -> tuple[dict[str, Any], tuple[NodeRow, ...], str]:
     """How it stands; its nodes; and the deployment that is under way where ``rollout`` is none."""
     from quorumshift.cli.service import Cluster

@@ -7,6 +7,8 @@ import sys
 import time
 from typing import TYPE_CHECKING, Any
 
+from quorumshift.cli.commands.deploy import confirmed
+from quorumshift.cli.commands.watch import PATIENCE_SECONDS
 from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import (
     Service,
@@ -16,8 +18,6 @@ from quorumshift.cli.service import (
     put,
     tell,
 )
-from quorumshift.cli.verbs.deploy import confirmed
-from quorumshift.cli.verbs.watch import PATIENCE_SECONDS
 from quorumshift.domain.errors import ChangeRefused, InvalidRequest, ObservationFailed
 
 if TYPE_CHECKING:

@@ -11,6 +11,7 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
+from quorumshift.cli.commands.watch import add_timeout, add_wait_until, conclude, follow
 from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import (
     CODES,
@@ -23,7 +24,6 @@ from quorumshift.cli.service import (
     somebody,
     tell,
 )
-from quorumshift.cli.verbs.watch import add_timeout, add_wait_until, conclude, follow
 from quorumshift.domain.deployment.approval import APPROVALS
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.messages.execution import execution_page

@@ -5,8 +5,8 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
+from quorumshift.cli.commands.approve import add_answer_options, answer
 from quorumshift.cli.service import explained
-from quorumshift.cli.verbs.approve import add_answer_options, answer
 
 
 def add_to(verb: Any) -> None:

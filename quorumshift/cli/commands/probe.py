@@ -7,9 +7,9 @@ import secrets
 import sys
 from typing import TYPE_CHECKING, Any
 
+from quorumshift.cli.commands.deploy import confirmed
 from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import Service, add_options, explained, put, tell
-from quorumshift.cli.verbs.deploy import confirmed
 
 if TYPE_CHECKING:
     from quorumshift.probe.questions import Finding, Left

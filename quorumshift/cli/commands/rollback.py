@@ -5,8 +5,8 @@ from __future__ import annotations
 import argparse
 from typing import TYPE_CHECKING, Any
 
+from quorumshift.cli.commands.deploy import add_approval, add_start_options, start
 from quorumshift.cli.service import CODES, Service
-from quorumshift.cli.verbs.deploy import add_approval, add_start_options, start
 from quorumshift.config.keys import ECS
 from quorumshift.domain.request.request import PREVIOUS
 

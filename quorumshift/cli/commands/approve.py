@@ -62,7 +62,7 @@ def answer(verb: str, service: Service, options: argparse.Namespace, *, approved
         text = f"{running} is under way, not {options.deployment}"
         return say(verb, text if running else "no deployment is under way", ExitCode.REFUSED)
     try:
-        pause, said = service.approving.decide(
+        pause, said = service.approver.decide(
             running,
             PAUSES.get(options.at),
             approved=approved,

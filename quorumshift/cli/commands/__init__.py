@@ -1,0 +1,1 @@
+"""The commands. Each module adds the description and the options of its commands to a parser."""
