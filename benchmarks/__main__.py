@@ -167,7 +167,7 @@ def fresh(_options: argparse.Namespace) -> Section:
 
 
 def calls_of_aws(_options: argparse.Namespace) -> Section:
-    """How often a deployment calls AWS, and how soon it notices news."""
+    """How often a deployment calls AWS, and how soon it notices a change."""
     return calls.measure("make bench ARGS='--only calls'")
 
 
@@ -213,7 +213,7 @@ def baseline_missed(both: Mapping[str, Result]) -> list[str]:
 
 
 def peers(options: argparse.Namespace) -> Section:
-    """Beside the tools that people use today, and one engine beside the other."""
+    """Beside the tools in use today, and one engine beside the other."""
     runs = options.runs or 1
     return beside_the_peers(
         runs, options.action_from, f"make bench ARGS='--only peers --runs {runs}'"

@@ -12,7 +12,7 @@ from typing import Any
 
 from benchmarks import page
 from benchmarks.rehearsals import rehearse
-from quorumshift_rehearsal.between.scenarios import SCENARIOS, Happening
+from quorumshift_rehearsal.between.scenarios import SCENARIOS, Trigger
 
 HEAD = (
     "scenario",
@@ -121,8 +121,8 @@ def _missed(name: str, one: Result) -> Iterator[str]:
 
 def may_fail(name: str) -> int:
     """How many requests may fail: those that a task was serving when it was killed."""
-    killed = (Happening.LOSE_ZONE, Happening.REBALANCE)
-    return IN_FLIGHT if SCENARIOS[name].happening in killed else 0
+    killed = (Trigger.LOSE_ZONE, Trigger.REBALANCE)
+    return IN_FLIGHT if SCENARIOS[name].trigger in killed else 0
 
 
 def _stalls(results: Sequence[Result]) -> list[float]:

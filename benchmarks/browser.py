@@ -1,7 +1,7 @@
 """How soon the page of a deployment shows what happens, and how fast it draws a long one.
 
-Chromium says when it has drawn something. Whatever has a time of its own counts: each look at the
-deployment and each line of the log.
+Chromium says when it has drawn something. Whatever has a time of its own counts: each observation
+of the deployment and each line of the log.
 """
 
 from __future__ import annotations

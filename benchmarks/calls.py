@@ -1,4 +1,4 @@
-"""How often a deployment calls AWS, and how soon it notices news.
+"""How often a deployment calls AWS, and how soon it notices a change.
 
 All rehearsals run side by side, at AWS's own pace, with the default ``poll_seconds``.
 """
@@ -26,7 +26,7 @@ from quorumshift_rehearsal.samples import ETCD
 
 LONGEST_SECONDS = 0.5
 _NEWS = re.compile(r" was answered Succeeded$| (SUCCEEDED|Succeeded|SUCCESSFUL)$")
-"""How the embedded engines tell of a hook's yes, and of the end."""
+"""How the embedded engines report a passed hook, and the end."""
 _CALLERS = {
     "the poll": (POLL_DEPLOYMENT,),
     "the hooks": HOOKS,
@@ -68,8 +68,8 @@ def measure(command: str) -> page.Section:
 
 
 def delays(events: Sequence[Event]) -> list[float]:
-    """Seconds from each hook's yes, and from the end, until a look that began later is over. The
-    last look has seen the end, whenever it began."""
+    """Seconds from each passed hook, and from the end, until a poll that began later is over. The
+    last poll has seen the end, whenever it began."""
     polls = [one.at for one in events if one.data.get("state") == POLL_DEPLOYMENT]
     looks = list(zip(polls[::2], polls[1::2], strict=True))
     began = next(one.at for one in events if one.data.get("machine", "").endswith("-deploy"))

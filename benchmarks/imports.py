@@ -87,7 +87,7 @@ def measure(command: str) -> Section:
 
 
 def measure_tls(command: str) -> Section:
-    """One function, up to its first look at etcd."""
+    """One function, up to its first observation of etcd."""
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         with zipfile.ZipFile(package(page.ROOT, folder / "packages")[tls_start.STATE]) as archive:

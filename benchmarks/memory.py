@@ -16,7 +16,7 @@ def tree(pid: int) -> list[int]:
             try:
                 pids += [int(child) for child in Path(children).read_text().split()]
             except OSError:
-                continue  # it ended while we looked
+                continue  # it ended while it was read
     return pids
 
 
@@ -25,7 +25,7 @@ def proportional_bytes(pid: int) -> int:
     try:
         text = Path(f"/proc/{pid}/smaps_rollup").read_text()
     except OSError:
-        return 0  # it ended while we looked
+        return 0  # it ended while it was read
     return sum(int(line.split()[1]) * 1024 for line in text.splitlines() if line[:4] == "Pss:")
 
 

@@ -26,7 +26,7 @@ class Run:
 
 
 def rehearse(*arguments: str) -> Run:
-    """Run ``quorumshift rehearse`` once. Raises ``RuntimeError`` with what it said if it broke."""
+    """Run ``quorumshift rehearse`` once. Raises ``RuntimeError`` with its output if it broke."""
     command = [str(Path(sys.executable).parent / "quorumshift"), "rehearse", "--output", "json"]
     command += ["--rate", str(RATE)]  # unless the arguments have one
     began = time.monotonic()

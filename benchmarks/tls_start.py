@@ -1,4 +1,4 @@
-"""How long a function takes from its start to its first look at etcd, with TLS and without.
+"""How long a function takes from its start to its first observation of etcd, with TLS and without.
 
 The etcds are real. AWS is a server here that speaks HTTPS, and botocore loads all its authorities
 for each client, as it does in Lambda: the secret costs the function with TLS one client more.
@@ -38,7 +38,7 @@ def measure(
     folder: Path, seconds: Callable[[str, Mapping[str, str]], float]
 ) -> tuple[float, float]:
     """Medians without and with TLS, taken in turns. ``seconds``: runs this code from the package of
-    ``STATE`` with these variables, and tells its processor time."""
+    ``STATE`` with these variables, and reports its processor time."""
     with (
         contextlib.closing(EtcdBench(folder / "plain")) as plain,
         contextlib.closing(EtcdBench(folder / "secured", secured=True)) as secured,

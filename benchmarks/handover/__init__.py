@@ -60,7 +60,7 @@ def report(measured: Measured, command: str) -> page.Section:
 
 
 def rows(measured: Measured) -> list[tuple[str, str]]:
-    """What the first table tells."""
+    """The figures of the first table."""
     counts = " / ".join(str(len(measured.of(arm))) for arm in Arm)
     busy = [one.busy for one in measured.repetitions]
     return [

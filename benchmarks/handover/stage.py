@@ -77,7 +77,7 @@ class Stage:
         self.traffic = Traffic(load)
 
     def _deploy(self) -> str:
-        """All traffic to version 2, and no question to anybody; returns when blue waits."""
+        """All traffic to version 2, and no hook; returns when blue waits."""
         reference = self._program.push(
             self.world, self.names.repository, images.NEW_TAG, "2", "normal"
         )
@@ -199,7 +199,7 @@ def stage(rate: int, speed: float) -> Iterator[Stage]:
             configuration=configuration,
         )
         with Rehearsal(options) as rehearsal:
-            rehearsal.world.events.listen(_tell)
+            rehearsal.world.events.listen(_report)
             rehearsal.bring_up()
             yield Stage(rehearsal, rate)
 
@@ -213,6 +213,6 @@ def patient(configuration: str) -> str:
     return changed
 
 
-def _tell(event: Event) -> None:
+def _report(event: Event) -> None:
     if event.kind in ("stage", "error"):
         print(f"{event.at:7.1f} s  {event.text}", file=sys.stderr, flush=True)

@@ -1,1 +1,1 @@
-"""quorumshift beside the tools that people use today: ``make bench ARGS='--only peers'``."""
+"""quorumshift beside the tools in use today: ``make bench ARGS='--only peers'``."""

@@ -28,7 +28,7 @@ from quorumshift_rehearsal.waiting import wait_for
 from tests.rehearsal.quick import quick
 
 COPIES, APART_SECONDS = 5, 6.0
-"""So the looks of the copies are spread evenly over a pause of 10, 15 or 30 seconds."""
+"""So the polls of the copies are spread evenly over a pause of 10, 15 or 30 seconds."""
 _LONGEST_SECONDS = 300.0
 
 
@@ -107,7 +107,7 @@ class Course:
         first, _ = self._begin("is stopped")
         self._wait(lambda: bool(now := self._members()) and not now.keys() & blue, "green's votes")
         self._wait(lambda: not self._people.running(self._names.handover), "the handover's end")
-        time.sleep(APART_SECONDS)  # the person comes a little later
+        time.sleep(APART_SECONDS)  # the operator comes a little later
         began = time.monotonic()
         self._people.stop()
         self._wait(lambda: self._green() == 0 and self._members() == blue, "users and votes")
@@ -120,7 +120,7 @@ class Course:
         jobs = [first, *map(self._start, tools)]
         self._wait(lambda: self._green() == 100, "green to have the users")
         began = self._world.events.now()
-        self._people.ring_alarm()
+        self._people.fire_alarm()
         self._wait(lambda: self._green() == 0, "blue to have the users")
         moves = self._moves()
         back = next(one.at for one in moves if one.at > began and one.data["green"] == 0)
@@ -180,7 +180,7 @@ class Course:
         return {one.address: one.standing for one in seen if one.standing is not Standing.OUTSIDE}
 
     def _moves(self) -> list[Event]:
-        """The engine's. The load balancer tells of target groups, which swap their roles."""
+        """The engine's. The load balancer reports by target groups, which swap their roles."""
         told = self._world.events.all("traffic")
         return [one for one in told if {"deployment", "green"} <= one.data.keys()]
 

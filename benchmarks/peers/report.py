@@ -11,7 +11,7 @@ from benchmarks.page import Section, measured_by, table
 from benchmarks.peers.tools import OURS, PUBLIC_ACTION
 
 MOST_RATIO = 0.8
-"""Goal: the way back after a stop with ECS, divided by that with CodeDeploy."""
+"""Goal: the rollback after a stop with ECS, divided by that with CodeDeploy."""
 _HEAD = (
     *("engine", "tool", "copies", "delay after a success, s: mean / p95", "mean ÷ ours"),
     *("calls", "÷ ours", "exit code: deployed / rolled back", "job cancelled: the deployment"),

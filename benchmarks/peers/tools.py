@@ -25,7 +25,7 @@ BIN = Path(sys.executable).parent
 
 @dataclass(frozen=True, slots=True)
 class Tool:
-    """A program, and the variables that it needs. ``within``: after so many seconds it has looked
+    """A program, and the variables that it needs. ``within``: after so many seconds it has polled
     again, and would have seen an end."""
 
     name: str

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.cluster.observation import Standing
-from quorumshift_rehearsal.membership_news import changes
+from quorumshift_rehearsal.membership_events import changes
 from quorumshift_rehearsal.observer import MemberSeen, ObserverSnapshot
 from quorumshift_rehearsal.samples import ETCD
 from tests.rehearsal.fleet import until

@@ -11,7 +11,7 @@ from awsstage.core.world import Event
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift_rehearsal.faults.matrix import all_faults, expected, handover_steps
 from quorumshift_rehearsal.faults.moments import Moment, Phase, read_moment
-from quorumshift_rehearsal.faults.table import FAULTS, Deed, Fault, parse_fault, table
+from quorumshift_rehearsal.faults.table import FAULTS, Action, Fault, parse_fault, table
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.result import Outcome
 from quorumshift_rehearsal.samples import ETCD, ROOT
@@ -146,7 +146,7 @@ def test_what_is_expected() -> None:
 
 
 def test_what_nobody_wrote_down_has_no_end(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(FAULTS, "new", Fault("new", "something new", Deed.STOP))
+    monkeypatch.setitem(FAULTS, "new", Fault("new", "something new", Action.STOP))
     with pytest.raises(KeyError):
         expected("new")
 

@@ -22,8 +22,7 @@ from awsstage.core.world import World
 from awsstage.elb.balancer_state import IDLE_TIMEOUT
 from quorumshift_rehearsal.counting.protocols import KeyValues
 from quorumshift_rehearsal.load import Load
-from quorumshift_rehearsal.load.generator import KEEP_ALIVE_SECONDS
-from quorumshift_rehearsal.load.hot_keys import HotKeys
+from quorumshift_rehearsal.load.generator import KEEP_ALIVE_SECONDS, HotKeys
 from quorumshift_rehearsal.load.tally import Latencies, Tally
 from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.reporting import ReporterFailed

@@ -12,17 +12,17 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Standing
 from quorumshift_rehearsal.observer import Observer
-from quorumshift_rehearsal.observer.record import GONE_SECONDS, Outages, Record, Said, Sample
+from quorumshift_rehearsal.observer.record import GONE_SECONDS, LeaderView, Outages, Record, Sample
 from tests.rehearsal.fleet import Fleet, change, running, sees_leader, until
 
 VOTERS = ("a", "b", "c")
-A2 = Said("a", 2)
-B3 = Said("b", 3)
+A2 = LeaderView("a", 2)
+B3 = LeaderView("b", 3)
 
 
 def sample(
     at: float,
-    said: dict[str, Said],
+    said: dict[str, LeaderView],
     heard: dict[str, float] | None = None,
     voters: tuple[str, ...] = VOTERS,
     blind: float = 0.0,
@@ -32,7 +32,7 @@ def sample(
     return Sample(at, frozenset(voters), said, down, blind)
 
 
-def good(at: float, leader: Said = A2) -> Sample:
+def good(at: float, leader: LeaderView = A2) -> Sample:
     return sample(at, dict.fromkeys(VOTERS, leader))
 
 
@@ -44,7 +44,7 @@ def recorded(*samples: Sample) -> Record:
 
 
 def test_a_cluster_that_is_being_founded_has_lost_nothing() -> None:
-    record = recorded(sample(0, {}), sample(1, {"a": Said(None, 1)}), good(2), good(3))
+    record = recorded(sample(0, {}), sample(1, {"a": LeaderView(None, 1)}), good(2), good(3))
     assert (record.quorum_lost_seconds, record.longest_gap_seconds) == (0, 0)
 
 
@@ -97,7 +97,7 @@ def test_terminating_half_of_six_loses_the_quorum() -> None:
 
 
 def test_an_election_is_a_gap_but_no_lost_quorum() -> None:
-    nobody = Said(None, 3)
+    nobody = LeaderView(None, 3)
     record = recorded(good(1), sample(1.1, dict.fromkeys("bc", nobody)), good(2, B3))
     assert (record.quorum_lost_seconds, record.longest_gap_seconds) == (0, 1)
     assert record.leader_changes == 1
@@ -116,19 +116,21 @@ def test_a_dead_leader_leads_no_more_although_it_is_named() -> None:
         ({"a": A2, "b": A2}, True),
         ({"a": A2, "b": B3, "c": B3}, True),
         ({"a": A2, "b": B3}, False),
-        ({"a": A2, "b": Said("a", 3), "c": Said("a", 4)}, False),
-        ({"a": Said(None, 2), "b": Said(None, 2), "c": Said(None, 2)}, False),
-        ({"a": Said("x", 2), "b": Said("x", 2), "c": Said("x", 2)}, False),
+        ({"a": A2, "b": LeaderView("a", 3), "c": LeaderView("a", 4)}, False),
+        ({"a": LeaderView(None, 2), "b": LeaderView(None, 2), "c": LeaderView(None, 2)}, False),
+        ({"a": LeaderView("x", 2), "b": LeaderView("x", 2), "c": LeaderView("x", 2)}, False),
     ],
 )
 def test_a_leader_is_one_that_a_quorum_names_in_one_term(
-    said: dict[str, Said], leads: bool
+    said: dict[str, LeaderView], leads: bool
 ) -> None:
     assert (sample(1, said).leader is not None) is leads
 
 
 def test_a_new_term_of_the_same_leader_is_a_change() -> None:
-    record = recorded(good(1), good(2, Said("a", 3)), good(3, Said("a", 3)), good(4, B3))
+    record = recorded(
+        good(1), good(2, LeaderView("a", 3)), good(3, LeaderView("a", 3)), good(4, B3)
+    )
     assert record.leader_changes == 2
     assert record.longest_gap_seconds == 0
 

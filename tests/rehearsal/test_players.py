@@ -84,9 +84,9 @@ def started(
     count: int = 6,
     pace: float = 60,
     session: tuple[float, float] = FOR_EVER,
-    patience: float = ANSWER_SECONDS,
+    timeout: float = ANSWER_SECONDS,
 ) -> Players:
-    players = Players(world, arcade.url, count, pace, session, patience)
+    players = Players(world, arcade.url, count, pace, session, timeout)
     players.start()
     return players
 
@@ -136,7 +136,7 @@ def test_refusals_losses_and_wrong_values_count(world: World, arcade: Arcade) ->
 @pytest.mark.slow
 def test_a_connection_that_does_not_answer_is_given_up(world: World, arcade: Arcade) -> None:
     arcade.spoil = lambda number, _id: "mute" if number == 5 else ""
-    players = started(world, arcade, count=60, pace=10, patience=2)  # its next word: 6 s later
+    players = started(world, arcade, count=60, pace=10, timeout=2)  # its next word: 6 s later
     until(lambda: players.snapshot().broken)
     result = players.finish()
     check_exactly_once(arcade, result)

@@ -113,6 +113,6 @@ class Stage:
         return self.world.events.all(kind)
 
     def listen(self, listener: Callable[[Event], None]) -> None:
-        """Call ``listener`` for each event from now on, in the thread that tells; it must be
+        """Call ``listener`` for each event from now on, in the reporting thread; it must be
         quick."""
         self.world.events.listen(listener)

@@ -12,7 +12,7 @@ from botocore.exceptions import ClientError
 
 from awsstage.codedeploy import lifecycle
 from awsstage.codedeploy.lifecycle import Run
-from awsstage.testing.deployments import Group, Questions, group, listen, questions
+from awsstage.testing.deployments import Group, HookCalls, group, listen, questions
 from awsstage.testing.made import make_role
 from awsstage.testing.service import until
 
@@ -21,7 +21,7 @@ __all__ = ["group", "questions"]
 
 @pytest.mark.slow
 def test_two_deployments_in_a_row_succeed_and_swap_the_target_groups(
-    group: Group, questions: Questions
+    group: Group, questions: HookCalls
 ) -> None:
     group.create()
     for hook in (
@@ -68,7 +68,7 @@ def test_two_deployments_in_a_row_succeed_and_swap_the_target_groups(
     a_second_one_swaps_back(group, info)
 
 
-def each_hook_was_asked_once(group: Group, questions: Questions, first: str) -> None:
+def each_hook_was_asked_once(group: Group, questions: HookCalls, first: str) -> None:
     assert [name.rpartition("-")[2] for name, _ in questions.asked] == list(group.hooks)
     for _, ids in questions.asked:
         assert set(ids) == {"DeploymentId", "LifecycleEventHookExecutionId"}
@@ -134,7 +134,7 @@ def test_a_real_function_is_asked_and_a_failed_hook_rolls_back(group: Group) -> 
 
 @pytest.mark.slow
 def test_protected_blue_holds_the_end_and_protected_green_the_rollback(
-    group: Group, questions: Questions
+    group: Group, questions: HookCalls
 ) -> None:
     group.create()
     (blue,) = group.stage.task_sets()
@@ -165,7 +165,7 @@ def test_protected_blue_holds_the_end_and_protected_green_the_rollback(
 
 
 @pytest.mark.slow
-def test_a_stop_rolls_back_but_not_before_install(group: Group, questions: Questions) -> None:
+def test_a_stop_rolls_back_but_not_before_install(group: Group, questions: HookCalls) -> None:
     group.create()
     group.hooks = {"BeforeInstall": "before", "BeforeAllowTraffic": "traffic"}
     questions.answers = {"before": None, "traffic": None}
@@ -272,7 +272,7 @@ def test_the_termination_wait_can_be_cut_short_and_rolled_back(group: Group) -> 
 
 
 def test_a_hook_without_an_answer_and_one_without_a_function(
-    group: Group, questions: Questions, monkeypatch: pytest.MonkeyPatch
+    group: Group, questions: HookCalls, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     group.create()
     group.hooks = {"BeforeInstall": "mute"}

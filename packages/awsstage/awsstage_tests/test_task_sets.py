@@ -48,10 +48,10 @@ def test_a_task_that_fails_in_the_middle_of_a_look_is_not_replaced_without_a_pau
     task_set.reconcile(1)
     (first,) = owner.started
 
-    def look_at_targets() -> None:
+    def poll_targets() -> None:
         first.end("Essential container in task exited", CONTAINER_EXITED)
 
-    monkeypatch.setattr(task_set, "_look_at_targets", look_at_targets)
+    monkeypatch.setattr(task_set, "_poll_targets", poll_targets)
     task_set.reconcile(1)
     assert owner.started == [first]
 

@@ -1,4 +1,4 @@
-"""What was asked of a rehearsal, and what it changes in the service's description."""
+"""What was asked of a rehearsal, and what it changes in the service's configuration."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from quorumshift_rehearsal.counting.protocols import KV
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT, SCHEDULED, VERSION_2, Way
 from quorumshift_rehearsal.faults.moments import Moment, Phase
-from quorumshift_rehearsal.faults.table import INTERRUPTS, Deed, Fault
+from quorumshift_rehearsal.faults.table import INTERRUPTS, Action, Fault
 from quorumshift_rehearsal.greenfield import greenfield, in_the_clear
 from quorumshift_rehearsal.players import PACE
 from quorumshift_rehearsal.programs.choice import Program, choose
@@ -36,7 +36,7 @@ from quorumshift_rehearsal.samples import (
 )
 from quorumshift_rehearsal.service.node import EXTENDED, LEGACY
 
-_NEED_ETCD = (Deed.MOVE_LEADER, Deed.LOSE_QUORUM)
+_NEED_ETCD = (Action.MOVE_LEADER, Action.LOSE_QUORUM)
 _BAKE_MINUTES = 5
 """For a fault after the handover: without a bake time, ECS leaves no such moment."""
 _DATA = "/kv"
@@ -90,14 +90,16 @@ class Options:
     @property
     def loses_quorum(self) -> bool:
         """Whether the quorum is lost on purpose, and writes may be lost with it."""
-        by_fault = self.fault is not None and self.fault.deed is Deed.LOSE_QUORUM
+        by_fault = self.fault is not None and self.fault.action is Action.LOSE_QUORUM
         scenario = self.way.scenario
         return by_fault or self.way.self_joining or bool(scenario and scenario.loses_quorum)
 
     @property
     def scheduled(self) -> bool:
         """Whether the service's own schedule has a part in it."""
-        return self.way is SCHEDULED or bool(self.fault and self.fault.deed is Deed.FIRE_SCHEDULE)
+        return self.way is SCHEDULED or bool(
+            self.fault and self.fault.action is Action.FIRE_SCHEDULE
+        )
 
     @property
     def overrides(self) -> dict[str, Any]:
@@ -127,9 +129,9 @@ class Options:
             changed["notifications.slack_secret"] = ""
         if plain.raft.tls != TLS_OFF or plain.raft.secret:  # the sample's etcds are plain
             changed |= {"raft.tls": TLS_OFF, "raft.tls_name": "", "raft.secret": ""}
-        if self.fault and self.fault.deed in INTERRUPTS:
+        if self.fault and self.fault.action in INTERRUPTS:
             changed |= ON_SPOT
-        if self.fault and self.fault.deed is Deed.WITHOUT_FUNCTIONS:
+        if self.fault and self.fault.action is Action.WITHOUT_FUNCTIONS:
             changed |= SHORT_LOCKS
         if self.way.scenario is not None:
             changed |= self.way.scenario.overrides(plain)
@@ -185,8 +187,8 @@ class Options:
         return bool(greenfield(load(self.configuration)))
 
     def described(self, folder: Path) -> Path:
-        """The service's description for the other verbs: the file itself, or, where the rehearsal
-        differs from it, a copy in ``folder`` that says what runs."""
+        """The service's configuration for the other commands: the file itself, or, where the
+        rehearsal differs from it, a copy in ``folder`` that says what runs."""
         file = self.configuration
         if not (changed := {**self.overrides, **self.way.leaves}):
             return file
@@ -216,7 +218,7 @@ class Options:
             wrong = f"--players {self.players}: the sample {sample.name} has none"
         elif not sample.etcd and self.way.self_joining:
             wrong = f"the baseline: the nodes of the sample {sample.name} never join by themselves"
-        elif not sample.etcd and self.fault and self.fault.deed in _NEED_ETCD:
+        elif not sample.etcd and self.fault and self.fault.action in _NEED_ETCD:
             wrong = (
                 f"--fault {self.fault.name} needs an etcd, and the sample {sample.name} has none"
             )

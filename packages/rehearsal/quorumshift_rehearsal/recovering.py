@@ -1,4 +1,4 @@
-"""A person brings a cluster back that has lost its quorum."""
+"""The operator brings a cluster back that has lost its quorum."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from quorumshift.names import Names
 from quorumshift_rehearsal.waiting import NotSeen, wait_for
 
 RECOVERY_SECONDS = 120.0
-"""Real seconds until ECS has told that the lost tasks have ended, and others have started."""
+"""Real seconds until ECS has reported that the lost tasks have ended, and others have started."""
 
 
 def recover(
     world: World, names: Names, expected: RecoveryDecision, say: Callable[[str], None]
 ) -> None:
-    """The person types ``quorumshift recover`` until this is the way, and then says yes twice.
+    """The operator types ``quorumshift recover`` until this is the way, and then confirms twice.
     Raises ``NotSeen``."""
     function = RecoverFunction(world.client("lambda"), names)
     found = function.plan()

@@ -98,7 +98,7 @@ class Reporter(Generic[S, R]):
             return self._snapshot
 
     def finish(self, seconds: float, *details: str) -> R:
-        """Tell the child to finish, and return its result. Asking again gives the same.
+        """Ask the child to finish, and return its result. Asking again gives the same.
         ``details``: words that follow the order on its line."""
         if self._process is None or self._process.stdin is None:
             raise ReporterFailed(f"{self._module} was not started")
@@ -107,7 +107,7 @@ class Reporter(Generic[S, R]):
                 self._process.stdin.write(f"{' '.join(('finish', *details))}\n".encode())
                 self._process.stdin.close()
             except BrokenPipeError:
-                pass  # it has ended: said below, with its log
+                pass  # it has ended: reported below, with its log
         with self._changed:
             self._changed.wait_for(lambda: self._ended or self._result is not None, seconds)
             self._check("its result")

@@ -166,7 +166,7 @@ class Hook:
 
 @dataclass(frozen=True, slots=True)
 class Between:
-    """What a scenario between deployments has to tell besides.
+    """The additional results of a scenario between deployments.
 
     ``locks``: tasks that ECS protects in the end.
     ``vote_left_seconds``: from what happened to when a vote was last taken from a node; ``None``:

@@ -33,21 +33,20 @@ from quorumshift_rehearsal.counting.protocols import GET, KV
 from quorumshift_rehearsal.database.process import PORT as DATABASE_PORT
 from quorumshift_rehearsal.database.server import Database
 from quorumshift_rehearsal.deploying.execution import Execution
-from quorumshift_rehearsal.deploying.ways import Deploying
+from quorumshift_rehearsal.deploying.ways import Deployer
 from quorumshift_rehearsal.etcdctl import Etcdctl
-from quorumshift_rehearsal.faults.deeds import Deeds
-from quorumshift_rehearsal.faults.table import Deed
+from quorumshift_rehearsal.faults.injector import FaultInjector
+from quorumshift_rehearsal.faults.table import Action
 from quorumshift_rehearsal.folder import new_folder
 from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.load import Load
-from quorumshift_rehearsal.membership_news import tell_membership
+from quorumshift_rehearsal.membership_events import report_membership
 from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.page import write_page
 from quorumshift_rehearsal.players import Players
-from quorumshift_rehearsal.prerequisites import provide, provide_database
+from quorumshift_rehearsal.prerequisites import check_first_tasks, provide, provide_database
 from quorumshift_rehearsal.processors import Processors
-from quorumshift_rehearsal.programs.first_tasks import check_first_tasks
 from quorumshift_rehearsal.result import (
     Duration,
     Leader,
@@ -58,7 +57,7 @@ from quorumshift_rehearsal.result import (
     Writes,
     losses,
 )
-from quorumshift_rehearsal.running import Running
+from quorumshift_rehearsal.running import RunningService
 from quorumshift_rehearsal.service.node import CLIENT_PORT
 from quorumshift_rehearsal.synthesis import assembly
 from quorumshift_rehearsal.used_actions import used_actions, write
@@ -78,7 +77,7 @@ class Broken(Exception):
 
 
 class Interrupted(Exception):
-    """The rehearsal was told to end."""
+    """The rehearsal was asked to end."""
 
 
 class Rehearsal:
@@ -196,7 +195,8 @@ class Rehearsal:
         alarms.hold()  # the first tasks start in real seconds, and each is one of AWS's minutes
         engines: list[Engine] = [balancer, self.ecs, CodeDeployEngine(world), alarms]
         aws = EmbeddedAws(world, engines)
-        # Nothing deploys beside what is rehearsed, unless it is to. The keeper's schedule runs.
+        # Nothing deploys beside what is rehearsed, unless it is to. The periodic reconciler's
+        # schedule runs.
         aws.schedules.hold(self.configuration.names.canary)
         for function in PINGED:
             aws.schedules.hold(self.configuration.names.ping(function))
@@ -214,7 +214,7 @@ class Rehearsal:
         port = CLIENT_PORT if self.sample.etcd and self.program.protocol == KV else asked
         self.observer = Observer(world, instances, port, etcd=self.sample.etcd)
         self.observer.start()
-        tell_membership(world, self.observer)
+        report_membership(world, self.observer)
         self._wait_until(self._is_up, "the service to come up")
         if options.way.self_joining:  # the cluster is bootstrapped; now nothing of ours acts
             aws.schedules.hold(self.configuration.names.keeper)
@@ -223,12 +223,14 @@ class Rehearsal:
         self._calls_before = aws.calls.count()
         alarms.release()
         described = functools.partial(options.described, world.directory)
-        self.deeds = Deeds(world, self.configuration, self.ecs, self.observer, aws, described)
+        self.injector = FaultInjector(
+            world, self.configuration, self.ecs, self.observer, aws, described
+        )
         if options.fault is not None:
-            self.deeds.before(options.fault)  # before the load, which has requests under way
+            self.injector.before(options.fault)  # before the load, which has requests under way
         self._start_users(instances)
         self._pause(WARM_UP_SECONDS)
-        if options.fault is None or options.fault.deed is not Deed.CUT_FOLLOWER_BEFORE:
+        if options.fault is None or options.fault.action is not Action.CUT_FOLLOWER_BEFORE:
             self._wait_until(self._quiet, "the alarms to be quiet under load")
 
     def _start_users(self, instances: Path) -> None:
@@ -276,7 +278,9 @@ class Rehearsal:
             return False
         check_first_tasks(self.world, self.ecs)
         nodes = self.options.nodes
-        wanted = self.configuration.raft.policy.wanted_voters(nodes)  # the keeper may be quick
+        wanted = self.configuration.raft.policy.wanted_voters(
+            nodes
+        )  # the periodic reconciler may be quick
         seen = self.observer.snapshot()
         voters = [m for m in seen.members if m.standing is Standing.VOTER and m.answering]
         up = len(voters) in (nodes, wanted) and any(m.is_leader for m in voters)
@@ -308,7 +312,7 @@ class Rehearsal:
         assert self.observer is not None
         way = self.options.way
         deploying = way.begin(
-            Running(
+            RunningService(
                 self.world,
                 self.configuration,
                 self.aws,
@@ -321,13 +325,13 @@ class Rehearsal:
         self.world.events.say("stage", str(way))
         processors = Processors()
         deploying.start()
-        with self.deeds.during(self.options.fault):
-            self._wait_until(lambda: deploying.ended() or self.deeds.failed, "the end", math.inf)
+        with self.injector.during(self.options.fault):
+            self._wait_until(lambda: deploying.ended() or self.injector.failed, "the end", math.inf)
         self.aws.schedules.hold(self.configuration.names.canary)
         self._pause(way.seconds_after)
         return self._finish(deploying, processors.busy_percent())
 
-    def _finish(self, deploying: Deploying, busy_percent: int) -> Result:
+    def _finish(self, deploying: Deployer, busy_percent: int) -> Result:
         """Stop load and observer, and gather what everybody saw."""
         assert self.load is not None
         assert self.observer is not None
@@ -424,6 +428,6 @@ class Rehearsal:
         )
 
     def wait_for_end(self) -> None:
-        """Return when the rehearsal is told to end."""
+        """Return when the rehearsal is asked to end."""
         with contextlib.suppress(KeyboardInterrupt):
             self.world.stopping.wait()

@@ -15,9 +15,9 @@ from quorumshift_rehearsal.observer import Observer
 
 
 @dataclass(frozen=True, slots=True)
-class Running:
+class RunningService:
     """``request``: what asks ``deploy`` for version 2. ``assembly``: the folder with the service's
-    templates, after so many changes of its description."""
+    templates, after so many changes of its configuration."""
 
     world: World
     configuration: Configuration

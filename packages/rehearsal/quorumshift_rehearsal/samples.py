@@ -20,8 +20,8 @@ ROOT = bundle.root()
 
 
 ON_SPOT = {"service.capacity_providers": {"FARGATE_SPOT": 1}, "service.stop_timeout_seconds": 120}
-"""What a service's description says if AWS may take the capacity of every task back. The tasks get
-all the time that AWS gives."""
+"""What a service's configuration says if AWS may take the capacity of every task back. The tasks
+get all the time that AWS gives."""
 
 
 SHORT_LOCKS = {"raft.lock_minutes": 120}
@@ -32,7 +32,7 @@ speed 60 are left enough to move votes when they are back, which takes as long a
 @dataclass(frozen=True, slots=True)
 class Contract:
     """What the nodes of version 1 and of version 2 speak, and what the service's configuration
-    must say for it. ``about``: for a person."""
+    must say for it. ``about``: for the operator."""
 
     name: str
     about: str
@@ -121,10 +121,10 @@ PYSYNCOBJ = replace(
     speed=20.0,  # the handover takes real time, and must fit into CodeDeploy's hour
 )
 SAMPLES = {sample.name: sample for sample in (SNAKETRON, ETCD, HTTP, PYSYNCOBJ)}
-"""By name. Each Raft dialect has a sample of its name."""
+"""By name. Each server kind has a sample of its name."""
 
 
 def sample_of(configuration: Configuration) -> Sample:
-    """What stands for the configured service in a rehearsal: who speaks its dialect."""
+    """What stands for the configured service in a rehearsal: the sample of its server kind."""
     raft = configuration.raft
     return PYSYNCOBJ if LEARNERS in raft.without else SAMPLES[raft.dialect]

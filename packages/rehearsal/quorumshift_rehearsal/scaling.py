@@ -1,4 +1,4 @@
-"""A person changes how many tasks a service should have."""
+"""The operator changes how many tasks a service should have."""
 
 from __future__ import annotations
 

@@ -200,8 +200,8 @@ def _environment() -> dict[str, str]:
         if not name.startswith(("AWS_", "CDK_", "QUORUMSHIFT_"))
     }
     environment["PYTHONPATH"] = str(ROOT)
-    # The CDK's look at the templates that it has written takes a third of the time. `make synth`
-    # lets it look; here CloudFormation refuses what is wrong.
+    # The CDK's validation of the templates that it has written takes a third of the time. `make
+    # synth` validates them; here CloudFormation refuses what is wrong.
     environment["CDK_VALIDATION"] = "false"
     environment["CDK_DISABLE_STACK_TRACE"] = "1"  # where each resource was made: nobody reads it
     environment["JSII_RUNTIME_PACKAGE_CACHE_ROOT"] = str(cache_folder() / "jsii")

@@ -30,7 +30,7 @@ touched; 5 data or the quorum were lost, or a read was stale; 130 interrupted.""
 
 
 def add_to(verb: Any) -> None:
-    """Add what the verb does, and its options."""
+    """Add what the command does, and its options."""
     verb.formatter_class = argparse.RawDescriptionHelpFormatter  # the faults are a table
     verb.description = (
         "Run a whole blue/green deployment on this machine, with real processes and a\n"

@@ -1,4 +1,4 @@
-"""Waiting for what a deed has brought about, with an end."""
+"""Waiting for what an action has brought about, with an end."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 from awsstage.core.world import World
 
-LOOK_EVERY = 0.05
-"""Real seconds between two looks."""
+POLL_SECONDS = 0.05
+"""Real seconds between two polls."""
 
 
 class NotSeen(RuntimeError):
@@ -29,5 +29,5 @@ def wait_for(
         if time.monotonic() > deadline:
             why = f": {left()}" if left() else ""
             raise NotSeen(f"waited {seconds:.0f} s for {what}, which did not happen{why}")
-        if world.stopping.wait(LOOK_EVERY):
+        if world.stopping.wait(POLL_SECONDS):
             raise NotSeen(f"the rehearsal ended while it waited for {what}")

@@ -68,7 +68,7 @@ class ScalingEngine:
         """Nothing of its own runs."""
 
     def activities(self, resource: str | None) -> list[dict[str, Any]]:
-        """Of one resource or of all, the newest first, as the API tells them."""
+        """Of one resource or of all, the newest first, as the API returns them."""
         found = [
             activity
             for scaler in list(self._scalers.values())

@@ -20,8 +20,8 @@ from awsstage.eventbridge.events import emit, from_epoch
 
 COOLDOWN = 300
 """AWS's seconds, where a policy of an ECS service does not say how long."""
-LOOK_EVERY = 0.2
-"""Real seconds between two looks at whether the service runs as many."""
+POLL_SECONDS = 0.2
+"""Real seconds between two polls of whether the service runs as many."""
 
 
 class Scaler:
@@ -118,7 +118,7 @@ class Scaler:
         threading.Thread(target=self._follow, args=(activity,), name="scaling", daemon=True).start()
 
     def _follow(self, activity: Activity) -> None:
-        while activity.status == IN_PROGRESS and not self._world.stopping.wait(LOOK_EVERY):
+        while activity.status == IN_PROGRESS and not self._world.stopping.wait(POLL_SECONDS):
             service = self._service()
             if service is None or service["desiredCount"] != activity.count:
                 activity.end("Overridden", "The desired count was changed again.")
@@ -167,7 +167,7 @@ class Activity:
             self.status, self.message, self.ended = status, message, time.time()
 
     def fulfilled(self, world: World) -> None:
-        """The service runs as many. EventBridge is told if that is all it may."""
+        """The service runs as many. EventBridge is notified if that is all it may."""
         done = f"Successfully set desired count to {self.count}."
         self.end("Successful", f"{done} Change successfully fulfilled by ecs.")
         if self.count < self.before.maximum or self.count <= self.before.desired:

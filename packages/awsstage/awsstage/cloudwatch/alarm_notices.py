@@ -1,4 +1,4 @@
-"""What CloudWatch tells others when an alarm changes: the message to SNS, and the event.
+"""What CloudWatch publishes when an alarm changes: the message to SNS, and the event.
 
 Shapes: "Alarm events and EventBridge" (AWS) and the SNS messages that alarms send.
 """

@@ -1,11 +1,11 @@
 """CloudWatch's alarms, evaluated once in every scaled minute.
 
 While the machine is so busy that the load balancer comes too late to its own work, what it
-measures is the machine's doing and no target's: then no alarm on it begins to ring, and the story
+measures is the machine's doing and no target's: then no alarm on it fires, and the story
 says so.
 
 An alarm that cannot be evaluated here (percentiles, anomaly bands, composite rules, most functions
-of metric math, periods that are no whole minutes) is said aloud once and stays in
+of metric math, periods that are no whole minutes) is logged once and stays in
 INSUFFICIENT_DATA.
 """
 
@@ -43,7 +43,7 @@ from awsstage.core.wrapping import wrap
 from awsstage.eventbridge.events import emit
 
 _LATEST = 0.25
-_TELL_BUSY_EVERY = 10.0
+_REPORT_BUSY_EVERY = 10.0
 BUSY_SECONDS = 0.02
 """Mean lateness of the balancer from which on its measures say nothing of a target. It is 1 to 5 ms
 on two cores that have nothing else to do, and 10 to 450 ms beside 24 busy processes."""
@@ -57,13 +57,13 @@ _PUT_METRIC_ALARM = (
 
 
 class AlarmEngine:
-    """Sets the alarms' states in moto and tells SNS, EventBridge and the stage's story."""
+    """Sets the alarms' states in moto and notifies SNS, EventBridge and the event log."""
 
     def __init__(self, world: World) -> None:
         self.world = world
         self._store = MetricStore(world)
         self._told: set[str] = set()
-        self._busy_told = -_TELL_BUSY_EVERY
+        self._busy_reported = -_REPORT_BUSY_EVERY
         self._first: float = 0
         """The first scaled minute whose data count."""
         self._stopping = threading.Event()
@@ -101,26 +101,24 @@ class AlarmEngine:
         self._store.update()
         for alarm in list(backend.alarms.values()):
             try:
-                question = read_query(alarm)
+                query = read_query(alarm)
             except CannotEvaluate as error:
                 self._refuse(alarm, str(error))
                 continue
-            points = [self._point(question, at, bucket) for at in question.ages]
-            judgement = judge(points, question.terms)
-            if judgement.state == ALARM and self._too_busy(question, bucket):
+            points = [self._point(query, at, bucket) for at in query.ages]
+            judgement = judge(points, query.terms)
+            if judgement.state == ALARM and self._too_busy(query, bucket):
                 continue
             if judgement.state is not None and judgement.state != alarm.state_value:
                 ages = [
-                    age
-                    for age, point in zip(question.ages, points, strict=True)
-                    if point is not None
-                ][-question.terms.periods :]
-                self._change(alarm, question, judgement, bucket, ages)
+                    age for age, point in zip(query.ages, points, strict=True) if point is not None
+                ][-query.terms.periods :]
+                self._change(alarm, query, judgement, bucket, ages)
             if alarm.state_value == ALARM and alarm.actions_enabled:
                 self._scale(alarm, points)
 
     def _scale(self, alarm: Any, points: Sequence[float | None]) -> None:
-        """Scaling policies are called anew in every period, while the alarm rings."""
+        """Scaling policies are called anew in every period, while the alarm is in ALARM."""
         measured = [point for point in points if point is not None]
         for arn in alarm.alarm_actions or ():
             if _SCALING in arn and measured:
@@ -128,7 +126,7 @@ class AlarmEngine:
 
     def _run(self) -> None:
         length = period(self.world)
-        lag = min(length / 4, _LATEST)  # until the balancer has told of the minute that is over
+        lag = min(length / 4, _LATEST)  # until the balancer has reported the minute that is over
         bucket = int(time.time() // length)
         while not self._stopping.wait(max(0.0, (bucket + 1) * length + lag - time.time())):
             bucket = int((time.time() - lag) // length) - 1
@@ -139,12 +137,12 @@ class AlarmEngine:
                 self.world.events.say("error", said)
             bucket += 1
 
-    def _point(self, question: AlarmQuery, age: int, bucket: int) -> float | None:
+    def _point(self, query: AlarmQuery, age: int, bucket: int) -> float | None:
         """The data point that ends ``age`` periods before ``bucket`` does."""
-        last = bucket - age * question.minutes
-        minutes = range(last - question.minutes + 1, last + 1)
-        values = {name: self._value(one, minutes) for name, one in question.measures.items()}
-        return result(question.expression, values)
+        last = bucket - age * query.minutes
+        minutes = range(last - query.minutes + 1, last + 1)
+        values = {name: self._value(one, minutes) for name, one in query.measures.items()}
+        return result(query.expression, values)
 
     def _value(self, measure: Measure, minutes: range) -> float | None:
         counted = (minute for minute in minutes if minute >= self._first)
@@ -153,11 +151,11 @@ class AlarmEngine:
         )
         return value(statistic, measure.statistic) if statistic is not None else None
 
-    def _too_busy(self, question: AlarmQuery, bucket: int) -> bool:
-        """Whether the balancer had no time of its own in what ``question`` looks at."""
-        if all(one.namespace != NAMESPACE for one in question.measures.values()):
+    def _too_busy(self, query: AlarmQuery, bucket: int) -> bool:
+        """Whether the balancer had no time of its own in what ``query`` covers."""
+        if all(one.namespace != NAMESPACE for one in query.measures.values()):
             return False
-        first = bucket - (max(question.ages) + 1) * question.minutes + 1
+        first = bucket - (max(query.ages) + 1) * query.minutes + 1
         late = self._store.statistic(*LATENESS, frozenset(), range(first, bucket + 1))
         if late is None or (mean := value(late, "Average")) < BUSY_SECONDS:
             return False
@@ -165,28 +163,28 @@ class AlarmEngine:
             f"this machine is too busy to judge a target: the load balancer is {mean:.2f} s late "
             "with its own work; its alarms rest until it is in time"
         )
-        if self._busy_told + _TELL_BUSY_EVERY < time.monotonic():
-            self._busy_told = time.monotonic()
+        if self._busy_reported + _REPORT_BUSY_EVERY < time.monotonic():
+            self._busy_reported = time.monotonic()
             self.world.events.say("stage", said)
         return True
 
     def _change(
         self,
         alarm: Any,
-        question: AlarmQuery,
+        query: AlarmQuery,
         judgement: Judgement,
         bucket: int,
         ages: Sequence[int],
     ) -> None:
         began = [
             datetime.fromtimestamp(
-                (bucket - (age + 1) * question.minutes + 1) * period(self.world), UTC
+                (bucket - (age + 1) * query.minutes + 1) * period(self.world), UTC
             )
             for age in ages
         ]
         why = reason(
             judgement,
-            question.terms,
+            query.terms,
             alarm.state_value,
             [f"{at:%d/%m/%y %H:%M:%S}" for at in began],
         )
@@ -195,9 +193,9 @@ class AlarmEngine:
             "queryDate": _stamp(datetime.now(UTC)),
             "startDate": _stamp(began[0]) if began else None,
             "statistic": alarm.statistic,
-            "period": question.minutes * MINUTE,
+            "period": query.minutes * MINUTE,
             "recentDatapoints": list(judgement.used),
-            "threshold": question.terms.threshold,
+            "threshold": query.terms.threshold,
             "evaluatedDatapoints": [
                 {"timestamp": _stamp(at), "value": point}
                 for at, point in zip(reversed(began), reversed(judgement.used), strict=True)
@@ -362,7 +360,7 @@ class AlarmQuery:
 
     @property
     def ages(self) -> range:
-        """The periods to look at, the oldest first; 0 is the one that is just over."""
+        """The periods to evaluate, the oldest first; 0 is the one that is just over."""
         return range(self.terms.periods + MARGIN - 1, -1, -1)
 
 

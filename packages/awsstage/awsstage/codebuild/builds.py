@@ -1,7 +1,7 @@
 """CodeBuild: builds go through their phases, and what a commit stands for is pushed under it.
 
 There is no Docker and no repository of sources: whoever sets the stage says which commits there
-are and what image each makes (``commits``). A build moves when it is looked at, by the time that
+are and what image each makes (``commits``). A build moves when it is read, by the time that
 has passed at the stage's speed. moto calls every build a success that nothing has built.
 """
 
@@ -61,7 +61,7 @@ class _Build:
         return left[0] if left else "COMPLETED"
 
     def described(self, environment: dict[str, Any]) -> dict[str, Any]:
-        """As BatchGetBuilds tells it."""
+        """As BatchGetBuilds returns it."""
         phases: list[dict[str, Any]] = [
             {"phaseType": name, "phaseStatus": "SUCCEEDED"} for name in self.done
         ]

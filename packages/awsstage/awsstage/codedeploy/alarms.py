@@ -18,7 +18,7 @@ from awsstage.codedeploy.models import Deployment
 from awsstage.core.world import World
 
 EVERY = 0.3
-"""Real seconds between two looks."""
+"""Real seconds between two polls."""
 MOST = 10
 """Of a group or a deployment (CodeDeploy API Reference, AlarmConfiguration)."""
 
@@ -78,7 +78,7 @@ def _unread(alarms: Mapping[str, Any], message: str) -> str | None:
 
 
 class Watch:
-    """Looks until :meth:`stop`; interrupts the deployment once."""
+    """Polls until :meth:`stop`; interrupts the deployment once."""
 
     def __init__(self, world: World, deployment: Deployment, rollback: bool) -> None:
         self._world = world
@@ -90,7 +90,7 @@ class Watch:
         )
 
     def start(self) -> None:
-        """Look now, raising :class:`Interrupted` for an alarm that is active; then keep looking."""
+        """Poll now, raising :class:`Interrupted` for an alarm that is active; then keep polling."""
         if not names(self._deployment.alarms):
             return
         found = trouble(self._world, self._deployment.alarms)
@@ -99,7 +99,7 @@ class Watch:
         self._thread.start()
 
     def stop(self) -> None:
-        """Look no more."""
+        """Stop polling."""
         self._over.set()
 
     def _run(self) -> None:

@@ -187,7 +187,7 @@ class CodeDeployEngine:
             self._begin(Rollback(self.world, back, self))
 
     def _rollback(self, deployment: Deployment) -> Deployment | None:
-        """Make the rollback, if there is a way back: before Install there is nothing to undo."""
+        """Make the rollback, if one is possible: before Install there is nothing to undo."""
         undoes_another = "rollbackTriggeringDeploymentId" in deployment.rollback
         if undoes_another or deployment.final:
             return None
@@ -247,7 +247,7 @@ def default_config(group: Any) -> str:
     return DEFAULT if not name or name == "OneAtATime" else str(name)
 
 
-# What CodeDeploy tells others of a deployment: EventBridge events, and the group's triggers.
+# What CodeDeploy publishes about a deployment: EventBridge events, and the group's triggers.
 
 
 DETAIL_TYPE = "CodeDeploy Deployment State-change Notification"
@@ -266,7 +266,7 @@ _SUBJECTS = {"START": "CREATED", "SUCCESS": "SUCCEEDED", "FAILURE": "FAILED", "S
 def notify(world: World, deployment: Deployment, state: str) -> None:
     """``state``: START, READY, SUCCESS, FAILURE, STOP, or ROLLBACK (which is a trigger's alone).
 
-    Trouble with telling never harms the deployment; it is said aloud.
+    A failure to notify never harms the deployment; it is logged.
     """
     try:
         if state != "ROLLBACK":
@@ -522,7 +522,7 @@ class Responses(CodeDeployResponse):
             sets = TaskSets(self.engine.world, deployment)
             for colour in (deployment.blue, deployment.green):
                 if colour is not None:
-                    sets.look(colour)
+                    sets.refresh(colour)
         cluster, service = deployment.service
         arn = f"arn:aws:ecs:{REGION}:{ACCOUNT}:service/{cluster}/{service}"
         return deployment.describe_target(arn, deployment.describe_colours())

@@ -1,4 +1,4 @@
-"""Hooks: a function is told two ids, and somebody answers with them."""
+"""Hooks: a function gets two ids, and somebody answers with them."""
 
 from __future__ import annotations
 
@@ -34,23 +34,23 @@ class Invocation:
 
 
 class Hooks:
-    """All questions of the stage."""
+    """All hook invocations of the stage."""
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._questions: dict[str, Invocation] = {}
+        self._invocations: dict[str, Invocation] = {}
         self._lock = threading.Lock()
 
     def ask(self, deployment: Deployment, event: str, function: str, wait: Wait) -> None:
         """Invoke the function and wait for the answer. Raises :class:`EventFailed`."""
         execution = secrets.token_urlsafe(48)
-        question = Invocation(deployment, event)
+        invocation = Invocation(deployment, event)
         with self._lock:
-            self._questions[execution] = question
+            self._invocations[execution] = invocation
         try:
             self._invoke(function, deployment.id, execution)
             limit = max(LIMIT_SECONDS, LEAST_REAL_SECONDS * self._world.speed)
-            if not wait(lambda: bool(question.answer), limit):
+            if not wait(lambda: bool(invocation.answer), limit):
                 raise EventFailed(
                     "HOOK_EXECUTION_FAILURE",
                     f"{function} gave no answer to {event} within {LIMIT_SECONDS:.0f} seconds.",
@@ -58,8 +58,8 @@ class Hooks:
                 )
         finally:
             with self._lock:
-                question.closed = True
-        if question.answer == "Failed":
+                invocation.closed = True
+        if invocation.answer == "Failed":
             raise EventFailed(
                 "HOOK_EXECUTION_FAILURE",
                 f"The lifecycle event {event} failed: {function} answered Failed.",
@@ -74,23 +74,23 @@ class Hooks:
                 f"{status} is no answer; Succeeded and Failed are.",
             )
         with self._lock:
-            question = self._questions.get(execution or "")
-            if question is None or question.deployment is not deployment:
+            invocation = self._invocations.get(execution or "")
+            if invocation is None or invocation.deployment is not deployment:
                 raise refuse(
                     "InvalidLifecycleEventHookExecutionIdException",
                     "The lifecycle event hook execution id is not one of this deployment.",
                 )
-            if question.closed or question.answer:
+            if invocation.closed or invocation.answer:
                 raise refuse(
                     "LifecycleEventAlreadyCompletedException",
-                    f"The lifecycle event {question.event} has been completed already.",
+                    f"The lifecycle event {invocation.event} has been completed already.",
                 )
-            question.answer = status
+            invocation.answer = status
         self._world.events.say(
             "hook",
-            f"{question.event} was answered {status}",
+            f"{invocation.event} was answered {status}",
             deployment=deployment.id,
-            event=question.event,
+            event=invocation.event,
             answer=status,
         )
         with deployment.changed:

@@ -22,7 +22,7 @@ from awsstage.core.world import World
 
 
 class Outcome(Protocol):
-    """Who is told how a deployment goes."""
+    """The receiver of how a deployment goes."""
 
     def started(self, deployment: Deployment) -> None:
         """It is InProgress."""
@@ -57,7 +57,7 @@ class Run(Actor):
             self._failed(why.code, why.message)
         except StageEnds:
             return
-        except Exception as error:  # noqa: BLE001 # a broken engine is a failed deployment, told
+        except Exception as error:  # noqa: BLE001 # a broken engine is a failed deployment, and reported
             if self.world.stopping.is_set():
                 return
             said = f"the stage's CodeDeploy broke: {type(error).__name__}: {error}"
@@ -137,7 +137,7 @@ LIMIT = 300.0
 LEAST = 10.0
 """Real seconds: the new tasks are real processes."""
 EVERY = 0.3
-"""Real seconds between two looks."""
+"""Real seconds between two polls."""
 
 
 class Scaling:
@@ -149,7 +149,7 @@ class Scaling:
         self._desired = sets.service()["desiredCount"]
         self._deadline = float("inf")
 
-    def look(self) -> None:
+    def refresh(self) -> None:
         """Raises :class:`EventFailed` when a change of the desired count takes too long."""
         service = self._sets.service()
         if service["desiredCount"] != self._desired:
@@ -259,7 +259,7 @@ class Lifecycle(Run):
             self.shift(percent, routes.production)
             until = time.monotonic() + self.world.real(minutes * 60)
             while (left := until - time.monotonic()) > 0:
-                scaling.look()
+                scaling.refresh()
                 self.wait(lambda: False, min(left, EVERY) * self.world.speed)
 
     def _await_termination(self) -> None:
@@ -273,8 +273,8 @@ class Lifecycle(Run):
             self.deployment.status = "InProgress"
 
     def _replace(self, blue: Colour, green: Colour) -> None:
-        """Green is primary, blue is removed: from here there is no way back. Protected tasks hold
-        the end of the deployment until their protection ends."""
+        """Green is primary, blue is removed: from here no rollback is possible. Protected tasks
+        hold the end of the deployment until their protection ends."""
         option = self._blue_green("terminateBlueInstancesOnDeploymentSuccess")
         with self.deployment.changed:
             self.go_on()
@@ -285,8 +285,8 @@ class Lifecycle(Run):
                 "deployment", "blue is being removed", deployment=self.deployment.id
             )
             self.sets.remove(blue.task_set)
-            self.poll(lambda: not self.sets.look(blue))
-        self.sets.look(green)
+            self.poll(lambda: not self.sets.refresh(blue))
+        self.sets.refresh(green)
 
     def _hook(self, name: str) -> None:
         function = self.deployment.appspec.hooks.get(name)
@@ -330,12 +330,12 @@ class Rollback(Run):
                 self.send(routes.test, blue, green)
         with self.event("AllowTraffic"):
             self.shift(0, routes.production)
-        if not self.sets.look(blue):
+        if not self.sets.refresh(blue):
             raise EventFailed(
                 "ECS_UPDATE_ERROR", "The original task set is gone: there is no way back."
             )
         self.sets.make_primary(blue)
         self.world.events.say("deployment", "green is being removed", deployment=deployment.id)
         self.sets.remove(green.task_set)
-        self.poll(lambda: not self.sets.look(green))
-        self.sets.look(blue)
+        self.poll(lambda: not self.sets.refresh(green))
+        self.sets.refresh(blue)

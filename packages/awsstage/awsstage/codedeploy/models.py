@@ -1,4 +1,4 @@
-"""What CodeDeploy knows of one deployment, and how its API tells it."""
+"""What CodeDeploy knows of one deployment, and how its API returns it."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class Event:
 
 @dataclass
 class Colour:
-    """One of the two task sets. ``described``: what ECS said of it last."""
+    """One of the two task sets. ``described``: ECS's last description of it."""
 
     task_set: str
     target_group: str

@@ -84,7 +84,7 @@ class TaskSets:
             raise EventFailed("ECS_UPDATE_ERROR", f"The task set was refused: {error}") from error
         return Colour(made["id"], group, routes.name(group), made)
 
-    def look(self, colour: Colour) -> bool:
+    def refresh(self, colour: Colour) -> bool:
         """Read the task set anew; ``False`` when it is gone."""
         found = self._ecs.describe_task_sets(**self._which, taskSets=[colour.task_set])["taskSets"]
         if found:
@@ -101,7 +101,7 @@ class TaskSets:
 
     def is_steady(self, colour: Colour) -> bool:
         """All tasks that it should have run, and are healthy."""
-        return self.look(colour) and colour.described["stabilityStatus"] == "STEADY_STATE"
+        return self.refresh(colour) and colour.described["stabilityStatus"] == "STEADY_STATE"
 
     def make_primary(self, colour: Colour) -> None:
         """Let the service be this task set's."""

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 
 from awsstage.core.world import World
 
-LOOK_EVERY = 0.1
-"""Real seconds between two looks at what is waited for."""
+POLL_SECONDS = 0.1
+"""Real seconds between two polls."""
 
 
 class StageEnds(Exception):
@@ -61,7 +61,7 @@ class Actor:
                     return True
                 if left <= 0:
                     return False
-                self._acted.changed.wait(min(left, LOOK_EVERY))
+                self._acted.changed.wait(min(left, POLL_SECONDS))
 
     def poll(self, holds: Callable[[], bool], aws_seconds: float = float("inf")) -> bool:
         """Whether it held in time; ``holds`` may call AWS."""
@@ -69,5 +69,5 @@ class Actor:
         while not holds():
             if time.monotonic() > deadline:
                 return False
-            self.wait(lambda: False, LOOK_EVERY * self.world.speed)
+            self.wait(lambda: False, POLL_SECONDS * self.world.speed)
         return True

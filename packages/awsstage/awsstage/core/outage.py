@@ -1,6 +1,7 @@
 """AWS out of order: for a while no call of a function is answered.
 
-What AWS does by itself goes on: CodeDeploy's stages and questions, ECS, executions, schedules.
+What AWS does by itself goes on: CodeDeploy's stages and hook invocations, ECS, executions,
+schedules.
 """
 
 from __future__ import annotations

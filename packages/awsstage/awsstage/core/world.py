@@ -27,7 +27,7 @@ CREDENTIALS = {"AWS_ACCESS_KEY_ID": "rehearsal", "AWS_SECRET_ACCESS_KEY": "rehea
 class Event:
     """Something that happened. ``at``: seconds since the world began. ``kind``: who speaks
     (``task``, ``deployment``, ``hook``, ``traffic``, ``alarm``, ``lambda``, ``notification`` …).
-    ``text``: one line for a person. ``data``: the same for a program."""
+    ``text``: one line for the operator. ``data``: the same for a program."""
 
     at: float
     kind: str
@@ -45,7 +45,7 @@ class EventLog:
         self._lock = threading.Lock()
 
     def say(self, kind: str, text: str, **data: Any) -> None:
-        """Append one event and tell the listeners."""
+        """Append one event and notify the listeners."""
         event = Event(self.now(), kind, text, data)
         with self._lock:
             self._events.append(event)

@@ -361,7 +361,7 @@ class Responses(DeploymentResponses):
             except LookupError as error:
                 raise refuse("InvalidParameterException", str(error)) from error
         name, launch = self._get_param("serviceName"), self._launch()
-        with self.scheduler.not_looking():
+        with self.scheduler.paused():
             record: Any = self.ecs_backend.create_service(
                 self._cluster(),
                 name,
@@ -431,7 +431,7 @@ class Responses(DeploymentResponses):
         return ActionResult({"service": self._changed(service)})
 
     def _moves(self, service: Service) -> bool:
-        """Whether the service goes from CodeDeploy to ECS; there is no way back (developer guide,
+        """Whether the service goes from CodeDeploy to ECS, which cannot be undone (developer guide,
         "Update Amazon ECS service parameters")."""
         before = service.record.deployment_controller["type"]
         after = (self._get_param("deploymentController") or {}).get("type", before)

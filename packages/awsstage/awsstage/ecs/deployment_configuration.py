@@ -53,7 +53,7 @@ class Hook:
 
     @property
     def name(self) -> str:
-        """For a person."""
+        """For the operator."""
         return f"Lifecycle hook target {self.function}" if self.function else "Pause hook"
 
 

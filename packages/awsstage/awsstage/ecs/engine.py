@@ -49,8 +49,8 @@ class EcsEngine(Scheduler):
         interrupt(self.world, self._running(task_arn))
 
     def retire(self, task_arn: str, notice: float) -> None:
-        """AWS Health tells that a task is retired, and after ``notice`` AWS's seconds ECS replaces
-        it. Raises ``LookupError``."""
+        """AWS Health announces that a task is retired, and after ``notice`` AWS's seconds ECS
+        replaces it. Raises ``LookupError``."""
         retire(self.world, self._running(task_arn), notice)
 
     def impair(self, task_arn: str) -> None:
@@ -104,8 +104,8 @@ def interrupt(world: World, task: TaskRecord) -> None:
 
 
 def retire(world: World, task: TaskRecord, notice: float) -> None:
-    """AWS Health tells now that the task's platform is retired; ``notice`` AWS's seconds later ECS
-    replaces the task, and its successor runs before it ends."""
+    """AWS Health announces now that the task's platform is retired; ``notice`` AWS's seconds later
+    ECS replaces the task, and its successor runs before it ends."""
     said = f"AWS retires task {task.number} ({task.address}) in {notice:.0f} s"
     world.events.say("fault", said, task=task.arn)
     task.leave(time.monotonic() + world.real(notice), MAINTENANCE, even_protected=True)

@@ -19,7 +19,7 @@ from awsstage.ecs.tasks.processes import Reaper
 from awsstage.ecs.tasks.record import TaskRecord
 
 TURN = 0.05
-"""Real seconds between two looks at every service."""
+"""Real seconds between two passes over all services."""
 LAST_GRACE = 4.0
 """Real seconds that all tasks have to end when the stage does."""
 
@@ -51,7 +51,7 @@ class Scheduler:
         self._said = ""
 
     def start(self) -> None:
-        """Begin to look after the services."""
+        """Start to manage the services."""
         self.agent.start()
         self._thread = threading.Thread(target=self._run, name="ecs", daemon=True)
         self._thread.start()
@@ -98,7 +98,7 @@ class Scheduler:
             return self._started - 1
 
     @contextlib.contextmanager
-    def not_looking(self) -> Iterator[None]:
+    def paused(self) -> Iterator[None]:
         """A service that is made inside is not taken up before the end."""
         with self._lock:
             yield
@@ -149,18 +149,18 @@ class Scheduler:
 
     def _run(self) -> None:
         while not self._stop.wait(TURN):
-            for service in self._look():
+            for service in self._refresh():
                 try:
                     service.reconcile()
-                except Exception as error:  # noqa: BLE001 # one broken look must not end them all
+                except Exception as error:  # noqa: BLE001 # one broken pass must not end them all
                     if not self._stop.is_set() and not self.world.stopping.is_set():
                         self._broke(f"service {service.name}", error)
 
-    def _look(self) -> list[Service]:
+    def _refresh(self) -> list[Service]:
         try:
             self.cloud_map.publish()  # of namespaces and instances that came by the API
             return self.services()
-        except Exception as error:  # noqa: BLE001 # as above: said, and tried again at the next look
+        except Exception as error:  # noqa: BLE001 # as above: reported, and retried in the next pass
             self._broke("services", error)
             return []
 

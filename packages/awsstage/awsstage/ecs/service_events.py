@@ -1,4 +1,4 @@
-"""What ECS tells of a service: in the events that DescribeServices lists, and to EventBridge.
+"""What ECS reports about a service: in the events that DescribeServices lists, and to EventBridge.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/service-event-messages-list.html
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/ecs_service_events.html
@@ -50,7 +50,8 @@ class ServiceEvents:
             emit(self._world, "aws.ecs", "ECS Service Action", told, [self._record.arn])
 
     def stands(self, about: str, text: str, *action: str, **detail: Any) -> None:
-        """How ``about`` stands now: told once, until it has changed. Empty: nothing to tell."""
+        """How ``about`` stands now: reported once, until it has changed. Empty: nothing to
+        report."""
         if self._standing.get(about, "") != text:
             self._standing[about] = text
             if text:

@@ -68,7 +68,7 @@ class Service:
         self.task_sets: list[TaskSet] = []
         self.deployment: Deployment | None = None
         self.started = 0
-        self.founders = self.desired
+        self.initial_count = self.desired
         self._world = world
         self._fargate = fargate
         self._ended: list[TaskLife] = []
@@ -133,7 +133,7 @@ class Service:
         external_id: str = "",
         started_by: str = "",
     ) -> TaskSet:
-        """Add one; its tasks start at the next look. Raises ``InvalidParameterException`` without a
+        """Add one; its tasks start in the next pass. Raises ``InvalidParameterException`` without a
         subnet, or if a load balancer names a port that its container does not map."""
         identity = new_id()
         places = placement.places(self._world, network)
@@ -200,7 +200,7 @@ class Service:
         return [life.task for life in self.lives()]
 
     def reconcile(self) -> None:
-        """One look at every task set."""
+        """One pass over every task set."""
         for task_set in list(self.task_sets):
             if self.record.status != "ACTIVE":
                 task_set.drain(even_protected=True)
@@ -221,7 +221,7 @@ class Service:
         """Not while it is deployed: then it has two task sets, or is not steady."""
         places = self._open(task_set, "")
         if places and self.record.kept["availabilityZoneRebalancing"] == "ENABLED":
-            self._balance.look(task_set, places)
+            self._balance.reconcile(task_set, places)
 
     def _open(self, task_set: TaskSet, provider: str) -> list[Place]:
         """Where there is capacity for a task more."""
@@ -238,16 +238,16 @@ class Service:
         return _describe(self, self.events.all())
 
     def stopped(self, task_set: TaskSet, tasks: list[TaskRecord]) -> None:
-        """Tell that the scheduler ends these."""
+        """Report that the scheduler ends these."""
         moved = tasks[0].stopped_reason.startswith(REASON)
         self.events.stopped(task_set.id, tasks, rebalancing=moved)
 
     def held(self, task_set: TaskSet, protected: int) -> None:
-        """Tell it once, until it has changed."""
+        """Report it once, until it has changed."""
         self.events.held(task_set.id, protected)
 
     def impaired(self, task_set: TaskSet, is_impaired: bool) -> None:
-        """Tell it once, until they start again."""
+        """Report it once, until they start again."""
         self.events.impaired(task_set.id, is_impaired)
 
     def spawn(self, task_set: TaskSet) -> TaskLife | None:
@@ -284,7 +284,7 @@ class Service:
             address=self._world.block.task(number),
             provider=provider,
             place=place,
-            founders=self.founders,
+            initial_count=self.initial_count,
         )
 
     def _changed(self, task: TaskRecord) -> None:
@@ -295,7 +295,7 @@ class Service:
         if task.noticed != noticed:
             task.noticed = noticed
             if not self._world.stopping.is_set() and not _is_about_to_deactivate(task):
-                notices.tell(self._world, task)
+                notices.notify(self._world, task)
         told = (task.last_status, task.health)
         if task.told != told:
             task.told = told
@@ -348,11 +348,11 @@ def _check_containers(definition: Mapping[str, Any], balancers: list[Mapping[str
 
 
 def _is_about_to_deactivate(task: TaskRecord) -> bool:
-    """ECS tells nobody of this moment, but of an interrupted Spot task."""
+    """ECS reports this moment only for an interrupted Spot task."""
     return task.last_status == RUNNING and not task.wanted and task.stop_code != SPOT_INTERRUPTION
 
 
-# How DescribeServices tells a service.
+# How DescribeServices returns a service.
 
 
 def _describe(service: Service, events: list[dict[str, Any]]) -> dict[str, Any]:
@@ -458,7 +458,7 @@ class Rebalancing:
         self._service = service
         self._events = events
 
-    def look(self, task_set: TaskSet, places: Sequence[Place]) -> None:
+    def reconcile(self, task_set: TaskSet, places: Sequence[Place]) -> None:
         """At a service that is steady: let one task leave where there are too many of them. ECS
         replaces it like any that leaves, and the successor starts where there are fewest.
         ``places``: those that take tasks."""

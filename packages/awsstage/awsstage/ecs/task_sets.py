@@ -160,7 +160,7 @@ class TaskSet:
         self._forced = even_protected
 
     def reconcile(self, service_desired: int) -> None:
-        """One look: replace what ended, stop what is ill or too much, note whether it is steady."""
+        """One pass: replace what ended, stop what is ill or too much, note whether it is steady."""
         self._stop_ill()
         desired = self.desired(service_desired)
         wanted = self.present()
@@ -201,9 +201,9 @@ class TaskSet:
         for task in self.tasks:
             if task.wanted and task.health == UNHEALTHY:
                 task.end("Task failed container health checks", SCHEDULER)
-        self._look_at_targets()
+        self._poll_targets()
 
-    def _look_at_targets(self) -> None:
+    def _poll_targets(self) -> None:
         """Target health, not at every turn: it is a call."""
         if time.monotonic() < self._looked + (0.5 if self.stability == STEADY else 0.15):
             return

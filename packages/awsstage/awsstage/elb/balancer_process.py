@@ -12,7 +12,7 @@ from typing import Any
 from awsstage.core.world import World
 from awsstage.elb.balancer.state import Desired
 
-_PATIENCE = 10.0
+_TIMEOUT = 10.0
 _START = 60.0
 """On a busy machine, to import what it needs."""
 
@@ -34,7 +34,7 @@ class BalancerProcess:
         self._lost = lost
         self._handlers = dict(handlers) | {"ready": self._on_ready, "applied": self._on_applied}
         self._applied_to = handlers["applied"]
-        self._news = threading.Condition()
+        self._changed = threading.Condition()
         self._ready = False
         self._ending = False
         self._sent: Desired | None = None
@@ -72,7 +72,7 @@ class BalancerProcess:
 
     def send(self, desired: Desired) -> int:
         """Send the state if it is another than before. Returns its version."""
-        with self._news:
+        with self._changed:
             if desired != self._sent and not self._ending:
                 self._version += 1
                 order = {"version": self._version, "desired": dataclasses.asdict(desired)}
@@ -86,13 +86,13 @@ class BalancerProcess:
         """Until that state is in force. Raises ``RuntimeError`` after ten seconds."""
         if not self._wait(lambda: self._applied >= version):
             raise RuntimeError(
-                f"the load balancer has not applied state {version} within {_PATIENCE:g} s;"
+                f"the load balancer has not applied state {version} within {_TIMEOUT:g} s;"
                 f" see {self.log}"
             )
 
     def stop(self) -> None:
         """End the process; its ports are free afterwards."""
-        with self._news:
+        with self._changed:
             self._ending = True
             assert self._child.stdin is not None
             self._child.stdin.close()
@@ -115,19 +115,19 @@ class BalancerProcess:
             self._lost(f"the load balancer ended by itself with status {code}; see {self.log}")
 
     def _on_ready(self, _: dict[str, Any]) -> None:
-        with self._news:
+        with self._changed:
             self._ready = True
-            self._news.notify_all()
+            self._changed.notify_all()
 
     def _on_applied(self, message: dict[str, Any]) -> None:
         refused = {one["listener"]: (one["port"], one["error"]) for one in message["refused"]}
-        with self._news:
+        with self._changed:
             desired = self._pending.pop(message["version"])
             self.refused = refused
             self._applied = message["version"]
-            self._news.notify_all()
+            self._changed.notify_all()
         self._applied_to({"desired": desired, "refused": refused})
 
-    def _wait(self, holds: Callable[[], bool], seconds: float = _PATIENCE) -> bool:
-        with self._news:
-            return self._news.wait_for(holds, seconds)
+    def _wait(self, holds: Callable[[], bool], seconds: float = _TIMEOUT) -> bool:
+        with self._changed:
+            return self._changed.wait_for(holds, seconds)

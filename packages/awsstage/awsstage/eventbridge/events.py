@@ -1,7 +1,7 @@
 """EventBridge: events of AWS services and of ``PutEvents``, delivered to the rules' targets.
 
 moto matches patterns but delivers to queues and log groups alone. Delivery here is at once and
-asynchronous for the target, as on AWS; a target that cannot be reached is said aloud and goes to
+asynchronous for the target, as on AWS; a target that cannot be reached is logged and goes to
 its dead-letter queue, where it has one.
 """
 
@@ -30,7 +30,7 @@ def emit(
     detail: dict[str, Any],
     resources: Sequence[str] = (),
 ) -> None:
-    """An AWS service (``source``: ``aws.codedeploy``) tells the default bus that something
+    """An AWS service (``source``: ``aws.codedeploy``) notifies the default bus that something
     happened. Never raises: whoever emits has done its work already."""
     from moto.events.models import events_backends
 

@@ -37,7 +37,7 @@ class _Planned:
 
 
 class SchedulesEngine:
-    """Looks at moto's schedules and fires what is due, unless it is held."""
+    """Polls moto's schedules and fires what is due, unless it is held."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -63,11 +63,11 @@ class SchedulesEngine:
         )
 
     def start(self) -> None:
-        """Begin to look."""
+        """Start polling."""
         self._thread.start()
 
     def stop(self) -> None:
-        """Look no more."""
+        """Stop polling."""
         self.world.stopping.set()
         self._thread.join(timeout=5)
 

@@ -81,7 +81,7 @@ class Environment:
     """One process of one function; it runs one invocation at a time and stays warm.
 
     ``name``: the function's. ``key``: the access key id that it signs its calls with. ``killed``:
-    whether its process was told to end. Raises :class:`Died` when the runtime could not fork it,
+    whether its process was asked to end. Raises :class:`Died` when the runtime could not fork it,
     ``OSError`` when the runtime is gone.
     """
 

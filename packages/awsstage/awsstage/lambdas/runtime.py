@@ -155,7 +155,7 @@ def _environment(zygote: int, control: socket.socket, connection: int, log: int)
     except SystemExit as end:
         sys.stdout.flush()
         os._exit(end.code if isinstance(end.code, int) else 1)
-    except BaseException:  # noqa: BLE001 # the last frame of a process: tell, then end
+    except BaseException:  # noqa: BLE001 # the last frame of a process: report, then end
         traceback.print_exc()
         sys.stderr.flush()
         os._exit(1)
@@ -244,7 +244,7 @@ def _load(name: str) -> Handler:
 
 
 def _invoke(handler: Handler, event: Any, context: Context) -> tuple[str, bool]:
-    """The answer's JSON, and whether it tells of an error."""
+    """The answer's JSON, and whether it reports an error."""
     try:
         result = handler(event, context)
     except Exception as error:  # noqa: BLE001 # a function's own fault, whatever it is

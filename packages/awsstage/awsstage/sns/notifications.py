@@ -17,18 +17,18 @@ class _InvalidParameter(Refused):
 
 
 class NotificationsEngine:
-    """Tells the world's event log of each message, as event kind ``notification``."""
+    """Adds each message to the world's event log, as event kind ``notification``."""
 
     def __init__(self, world: World) -> None:
         self.world = world
 
     def install(self) -> None:
-        """Look at every message of every topic."""
+        """Observe every message of every topic."""
         from moto.sns.models import Topic
 
         world = self.world
 
-        def tell_and_publish(
+        def report_and_publish(
             self: Any, message: str, subject: str | None = None, *rest: Any, **more: Any
         ) -> Any:
             if subject is not None and (len(subject) > 99 or not subject.isprintable()):
@@ -40,7 +40,7 @@ class NotificationsEngine:
             return publish(self, message, subject, *rest, **more)
 
         names = "self message subject message_attributes group_id deduplication_id"
-        publish = replace(Topic, "publish", tell_and_publish, f"{names} message_structure")
+        publish = replace(Topic, "publish", report_and_publish, f"{names} message_structure")
 
     def start(self) -> None:
         """Nothing of its own runs."""

@@ -1,7 +1,7 @@
 """States that send a task token to a queue and wait for it (``sqs:sendMessage.waitForTaskToken``).
 
 They wait in AWS's time. A token works once, and only while its state waits; after that
-SendTaskSuccess says ``TaskTimedOut`` (its API reference), where moto 5.2 says yes.
+SendTaskSuccess says ``TaskTimedOut`` (its API reference), where moto 5.2 succeeds.
 """
 
 from __future__ import annotations

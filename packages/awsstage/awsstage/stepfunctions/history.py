@@ -1,4 +1,4 @@
-"""The history of an execution: told to the live view as it is made, and read as on AWS.
+"""The history of an execution: sent to the live view as it is made, and read as on AWS.
 
 moto's GetExecutionHistory ignores order and page size, and its DescribeExecution leaves out when an
 execution timed out. It knows no end of a history, which AWS ends at 25,000 events, and the
@@ -28,11 +28,11 @@ class TooManyEvents(Exception):
 
 def install(world: World) -> None:
     """Patch moto's history."""
-    _patch_telling(world)
+    _patch_reporting(world)
     _patch_reading()
 
 
-def _patch_telling(world: World) -> None:
+def _patch_reporting(world: World) -> None:
     from moto.stepfunctions.parser.asl.eval.event.event_manager import EventManager
     from moto.stepfunctions.parser.backend.execution_worker import ExecutionWorker
 
@@ -72,7 +72,7 @@ def _patch_telling(world: World) -> None:
         event_details: Any,
     ) -> None:
         publish(self, event_id, source_event_id, event_type, timestamp, event_details)
-        _tell(world, self.told, event_details or {})
+        _report(world, self.told, event_details or {})
 
     prepare = replace(
         ExecutionWorker, "_get_evaluation_environment", _get_evaluation_environment, "self"
@@ -84,7 +84,7 @@ def _patch_telling(world: World) -> None:
 
 
 def _refuse_one_too_many(events: Any, event_type: Any) -> None:
-    """The last one tells of the execution's end. What raises here raises for every further event,
+    """The last one reports the execution's end. What raises here raises for every further event,
     so no Retry and no Catch can hold it."""
     ends = event_type.name.startswith("Execution") and event_type.name != "ExecutionRedriven"
     if len(events._history_event_list) >= MOST_EVENTS - 1 and not ends:
@@ -114,7 +114,7 @@ def go_on(old: Any, env: Any) -> None:
     env.event_history_context.last_published_event_id = last
 
 
-def _tell(world: World, whose: tuple[str, str], details: Any) -> None:
+def _report(world: World, whose: tuple[str, str], details: Any) -> None:
     """For the live view: states entered and left."""
     machine, execution = whose
     for key, verb in _VERBS.items():

@@ -1,6 +1,6 @@
 """Step Functions' histories without HTTP, for a live view in the process of the embedded AWS.
 
-It looks several times a second. Each call of a client goes through some twenty turns of the
+It polls several times a second. Each call of a client goes through some twenty turns of the
 interpreter's lock, which waits behind whatever else the process does.
 """
 

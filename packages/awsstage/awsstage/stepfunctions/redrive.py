@@ -5,7 +5,7 @@ As on AWS (Step Functions Developer Guide, "Restarting state machine executions 
 Reference, "RedriveExecution"): the execution keeps its ARN, its start date and its history; it
 goes on from the state that did not succeed, with the input that this state had; what succeeded is
 not run again; retriers and the machine's timeout begin anew. Of a Map or Parallel state AWS runs
-the failed branches alone; that is not built, and is said.
+the failed branches alone; that is not built, and raises an error.
 """
 
 from __future__ import annotations

@@ -84,7 +84,7 @@ class Backend:
 
 
 class Rig:
-    """The process, its standard input, and all that it has said."""
+    """The process, its standard input, and all its output."""
 
     def __init__(self, folder: Path, speed: float = 60) -> None:
         self.world = World(block=take_block(), speed=speed, directory=folder)

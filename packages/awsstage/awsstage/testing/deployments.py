@@ -27,7 +27,7 @@ ENDED = ("Succeeded", "Failed", "Stopped")
 
 @dataclass
 class Group:
-    """A deployment group of a running service, and what a person would do with it."""
+    """A deployment group of a running service, and what the operator would do with it."""
 
     stage: Stage
     alarm: str
@@ -189,7 +189,7 @@ def listen(group: Group) -> Callable[[], list[dict[str, Any]]]:
     return heard(group.stage.world, pattern)
 
 
-class Questions:
+class HookCalls:
     """Stands in the place of the functions: records what each hook is asked, and answers."""
 
     def __init__(self, group: Group, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -217,5 +217,5 @@ class Questions:
 
 
 @pytest.fixture
-def questions(group: Group, monkeypatch: pytest.MonkeyPatch) -> Questions:
-    return Questions(group, monkeypatch)
+def questions(group: Group, monkeypatch: pytest.MonkeyPatch) -> HookCalls:
+    return HookCalls(group, monkeypatch)

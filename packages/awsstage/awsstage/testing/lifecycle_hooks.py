@@ -84,7 +84,7 @@ class Hooks:
         return [json.loads(line[6:]) for line in lines if line.startswith("asked ")]
 
     def weights(self, stage: str) -> list[tuple[list[int], list[int]]]:
-        """Test and production weights that the hook of a stage was told, the target's first."""
+        """Test and production weights that the hook of a stage received, the target's first."""
         told = []
         for event in self.asked():
             if event["lifecycleStage"] == stage:

@@ -126,11 +126,11 @@ class Stage:
         return [e["message"] for e in self.described()["events"] if part in e["message"]]
 
     def update(self, **change: Any) -> None:
-        """As a person does."""
+        """As the operator does."""
         self.ecs.update_service(cluster=self.name, service=self.name, **change)
 
     def scale(self, desired: int) -> None:
-        """As a person does."""
+        """As the operator does."""
         self.update(desiredCount=desired)
 
     def add_task_set(self, percent: float = 100.0, **more: Any) -> dict[str, Any]:

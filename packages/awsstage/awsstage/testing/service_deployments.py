@@ -105,7 +105,7 @@ class Shifting:
         return weights[self.stage.blue], weights[self.stage.green]
 
     def weigh(self, rule: str, blue: int, green: int) -> None:
-        """As a person does."""
+        """As the operator does."""
         shares = [(self.stage.blue, blue), (self.stage.green, green)]
         groups = [{"TargetGroupArn": group, "Weight": weight} for group, weight in shares]
         action = {"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}
@@ -138,7 +138,7 @@ def shifting(world: World, engine: EcsEngine, role: str) -> Shifting:
 
 @pytest.fixture(scope="module")
 def service(world: World, aws: EmbeddedAws, role: str) -> Iterator[Shifting]:
-    """One service for all tests of a module, deployed once; each test leaves it at rest."""
+    """One service for all tests of a module, deployed once; each test leaves it idle."""
     speed, world.speed = world.speed, SPEED
     engine = next(engine for engine in aws.engines if isinstance(engine, EcsEngine))
     made = shifting(world, engine, role)

@@ -1,4 +1,4 @@
-"""The smallest image: an HTTP server that answers ``/health`` and tells its environment.
+"""The smallest image: an HTTP server that answers ``/health`` and reports its environment.
 
 Behaviours: ``exit`` ends at once, ``unhealthy`` answers 500, ``stubborn`` ignores SIGTERM. A child
 process runs beside it, as a service's database would.

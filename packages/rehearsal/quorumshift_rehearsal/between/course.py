@@ -7,34 +7,36 @@ import itertools
 import math
 import time
 
-from quorumshift_rehearsal.between.happenings import Happenings
-from quorumshift_rehearsal.between.look import look
-from quorumshift_rehearsal.between.picture import End, Picture
+from awsstage.ecs.engine import EcsEngine
+from quorumshift.domain.cluster.observation import Standing
+from quorumshift_rehearsal.between.picture import End, Picture, Task
 from quorumshift_rehearsal.between.scenarios import Scenario
+from quorumshift_rehearsal.between.triggers import Triggers
 from quorumshift_rehearsal.deploying.execution import running
 from quorumshift_rehearsal.deploying.ways import Way
 from quorumshift_rehearsal.load import LoadResult, Second
-from quorumshift_rehearsal.observer import VotersAt
+from quorumshift_rehearsal.observer import Observer, VotersAt
 from quorumshift_rehearsal.result import Between, Hook, Outcome
-from quorumshift_rehearsal.running import Running
+from quorumshift_rehearsal.running import RunningService
 from quorumshift_rehearsal.waiting import NotSeen, wait_for
 
 LASTING_SECONDS = 2.0
 """Real seconds for which the expected end must last: one thing may end just before another
 begins."""
 LOCKED_SECONDS = 900.0
-"""AWS's seconds within which every vote should be locked, which are three calls of the keeper."""
+"""AWS's seconds within which every vote should be locked, which are three runs of the periodic
+reconciler."""
 
 
 class Course:
     """Nothing is deployed, so there are no states, no hooks, and nobody who asked for it."""
 
-    def __init__(self, scenario: Scenario, now: Running) -> None:
+    def __init__(self, scenario: Scenario, now: RunningService) -> None:
         self._scenario = scenario
         self._world = now.world
         self._handover = now.configuration.names.handover
         self._observer = now.observer
-        self._happenings = Happenings(now, functools.partial(look, now.ecs, now.observer))
+        self._triggers = Triggers(now, functools.partial(observe, now.ecs, now.observer))
         self._before = 0
         self._last = Picture((), frozenset())
         self._deadline = 0.0
@@ -44,19 +46,19 @@ class Course:
     def start(self) -> None:
         """Let it happen, once the service stands as it should between deployments."""
         self._wait_for_locks()
-        self._last = self._happenings.look()
+        self._last = self._triggers.observe()
         self._before = len(self._last.voters)
-        self._happenings.happen(self._scenario)
+        self._triggers.happen(self._scenario)
         self._deadline = time.time() + self._world.real(self._scenario.minutes * 60)
 
     def _wait_for_locks(self) -> None:
-        """The keeper locks the votes of a new service at its next call. If nobody does, the
-        scenario shows what comes of that."""
+        """The periodic reconciler locks the votes of a new service at its next call. If nobody
+        does, the scenario shows what comes of that."""
         ready = End(self._scenario.tasks, self._scenario.end.voters)
 
         def left() -> str:
             moves = running(self._world, self._handover)
-            return ready.lacks(self._happenings.look()) or ("votes are moved" if moves else "")
+            return ready.lacks(self._triggers.observe()) or ("votes are moved" if moves else "")
 
         seconds = self._world.real(LOCKED_SECONDS)
         try:
@@ -67,7 +69,7 @@ class Course:
     def ended(self) -> bool:
         """Whether the expected end has come and lasted, or its time is over."""
         now = time.time()
-        self._last = self._happenings.look()
+        self._last = self._triggers.observe()
         self._lacks = self._scenario.end.lacks(self._last)
         if self._lacks:
             self._reached = None
@@ -101,8 +103,8 @@ class Course:
         return ""
 
     def found(self, load: LoadResult) -> Between:
-        """What only a scenario has to tell."""
-        seen, happened = self._observer.finish(), self._happenings.at
+        """The results that only a scenario has."""
+        seen, happened = self._observer.finish(), self._triggers.at
         left = last_vote_left(seen.voters, happened - seen.began)
         since = happened - load.began
         return Between(
@@ -143,4 +145,23 @@ def without_deployment(scenario: Scenario) -> Way:
         1.0,
         lambda now: Course(scenario, now),
         scenario=scenario,
+    )
+
+
+# How the service stands now, as ECS and the cluster's observer see it.
+
+
+def observe(ecs: EcsEngine, observer: Observer) -> Picture:
+    """Raises ``ReporterFailed`` when the observer died."""
+    seen = observer.snapshot()
+    voters = [member for member in seen.members if member.standing is Standing.VOTER]
+    return Picture(
+        tasks=tuple(
+            Task(task.address, task.place.zone, task.protected)
+            for task in ecs.tasks()
+            if task.wanted and task.pid is not None
+        ),
+        voters=frozenset(member.address for member in voters),
+        silent=frozenset(member.address for member in voters if not member.answering),
+        leader=seen.leader,
     )

@@ -20,7 +20,7 @@ class Task:
 
 @dataclass(frozen=True, slots=True)
 class Picture:
-    """Nodes are told by their addresses.
+    """Nodes are identified by their addresses.
 
     ``silent``: voters that do not answer.
     ``ending``: those whose task AWS ends, whatever anybody does.
@@ -58,7 +58,7 @@ class End:
         return f"{text}; no zone's loss costs the quorum" if self.spread else text
 
     def lacks(self, seen: Picture) -> str:
-        """What is not so yet, for a person; empty: the end is reached."""
+        """What is not so yet, for the operator; empty: the end is reached."""
         return "; ".join(self._lacks(seen))
 
     def _lacks(self, seen: Picture) -> Iterator[str]:

@@ -1,6 +1,6 @@
 """What can happen to a service between two deployments, and how each must end: as data.
 
-``happenings.py`` does it, docs/rehearsal.md tells people the same, and
+``triggers.py`` does it, docs/rehearsal.md documents it, and
 ``make bench ARGS='--only between'`` compares it with what comes of each.
 """
 
@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from quorumshift_rehearsal.between.picture import End
 from quorumshift_rehearsal.samples import ON_SPOT, SHORT_LOCKS
 
-if TYPE_CHECKING:  # the command shows its help without reading any description
+if TYPE_CHECKING:  # the command shows its help without reading any configuration
     from quorumshift.config import Configuration
 
 SPOT_SPEED = 5.0
@@ -23,7 +23,7 @@ SPOT_SPEED = 5.0
 takes real time: etcd waits five seconds before it admits a member."""
 
 
-class Happening(StrEnum):
+class Trigger(StrEnum):
     """What happens to the service."""
 
     SCALE = "a person changes the desired count"
@@ -44,21 +44,21 @@ class Happening(StrEnum):
 class Scenario:
     """One row of the table.
 
-    ``about``: what happens, for a person.
-    ``happening``: the same, for a program.
+    ``about``: what happens, for the operator.
+    ``trigger``: the same, for a program.
     ``tasks``: how many run and vote when it begins.
     ``end``: what must be seen in the end.
-    ``wanted``: desired counts that a person sets, one after another.
+    ``wanted``: desired counts that the operator sets, one after another.
     ``minutes``: AWS's minutes in which the end must come.
     ``speed``: AWS's seconds in a real one, unless the command says otherwise.
-    ``changes``: in the service's description, as dotted keys.
+    ``changes``: in the service's configuration, as dotted keys.
     ``loses_quorum``: the quorum is lost, as it never is otherwise.
     ``sample``: the only one that can play it; empty: each can.
     """
 
     name: str
     about: str
-    happening: Happening
+    trigger: Trigger
     tasks: int
     end: End
     wanted: tuple[int, ...] = ()
@@ -69,8 +69,8 @@ class Scenario:
     sample: str = ""
 
     def overrides(self, plain: Configuration) -> dict[str, Any]:
-        """What to change in the service's description. Automatic scaling must allow every count
-        that a person sets: it would bring the service back between its limits."""
+        """What to change in the service's configuration. Automatic scaling must allow every count
+        that the operator sets: it would bring the service back between its limits."""
         changed = dict(self.changes)
         if plain.scaling.enabled:
             counts = (self.tasks, *self.wanted)
@@ -81,35 +81,33 @@ class Scenario:
         return changed
 
 
-def _spot(name: str, about: str, happening: Happening) -> Scenario:
-    return Scenario(
-        name, about, happening, 3, End(3), minutes=10, speed=SPOT_SPEED, changes=ON_SPOT
-    )
+def _spot(name: str, about: str, trigger: Trigger) -> Scenario:
+    return Scenario(name, about, trigger, 3, End(3), minutes=10, speed=SPOT_SPEED, changes=ON_SPOT)
 
 
 SCENARIOS = {
     scenario.name: scenario
     for scenario in (
-        Scenario("scale-in", "a person wants 3 tasks of 7", Happening.SCALE, 7, End(3), (3,)),
-        Scenario("scale-out", "a person wants 7 tasks, not 3", Happening.SCALE, 3, End(7), (7,)),
+        Scenario("scale-in", "a person wants 3 tasks of 7", Trigger.SCALE, 7, End(3), (3,)),
+        Scenario("scale-out", "a person wants 7 tasks, not 3", Trigger.SCALE, 3, End(7), (7,)),
         Scenario(
             "saw-tooth",
             "a person wants 7 tasks, 3, 7 and 3 again",
-            Happening.SCALE,
+            Trigger.SCALE,
             3,
             End(3),
             (7, 3, 7, 3),
         ),
-        _spot("spot-follower", "AWS interrupts a follower on Spot", Happening.INTERRUPT_FOLLOWER),
-        _spot("spot-leader", "AWS interrupts the leader on Spot", Happening.INTERRUPT_LEADER),
-        _spot("spot-two-at-once", "AWS interrupts two of three tasks", Happening.INTERRUPT_BOTH),
-        Scenario("retirement", "AWS retires the leader's task", Happening.RETIRE, 3, End(3)),
-        Scenario("replace", "a person replaces the leader", Happening.REPLACE, 3, End(3)),
-        Scenario("zone-lost", "the leader's zone is lost", Happening.LOSE_ZONE, 5, End(5)),
+        _spot("spot-follower", "AWS interrupts a follower on Spot", Trigger.INTERRUPT_FOLLOWER),
+        _spot("spot-leader", "AWS interrupts the leader on Spot", Trigger.INTERRUPT_LEADER),
+        _spot("spot-two-at-once", "AWS interrupts two of three tasks", Trigger.INTERRUPT_BOTH),
+        Scenario("retirement", "AWS retires the leader's task", Trigger.RETIRE, 3, End(3)),
+        Scenario("replace", "a person replaces the leader", Trigger.REPLACE, 3, End(3)),
+        Scenario("zone-lost", "the leader's zone is lost", Trigger.LOSE_ZONE, 5, End(5)),
         Scenario(
             "rebalance",
             "a zone that was lost is back",
-            Happening.REBALANCE,
+            Trigger.REBALANCE,
             5,
             End(5, voters=3, spread=True),
             changes={"raft.voters": "3"},
@@ -117,7 +115,7 @@ SCENARIOS = {
         Scenario(
             "locks-expire-functions-down",
             "no function runs, and a person wants 3 of 7",
-            Happening.SCALE_UNGUARDED,
+            Trigger.SCALE_UNGUARDED,
             7,
             End(3),
             (3,),
@@ -126,7 +124,7 @@ SCENARIOS = {
         Scenario(
             "lost-quorum-recover",
             "two of three voters are lost at once",
-            Happening.LOSE_QUORUM,
+            Trigger.LOSE_QUORUM,
             3,
             End(3),
             speed=SPOT_SPEED,
@@ -135,7 +133,7 @@ SCENARIOS = {
         Scenario(
             "all-lost-restore",
             "every task is lost at once",
-            Happening.LOSE_ALL,
+            Trigger.LOSE_ALL,
             3,
             End(3),
             speed=SPOT_SPEED,
@@ -146,7 +144,7 @@ SCENARIOS = {
         Scenario(
             "events-dropped",
             "events are lost, and a person wants 3 of 7",
-            Happening.SCALE_UNHEARD,
+            Trigger.SCALE_UNHEARD,
             7,
             End(3),
             (3,),

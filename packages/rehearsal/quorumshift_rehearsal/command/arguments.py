@@ -247,8 +247,8 @@ def scale_of(
 
 
 def configuration_of(options: argparse.Namespace) -> Path:
-    """Where the service that was asked for is described: without an option, where the other verbs
-    look for it too."""
+    """Where the service that was asked for is configured: without an option, where the other
+    commands look for it too."""
     if options.config or options.service:
         return options.config or SAMPLES[options.service].configuration
     described = default_configuration().absolute()

@@ -1,6 +1,6 @@
 """The folder of one rehearsal's PostgreSQL, and the user it runs as.
 
-It is not part of the rehearsal's own folder, into which only the user looks who started it: root's
+It is not part of the rehearsal's own folder, which only its user may read: root's
 PostgreSQL runs as ``nobody``. It is found again by its lock, which the kernel has given back after
 a rehearsal that was killed.
 """
@@ -147,7 +147,7 @@ def _copied(installation: Path, to: Path) -> Path:
 
 @contextmanager
 def _alone() -> Iterator[None]:
-    """Between a folder and its lock nobody else may look."""
+    """Between a folder and its lock no other process may sweep."""
     ours = Path(tempfile.gettempdir()) / f"quorumshift-{os.getuid()}"
     ours.mkdir(mode=0o700, exist_ok=True)
     with (ours / "database.lock").open("w") as lock:

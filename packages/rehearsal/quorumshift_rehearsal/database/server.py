@@ -131,7 +131,7 @@ class Database:
         }
 
     def wait(self) -> None:
-        """Return when it answers. Raises ``QuorumshiftError`` with what it said when it does
+        """Return when it answers. Raises ``QuorumshiftError`` with its output when it does
         not."""
         assert self._process is not None
         assert self._folder is not None

@@ -47,8 +47,8 @@ class Execution:
         )["executionArn"]
 
     def ended(self) -> bool:
-        """Whether it has ended. The embedded AWS tells of every change, so nobody is asked: to ask
-        ten times a second was a sixth of what a rehearsal computed."""
+        """Whether it has ended. The embedded AWS announces of every change, so nobody is asked: to
+        ask ten times a second was a sixth of what a rehearsal computed."""
         machine, name = self.arn.split(":")[-2:]
         return self._told.get((machine, name), RUNNING) != RUNNING
 
@@ -78,7 +78,7 @@ class Execution:
         return tuple(dict.fromkeys(visit.state for visit in self._chronicle().visits))
 
     def hooks(self) -> tuple[Hook, ...]:
-        """The hooks' answers, as the latest state that tells of them knows them."""
+        """The hooks' answers, as the latest state that reports them has them."""
         return tuple(
             Hook(check["name"], "proceed" if check["passed"] else "abort", check["reason"])
             for check in checks(self._chronicle().document)

@@ -15,7 +15,7 @@ from quorumshift_rehearsal.waiting import wait_for
 
 AHEAD_SECONDS = 60.0
 """AWS's seconds by which the clock is set before the next time."""
-PATIENCE_SECONDS = 20.0
+TIMEOUT_SECONDS = 20.0
 """Real seconds after that time in which its execution must have begun, or have been skipped."""
 
 
@@ -35,14 +35,14 @@ class Scheduled(Execution):
         """Let the schedule's time come; return when its execution is there."""
         before = self._known()
         self._schedules.approach(self._names.canary, AHEAD_SECONDS)
-        seconds = self._world.real(AHEAD_SECONDS) + PATIENCE_SECONDS
+        seconds = self._world.real(AHEAD_SECONDS) + TIMEOUT_SECONDS
         what = f"an execution that the schedule {self._names.canary} starts"
         wait_for(self._world, lambda: bool(self._known() - before), what, seconds)
         (self.arn,) = self._known() - before
 
     def skipped(self) -> None:
         """Return when it has ended in ``Skipped``. Raises :class:`NotSkipped` for another end."""
-        wait_for(self._world, self.ended, "the end of the schedule's execution", PATIENCE_SECONDS)
+        wait_for(self._world, self.ended, "the end of the schedule's execution", TIMEOUT_SECONDS)
         if (last := self.states()[-1]) != SKIPPED:
             raise NotSkipped(f"{self.arn} ended in {last} while another deployment was under way")
 

@@ -6,7 +6,8 @@ from enum import StrEnum
 
 
 class Start(StrEnum):
-    """``COMMAND``: the rehearsal, as a person would. ``SCHEDULE``: the service's own schedule."""
+    """``COMMAND``: the rehearsal, as the operator would. ``SCHEDULE``: the service's own
+    schedule."""
 
     COMMAND = "command"
     SCHEDULE = "schedule"

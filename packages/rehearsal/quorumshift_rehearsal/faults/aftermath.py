@@ -19,7 +19,7 @@ takes, and so many of AWS's, as retries do."""
 DEPLOYMENT_SECONDS = 180.0
 """For a whole deployment of somebody else, on top of that."""
 IN_ORDER_SECONDS = 1.0
-"""Real seconds between two looks that must find everything in order."""
+"""Real seconds between two polls that must find everything in order."""
 
 
 class Aftermath:

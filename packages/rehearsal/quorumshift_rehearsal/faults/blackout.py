@@ -43,7 +43,7 @@ class Blackout:
         self._deployment = ""
 
     def begin(self) -> None:
-        """Every function goes down, and a person stops the deployment with its rollback."""
+        """Every function goes down, and the operator stops the deployment with its rollback."""
         self._deployment = self._engine.newest()
         self._world.events.say("fault", "every function is down")
         self._lambdas.take_down()
@@ -56,7 +56,7 @@ class Blackout:
         """
         wait_for(
             self._world,
-            self._at_rest,
+            self._is_idle,
             "everything to rest without functions",
             self._aftermath.longest,
         )
@@ -68,7 +68,7 @@ class Blackout:
         self._lambdas.bring_back()
         self._aftermath.wait()
 
-    def _at_rest(self) -> bool:
+    def _is_idle(self) -> bool:
         """The rollback has ended or is held up by locks alone."""
         if not self._engine.is_stopped(self._deployment):
             return False

@@ -27,7 +27,7 @@ def handler(event, context):
 HOOK_AT = {Phase.BEFORE: "BeforeAllowTraffic", Phase.AFTER: "AfterAllowTraffic"}
 """The hook that is asked at a moment."""
 BEGIN_SECONDS = 20.0
-_LOOK_EVERY = 0.002
+_POLL_SECONDS = 0.002
 
 
 def silence_hook(world: World, names: Names) -> None:
@@ -51,7 +51,7 @@ def kill_hook(
     deadline = time.monotonic() + BEGIN_SECONDS
     before = len(aws.calls.all())  # ECS has asked this hook when it created the service, too
     while not any(call.caller == function for call in aws.calls.all()[before:]):
-        if time.monotonic() > deadline or world.stopping.wait(_LOOK_EVERY):
+        if time.monotonic() > deadline or world.stopping.wait(_POLL_SECONDS):
             raise NotSeen(f"{function} asked AWS nothing within {BEGIN_SECONDS:.0f} s")
     if not aws.lambdas.kill(function):
         raise NotSeen(f"{function} had ended before it could be killed")
@@ -60,6 +60,6 @@ def kill_hook(
     for pause in RETRY_SECONDS if tried_again else ():
         deadline = time.monotonic() + world.real(pause) + BEGIN_SECONDS
         while not aws.lambdas.kill(function):
-            if time.monotonic() > deadline or world.stopping.wait(_LOOK_EVERY):
+            if time.monotonic() > deadline or world.stopping.wait(_POLL_SECONDS):
                 raise NotSeen(f"{function} was not tried again by Lambda")
         world.events.say("fault", f"{said}, again", function=function)

@@ -1,4 +1,4 @@
-"""Deployments through the doors that people and AWS use, whichever engine makes them."""
+"""Deployments through the APIs that operators and AWS use, whichever engine makes them."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class Engine(Protocol):
     """The deployments of one service."""
 
     def newest(self) -> str:
-        """The id of the deployment that people started last."""
+        """The id of the deployment that an operator started last."""
 
     def known(self) -> list[str]:
         """The ids of all, rollbacks included."""
@@ -51,15 +51,15 @@ class CodeDeployEngine:
 
     def newest(self) -> str:
         """Not a rollback."""
-        return next(e for e in self.known() if self._look(e)["creator"] != "codeDeployRollback")
+        return next(e for e in self.known() if self._observe(e)["creator"] != "codeDeployRollback")
 
     def known(self) -> list[str]:
         """The newest first."""
         return list(self._client.list_deployments(**self._group)["deployments"])
 
     def runs(self, deployment: str) -> bool:
-        """As GetDeployment tells it."""
-        return self._look(deployment)["status"] in RUNS_IN_CODEDEPLOY
+        """As GetDeployment returns it."""
+        return self._observe(deployment)["status"] in RUNS_IN_CODEDEPLOY
 
     def is_stopped(self, deployment: str) -> bool:
         """Its rollback is another deployment."""
@@ -76,14 +76,14 @@ class CodeDeployEngine:
 
     def ending(self, deployment: str) -> str | None:
         """The rollback is a deployment of its own."""
-        undo = self._look(deployment).get("rollbackInfo", {}).get("rollbackDeploymentId")
+        undo = self._observe(deployment).get("rollbackInfo", {}).get("rollbackDeploymentId")
         if undo is None or not self.runs(undo):
             return None
         target = self._client.get_deployment_target(deploymentId=undo, targetId=self._target)
         colours = target["deploymentTarget"]["ecsTarget"]["taskSetsInfo"]
         return next(str(each["identifer"]) for each in colours if each["taskSetLabel"] == "Green")
 
-    def _look(self, deployment: str) -> dict[str, Any]:
+    def _observe(self, deployment: str) -> dict[str, Any]:
         return dict(self._client.get_deployment(deploymentId=deployment)["deploymentInfo"])
 
 
@@ -105,11 +105,11 @@ class EcsEngine:
 
     def runs(self, deployment: str) -> bool:
         """A rollback included."""
-        return self._look(deployment)["status"] not in ENDED
+        return self._observe(deployment)["status"] not in ENDED
 
     def is_stopped(self, deployment: str) -> bool:
         """Its rollback is the same deployment."""
-        return self._look(deployment)["status"] not in (PENDING, IN_PROGRESS)
+        return self._observe(deployment)["status"] not in (PENDING, IN_PROGRESS)
 
     def stop(self, deployment: str) -> None:
         """StopServiceDeployment."""
@@ -123,12 +123,12 @@ class EcsEngine:
 
     def ending(self, deployment: str) -> str | None:
         """What was deployed."""
-        found = self._look(deployment)
+        found = self._observe(deployment)
         if found["status"] in ENDED:
             return None
         return "ecs-svc/" + str(found["targetServiceRevision"]["arn"]).rpartition("/")[2]
 
-    def _look(self, deployment: str) -> dict[str, Any]:
+    def _observe(self, deployment: str) -> dict[str, Any]:
         found = self._client.describe_service_deployments(serviceDeploymentArns=[deployment])
         return dict(found["serviceDeployments"][0])
 

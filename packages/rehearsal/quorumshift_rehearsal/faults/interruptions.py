@@ -1,4 +1,4 @@
-"""Interrupts a deployment through the doors that people and AWS use."""
+"""Interrupts a deployment through the APIs that operators and AWS use."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from quorumshift_rehearsal.faults.engines import Engine
 from quorumshift_rehearsal.waiting import wait_for
 
 HEARD_SECONDS = 20.0
-"""Real seconds in which the engine must have heard an alarm; it looks three times in one."""
+"""Real seconds in which the engine must have heard an alarm; it polls three times a second."""
 
 
 class Interruptions:
@@ -20,7 +20,7 @@ class Interruptions:
         self._names = names
         self._engine = engine
 
-    def ring_alarm(self) -> None:
+    def fire_alarm(self) -> None:
         """Set the first alarm to ALARM, as operators do on a game day, again and again (CloudWatch
         soon judges anew) until the deployment has been interrupted."""
         deployment, alarm = self._engine.newest(), self._engine.alarm()

@@ -1,6 +1,6 @@
 """Every fault at every moment, and how each should end: as data, for tests and benchmarks.
 
-``docs/rehearsal.md`` tells people the same, and ``make bench ARGS='--only faults'`` compares it
+``docs/rehearsal.md`` documents it, and ``make bench ARGS='--only faults'`` compares it
 with what comes of each.
 """
 
@@ -24,7 +24,7 @@ from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift_rehearsal.faults.moments import Moment, Phase
-from quorumshift_rehearsal.faults.table import FAULTS, Deed, Fault, parse_fault
+from quorumshift_rehearsal.faults.table import FAULTS, Action, Fault, parse_fault
 from quorumshift_rehearsal.result import Outcome
 
 _HOURS = 7200.0
@@ -71,8 +71,8 @@ def before_the_handover(nodes: int) -> ClusterObservation:
 def all_faults(nodes: int = 3, engine: str = CODEDEPLOY) -> list[str]:
     """Every fault at every moment that a rehearsal of so many tasks has, as ``--fault`` takes it.
 
-    Kills, a cut-off leader and a person's stop come before, during and after the shift and at each
-    step of the handover; an alarm at each step of the traffic, too.
+    Kills, a cut-off leader and the operator's stop come before, during and after the shift and at
+    each step of the handover; an alarm at each step of the traffic, too.
     """
     return [
         name
@@ -88,9 +88,9 @@ def _of(fault: Fault, steps: list[Moment]) -> Iterator[str]:
     for phase in fault.moments:
         moments = [Moment(phase)]
         if phase is Phase.STEP:
-            moments = [step for step in steps if _can_strike(fault.deed, step, steps)]
+            moments = [step for step in steps if _can_strike(fault.action, step, steps)]
         elif phase is Phase.TRAFFIC:
-            moments = _SHARES if fault.deed is Deed.RING_ALARM else []
+            moments = _SHARES if fault.action is Action.FIRE_ALARM else []
         yield from (f"{fault.name}@{moment}" for moment in moments)
 
 
@@ -98,13 +98,13 @@ _SHARES = [Moment(Phase.TRAFFIC, share) for share in range(10, 101, 10)]
 """Of the sample's deployment configuration."""
 
 
-def _can_strike(deed: Deed, step: Moment, steps: list[Moment]) -> bool:
+def _can_strike(action: Action, step: Moment, steps: list[Moment]) -> bool:
     """Whether there still is a blue leader, or a blue follower, just before ``step``."""
     moved = steps.index(Moment(Phase.STEP, 1, StepKind.TRANSFER))
     at = steps.index(step)
-    if deed in _OF_BLUE_LEADER:
+    if action in _OF_BLUE_LEADER:
         return at <= moved
-    if deed in _OF_BLUE_FOLLOWER:
+    if action in _OF_BLUE_FOLLOWER:
         removed = [each for each in steps[:at] if each.kind is StepKind.REMOVE]
         blue = sum(each.kind is StepKind.REMOVE for each in steps) - len(removed)
         return blue > (1 if at <= moved else 0)
@@ -151,14 +151,14 @@ _ENDS_BY_ECS = _ENDS | {
     "stack-update": Outcome.ROLLED_BACK,
 }
 
-_OF_BLUE_LEADER = (Deed.KILL_BLUE_LEADER, Deed.INTERRUPT, Deed.INTERRUPT_TWO, Deed.RETIRE)
-_OF_BLUE_FOLLOWER = (Deed.KILL_BLUE_FOLLOWER, Deed.INTERRUPT_FOLLOWER)
-_OF_A_ZONE = (Deed.LOSE_ZONE, Deed.LOSE_ZONE_FOR_A_WHILE)
+_OF_BLUE_LEADER = (Action.KILL_BLUE_LEADER, Action.INTERRUPT, Action.INTERRUPT_TWO, Action.RETIRE)
+_OF_BLUE_FOLLOWER = (Action.KILL_BLUE_FOLLOWER, Action.INTERRUPT_FOLLOWER)
+_OF_A_ZONE = (Action.LOSE_ZONE, Action.LOSE_ZONE_FOR_A_WHILE)
 _BY_MOMENT = (
     *_OF_BLUE_LEADER,
     *_OF_BLUE_FOLLOWER,
     *_OF_A_ZONE,
-    *(Deed.KILL_GREEN, Deed.CUT_LEADER),
+    *(Action.KILL_GREEN, Action.CUT_LEADER),
 )
 """What ends as its moment says."""
 
@@ -197,12 +197,12 @@ def expected(name: str, engine: str = CODEDEPLOY) -> tuple[Outcome, ...]:
     handover does not take it out, the cluster is not well in the end.
     """
     fault = parse_fault(name)
-    if fault.deed not in _BY_MOMENT:
+    if fault.action not in _BY_MOMENT:
         return ((_ENDS_BY_ECS if engine == ECS else _ENDS)[_kind(name)],)
     phase = fault.moment.phase if fault.moment else Phase.START
-    if fault.deed is Deed.KILL_GREEN:
+    if fault.action is Action.KILL_GREEN:
         return (Outcome.ROLLED_BACK if phase is Phase.HANDED_OVER else Outcome.DEPLOYED,)
-    if fault.deed is Deed.CUT_LEADER:
+    if fault.action is Action.CUT_LEADER:
         return (Outcome.DEPLOYED, Outcome.ROLLED_BACK, Outcome.FAILED)
     if phase is Phase.AFTER:
         return (Outcome.DEPLOYED, Outcome.ROLLED_BACK)
@@ -216,15 +216,15 @@ def cause_of(name: str, engine: str = CODEDEPLOY) -> str:
 
 def loses_quorum(name: str) -> bool:
     """Whether the quorum is lost on purpose. Then nobody is served for a while."""
-    return parse_fault(name).deed is Deed.LOSE_QUORUM
+    return parse_fault(name).action is Action.LOSE_QUORUM
 
 
 def may_fail(name: str) -> int:
     """How many requests may fail: those that a task was serving when it died, or that a bad version
-    got before an alarm rang."""
+    got before an alarm fired."""
     if _kind(name) == "failing-green":
         return _UNTIL_THE_ALARM
-    if parse_fault(name).deed in _OF_A_ZONE:
+    if parse_fault(name).action in _OF_A_ZONE:
         return 2 * _IN_FLIGHT  # of five tasks two end, of ten four
     return _IN_FLIGHT if _kind(name).startswith("kill-") else 0
 

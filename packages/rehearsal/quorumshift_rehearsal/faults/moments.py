@@ -56,7 +56,7 @@ _PLAIN = (Phase.BEFORE, Phase.DURING, Phase.AFTER, Phase.HANDED_OVER)
 class Moment:
     """``number``: percent on green, or which step of its ``kind``, counting from 1.
 
-    Steps are counted through the whole rehearsal, a way back included, each once however often it
+    Steps are counted through the whole rehearsal, a rollback included, each once however often it
     is tried.
     """
 

@@ -10,7 +10,7 @@ from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.service.peer_files import FOLDER, Cuts, PeerFiles
 
 _DEADLINE_SECONDS = 10.0
-_LOOK_SECONDS = 0.005
+_POLL_SECONDS = 0.005
 
 
 class CannotCut(Exception):
@@ -55,7 +55,7 @@ class PeerCuts:
                     f"no word from the relay of {', '.join(behind)} within "
                     f"{_DEADLINE_SECONDS:.0f} s: is its image 'relayed'?"
                 )
-            self._world.stopping.wait(_LOOK_SECONDS)
+            self._world.stopping.wait(_POLL_SECONDS)
 
     def _behind(self, revision: int) -> list[str]:
         """Running tasks whose relay has not acted yet; one that starts is among them until it

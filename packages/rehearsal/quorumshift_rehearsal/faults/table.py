@@ -1,7 +1,7 @@
 """What can be made to go wrong in a rehearsal.
 
 A fault is data: which images are deployed, and what is done to the running world at which moment.
-``deeds.py`` acts it out.
+``injector.py`` acts it out.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _RENAMED = {"hand-over-killed": "handover-killed"}
 _DURING = Moment(Phase.DURING)
 
 
-class Deed(StrEnum):
+class Action(StrEnum):
     """What is done to the world."""
 
     NOTHING = "nothing"
@@ -59,7 +59,7 @@ class Deed(StrEnum):
     LOSE_ZONE_FOR_A_WHILE = "the same, until ECS can bring tasks back there"
     LOSE_QUORUM = "kill so many voters that no quorum is left; a person recovers"
     CUT_LEADER = "cut the leader off from its peers"
-    RING_ALARM = "make the deployment's alarm ring"
+    FIRE_ALARM = "make the deployment's alarm ring"
     STOP = "stop the deployment with rollback, as a person would"
     STOP_WITHOUT_FUNCTIONS = "end every function, then stop the deployment with rollback"
     WITHOUT_FUNCTIONS = "end every function until half of a lock's time has passed"
@@ -72,7 +72,7 @@ class Deed(StrEnum):
     LOSE_REPLY = "do the step and lose the answer"
 
 
-INTERRUPTS = (Deed.INTERRUPT, Deed.INTERRUPT_FOLLOWER, Deed.INTERRUPT_TWO)
+INTERRUPTS = (Action.INTERRUPT, Action.INTERRUPT_FOLLOWER, Action.INTERRUPT_TWO)
 """What only happens to tasks on Spot."""
 
 
@@ -81,8 +81,8 @@ class Fault:
     """One row of the table.
 
     ``name``: as it was asked for, with the moment if one was named.
-    ``about``: what goes wrong, for a person.
-    ``moments``: at which its deed can be done; none if there is no choice.
+    ``about``: what goes wrong, for the operator.
+    ``moments``: at which its action can be done; none if there is no choice.
     ``moment``: when it will be done.
     ``behaviour``: of version 2's image (images.py).
     ``blue_behaviour``: of the image that runs already.
@@ -90,12 +90,12 @@ class Fault:
     ``nodes``: how many tasks the service must have at least, and has by default.
     ``speed``: AWS's seconds in a real one, unless the command says otherwise.
     ``engine``: the only one with which this can happen; empty: with any.
-    ``approval``: where a person must approve the deployment, and nobody does.
+    ``approval``: where the operator must approve the deployment, and nobody does.
     """
 
     name: str
     about: str
-    deed: Deed = Deed.NOTHING
+    action: Action = Action.NOTHING
     moments: tuple[Phase, ...] = ()
     moment: Moment | None = None
     behaviour: str = "normal"
@@ -127,59 +127,59 @@ FAULTS = {
         Fault(
             "degraded",
             "a blue voter reaches nobody from the start",
-            Deed.CUT_FOLLOWER_BEFORE,
+            Action.CUT_FOLLOWER_BEFORE,
             behaviour="relayed",
             blue_behaviour="relayed",
         ),
-        Fault("lost-task", "a blue voter dies, and its vote is replaced", Deed.LOSE_TASK_BEFORE),
-        Fault("no-events", "AWS delivers no event", Deed.DROP_EVENTS),
+        Fault("lost-task", "a blue voter dies, and its vote is replaced", Action.LOSE_TASK_BEFORE),
+        Fault("no-events", "AWS delivers no event", Action.DROP_EVENTS),
         Fault("unapproved", "nobody approves the deployment", approval=BEFORE_TRAFFIC),
         Fault("unapproved-handover", "nobody approves the handover", approval=BEFORE_HANDOVER),
-        Fault("hook-crash", "a hook's Lambda raises", Deed.CRASH_HOOK),
-        Fault("hook-silent", "a hook never says yes or no", Deed.SILENCE_HOOK, engine=ECS),
+        Fault("hook-crash", "a hook's Lambda raises", Action.CRASH_HOOK),
+        Fault("hook-silent", "a hook never says yes or no", Action.SILENCE_HOOK, engine=ECS),
         Fault(
             "hook-killed",
             "a hook's Lambda is killed while it runs",
-            Deed.KILL_HOOK,
+            Action.KILL_HOOK,
             (Phase.BEFORE, Phase.AFTER),
             Moment(Phase.BEFORE),
         ),
         Fault(
             "schedule",
             "the service's own schedule comes due",
-            Deed.FIRE_SCHEDULE,
+            Action.FIRE_SCHEDULE,
             WHILE_BLUE_VOTES,
             _DURING,
         ),
-        Fault("move-leader", "leadership moves", Deed.MOVE_LEADER, WHILE_BLUE_VOTES, _DURING),
+        Fault("move-leader", "leadership moves", Action.MOVE_LEADER, WHILE_BLUE_VOTES, _DURING),
         Fault(
             "kill-blue-leader",
             "the blue task that leads dies",
-            Deed.KILL_BLUE_LEADER,
+            Action.KILL_BLUE_LEADER,
             WHILE_BLUE_VOTES,
             _DURING,
         ),
         Fault(
             "kill-blue-follower",
             "a blue task that votes dies",
-            Deed.KILL_BLUE_FOLLOWER,
+            Action.KILL_BLUE_FOLLOWER,
             WHILE_BLUE_VOTES,
             _DURING,
         ),
-        Fault("kill-green", "a green task dies", Deed.KILL_GREEN, ALL, _DURING),
+        Fault("kill-green", "a green task dies", Action.KILL_GREEN, ALL, _DURING),
         Fault(
             "scale-in",
             "a person wants two tasks fewer",
-            Deed.SCALE_IN,
+            Action.SCALE_IN,
             ALL,
             _DURING,
             nodes=5,
         ),
-        Fault("scale-out", "a person wants two tasks more", Deed.SCALE_OUT, ALL, _DURING),
+        Fault("scale-out", "a person wants two tasks more", Action.SCALE_OUT, ALL, _DURING),
         Fault(
             "saw-tooth",
             "a person wants fewer tasks and more, twice",
-            Deed.SAW_TOOTH,
+            Action.SAW_TOOTH,
             ALL,
             _DURING,
             nodes=5,
@@ -187,28 +187,28 @@ FAULTS = {
         Fault(
             "replace",
             "a person wants to replace the leader",
-            Deed.REPLACE,
+            Action.REPLACE,
             WHILE_BLUE_VOTES,
             _DURING,
         ),
         Fault(
             "spot",
             "AWS interrupts the blue task that leads",
-            Deed.INTERRUPT,
+            Action.INTERRUPT,
             WHILE_BLUE_VOTES,
             _DURING,
         ),
         Fault(
             "spot-follower",
             "AWS interrupts a blue task that votes",
-            Deed.INTERRUPT_FOLLOWER,
+            Action.INTERRUPT_FOLLOWER,
             WHILE_BLUE_VOTES,
             _DURING,
         ),
         Fault(
             "spot-two-at-once",
             "AWS interrupts two blue tasks that vote",
-            Deed.INTERRUPT_TWO,
+            Action.INTERRUPT_TWO,
             WHILE_BLUE_VOTES,
             _DURING,
             nodes=5,
@@ -216,7 +216,7 @@ FAULTS = {
         Fault(
             "zone-lost",
             "the leader's availability zone is lost",
-            Deed.LOSE_ZONE,
+            Action.LOSE_ZONE,
             WHILE_BLUE_VOTES,
             _DURING,
             nodes=5,
@@ -224,7 +224,7 @@ FAULTS = {
         Fault(
             "rebalance",
             "the same, and it comes back",
-            Deed.LOSE_ZONE_FOR_A_WHILE,
+            Action.LOSE_ZONE_FOR_A_WHILE,
             WHILE_BLUE_VOTES,
             _DURING,
             nodes=5,
@@ -232,39 +232,39 @@ FAULTS = {
         Fault(
             "retirement",
             "AWS retires the blue task that leads",
-            Deed.RETIRE,
+            Action.RETIRE,
             WHILE_BLUE_VOTES,
             _DURING,
         ),
         Fault(
             "partition-leader",
             "the leader cannot reach its peers any more",
-            Deed.CUT_LEADER,
+            Action.CUT_LEADER,
             WHILE_BLUE_VOTES,
             _DURING,
             behaviour="relayed",
             blue_behaviour="relayed",
         ),
-        Fault("alarm", "the deployment's alarm rings", Deed.RING_ALARM, ALL, _DURING),
-        Fault("stop", "a person stops the deployment", Deed.STOP, ALL, _DURING),
+        Fault("alarm", "the deployment's alarm rings", Action.FIRE_ALARM, ALL, _DURING),
+        Fault("stop", "a person stops the deployment", Action.STOP, ALL, _DURING),
         Fault(
             "stop-without-functions",
             "no function runs, and a person stops it",
-            Deed.STOP_WITHOUT_FUNCTIONS,
+            Action.STOP_WITHOUT_FUNCTIONS,
             ALL,
             _step(StepKind.TRANSFER, 1),
         ),
         Fault(
             "functions-down",
             "no function runs for half of a lock's time",
-            Deed.WITHOUT_FUNCTIONS,
+            Action.WITHOUT_FUNCTIONS,
             STEPS,
             _step(StepKind.PROMOTE, 2),
         ),
         Fault(
             "lost-quorum",
             "most voters crash, and a person recovers",
-            Deed.LOSE_QUORUM,
+            Action.LOSE_QUORUM,
             (Phase.BEFORE, Phase.DURING, Phase.AFTER, Phase.STEP),
             _step(StepKind.PROMOTE, 2),
             speed=12.0,  # tasks that cannot join must live long enough to be asked twice
@@ -272,21 +272,21 @@ FAULTS = {
         Fault(
             "deploy-killed",
             "the execution of deploy is stopped",
-            Deed.KILL_DEPLOY,
+            Action.KILL_DEPLOY,
             ALL,
             _DURING,
         ),
         Fault(
             "second",
             "a second deployment is started",
-            Deed.DEPLOY_TWICE,
+            Action.DEPLOY_TWICE,
             (Phase.BEFORE, Phase.DURING),  # once votes move, it is the cluster that refuses it
             _DURING,
         ),
         Fault(
             "preempt",
             "somebody else deploys: ECS stops this one",
-            Deed.PREEMPT,
+            Action.PREEMPT,
             ALL[:-1],
             _step(StepKind.PROMOTE, 2),
             engine=ECS,
@@ -294,21 +294,21 @@ FAULTS = {
         Fault(
             "stack-update",
             "somebody deploys changed stacks",
-            Deed.UPDATE_STACKS,
+            Action.UPDATE_STACKS,
             ALL[:-1],
             _DURING,
         ),
         Fault(
             "handover-killed",
             "the execution of the handover is stopped",
-            Deed.KILL_HANDOVER,
+            Action.KILL_HANDOVER,
             STEPS,
             _step(StepKind.PROMOTE, 2),
         ),
         Fault(
             "api-outage",
             "AWS answers no function for a while",
-            Deed.API_OUTAGE,
+            Action.API_OUTAGE,
             ALL,
             _step(StepKind.PROMOTE, 2),
             seconds=600,
@@ -316,7 +316,7 @@ FAULTS = {
         Fault(
             "lost-reply",
             "a step is done and its answer lost",
-            Deed.LOSE_REPLY,
+            Action.LOSE_REPLY,
             STEPS,
             _step(StepKind.PROMOTE, 2),
         ),

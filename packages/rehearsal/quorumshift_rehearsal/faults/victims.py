@@ -28,8 +28,10 @@ class Victims:
 
     def leader(self) -> str:
         """Address of the leader, as soon as there is one. Raises :class:`NotSeen`."""
-        wait_for(self._world, lambda: self._look().leader is not None, "a leader", ELECTION_SECONDS)
-        return self._look().leader or self.leader()
+        wait_for(
+            self._world, lambda: self._observe().leader is not None, "a leader", ELECTION_SECONDS
+        )
+        return self._observe().leader or self.leader()
 
     def blue_leader(self) -> str:
         """Raises :class:`NotSeen` when the leader is green by now."""
@@ -52,7 +54,7 @@ class Victims:
         green = self._running(blue=False)
         if step is not None and step.address in green:
             return step.address
-        members = {member.address: member.standing for member in self._look().members}
+        members = {member.address: member.standing for member in self._observe().members}
         order = (Standing.VOTER, Standing.LEARNER, Standing.OUTSIDE)
         found = sorted(
             green, key=lambda each: (order.index(members.get(each, Standing.OUTSIDE)), each)
@@ -99,8 +101,8 @@ class Victims:
             self._ecs.kill(task, signal.SIGKILL)
 
     def retire(self, address: str, notice: float) -> None:
-        """AWS tells that the task is retired. After ``notice`` AWS's seconds ECS starts another,
-        and then ends it."""
+        """AWS announces that the task is retired. After ``notice`` AWS's seconds ECS starts
+        another, and then ends it."""
         self._ecs.retire(self._ecs.task_at(address), notice)
 
     def wait_for_its_successor(self) -> None:
@@ -127,12 +129,12 @@ class Victims:
     def _voters(self) -> list[str]:
         return [
             member.address
-            for member in self._look().members
+            for member in self._observe().members
             if member.standing is Standing.VOTER and member.answering
         ]
 
     def _answers(self, address: str) -> bool:
-        return any(m.answering for m in self._look().members if m.address == address)
+        return any(m.answering for m in self._observe().members if m.address == address)
 
-    def _look(self) -> ObserverSnapshot:
+    def _observe(self) -> ObserverSnapshot:
         return self._observer.snapshot()

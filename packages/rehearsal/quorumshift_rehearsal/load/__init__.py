@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from quorumshift_rehearsal.counting.failures import Failure
-from quorumshift_rehearsal.counting.final_count import final_count
+from quorumshift_rehearsal.counting.read_back import final_count
 from quorumshift_rehearsal.load.tally import LoadResult, LoadSnapshot, Second
 from quorumshift_rehearsal.reporting import Reporter, ReporterFailed
 

@@ -1,11 +1,11 @@
 """What the observer makes of its samples. Pure: times are passed in, in seconds.
 
-A *sample* is what all voters of the newest known configuration said, at one time. The rules:
+A *sample* is what all voters of the newest known configuration reported, at one time. The rules:
 
 * A voter **stands** when it answers as the member that the configuration names. It is **down**
   when nobody listens at its address, when another member answers there, or when it has not
   answered for :data:`SILENT_SECONDS`. A slow answer is no missing answer: until then a voter
-  counts for what it said last. The time is etcd's election timeout, after which its peers give a
+  counts with its last report. The time is etcd's election timeout, after which its peers give a
   silent leader up too.
 * A voter that is down because it is silent, while its process still listens, is **slow** for
   :data:`GONE_SECONDS`: on a busy machine nobody answers for a second or two, and nobody has gone.
@@ -17,7 +17,7 @@ A *sample* is what all voters of the newest known configuration said, at one tim
   A **gap** lasts from the last sample with a leader (or from when the one that fell silent was
   last heard, whichever is earlier) to the next one with a leader. An upper bound, too; a change of
   leader that no sample fell into is no gap, and still counts as a change.
-* Nothing is counted before the first good sample: a cluster that is being founded lost nothing.
+* Nothing is counted before the first good sample: a cluster that is bootstrapping lost nothing.
 * While the observer itself was not running (a busy machine), nothing is known: that time is
   counted apart, as unmeasured.
 """
@@ -35,7 +35,7 @@ GONE_SECONDS = 10.0
 
 
 @dataclass(frozen=True, slots=True)
-class Said:
+class LeaderView:
     """Whom a voter names as leader (a Raft id), in which term."""
 
     leader: str | None
@@ -50,7 +50,7 @@ class Sample:
 
     at: float
     voters: frozenset[str]
-    standing: Mapping[str, Said]
+    standing: Mapping[str, LeaderView]
     down: Mapping[str, float]
     blind: float = 0.0
     slow: frozenset[str] = frozenset()
@@ -62,7 +62,7 @@ class Sample:
         return bool(self.voters) and there >= quorum(len(self.voters))
 
     @property
-    def leader(self) -> Said | None:
+    def leader(self) -> LeaderView | None:
         """The leader that a quorum of the voters names, itself included."""
         named = self._named
         if named is None or named.leader is None:
@@ -77,7 +77,7 @@ class Sample:
         return self.at if named is None else self.down.get(named.leader or "", self.at)
 
     @property
-    def _named(self) -> Said | None:
+    def _named(self) -> LeaderView | None:
         if not self.standing:
             return None
         said, count = Counter(self.standing.values()).most_common(1)[0]
@@ -189,16 +189,16 @@ class Outages:
 
 
 class Record:
-    """Everything that the samples told so far."""
+    """Everything that the samples reported so far."""
 
     def __init__(self) -> None:
         self.samples = 0
-        self.leader: Said | None = None
+        self.leader: LeaderView | None = None
         self.leader_changes = 0
         self.unmeasured = 0.0
         self.troubled = False
         self._at = 0.0
-        self._last_leader: Said | None = None
+        self._last_leader: LeaderView | None = None
         self._quorum = Outages()
         self._leaderless = Outages()
 

@@ -1,4 +1,4 @@
-"""Asks every member, ten times a second, and tells what it saw."""
+"""Asks every member, ten times a second, and reports what it saw."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from quorumshift_rehearsal.observer.record import (
     GONE_SECONDS,
     SILENT_SECONDS,
     LeaderAt,
+    LeaderView,
     MemberSeen,
     ObserverResult,
     ObserverSnapshot,
     Record,
-    Said,
     Sample,
     VotersAt,
 )
@@ -34,7 +34,7 @@ _BLIND_SECONDS = 0.25
 
 
 def run(instances: Path, port: int, *, etcd: bool) -> int:
-    """Watch until told to finish. Returns the exit code."""
+    """Watch until asked to finish. Returns the exit code."""
     return asyncio.run(_run(instances, Gateway(port) if etcd else ContractGateway(port)))
 
 
@@ -55,7 +55,7 @@ async def _run(instances: Path, gateway: Gateway) -> int:
     return 0
 
 
-class Voice:
+class MemberPoller:
     """One address that may have a member. An answer may take longer than the interval between two
     samples; it is then waited for, not asked for again."""
 
@@ -86,7 +86,7 @@ class Voice:
             self.heard_at = asyncio.get_running_loop().time()
 
     async def close(self) -> None:
-        """Give the last question up."""
+        """Cancel the last request."""
         if self._asking is not None:
             self._asking.cancel()
             await asyncio.gather(self._asking, return_exceptions=True)
@@ -101,7 +101,7 @@ class Watch:
         self.record = Record()
         self._gateway = gateway
         self._instances = instances
-        self._voices: dict[str, Voice] = {}
+        self._pollers: dict[str, MemberPoller] = {}
         self._clock = asyncio.get_running_loop().time
         self._began = self._clock()
         self._began_epoch = time.time()
@@ -132,13 +132,13 @@ class Watch:
 
     async def close(self) -> None:
         """Give up what is still awaited."""
-        for voice in self._voices.values():
-            await voice.close()
+        for poller in self._pollers.values():
+            await poller.close()
 
-    async def _sample(self, patience: float) -> None:
-        questions = [self._voice(address).ask() for address in self._addresses()]
+    async def _sample(self, timeout: float) -> None:
+        questions = [self._poller(address).ask() for address in self._addresses()]
         if questions:
-            await asyncio.wait(questions, timeout=patience)
+            await asyncio.wait(questions, timeout=timeout)
         if self._clock() - self._listed_at > _LIST_SECONDS:
             await self._list()
         sample = self._now()
@@ -157,10 +157,10 @@ class Watch:
             return listed
         return listed | set(read_instances(self._instances))
 
-    def _voice(self, address: str) -> Voice:
-        if address not in self._voices:
-            self._voices[address] = Voice(self._gateway, address, self._clock())
-        return self._voices[address]
+    def _poller(self, address: str) -> MemberPoller:
+        if address not in self._pollers:
+            self._pollers[address] = MemberPoller(self._gateway, address, self._clock())
+        return self._pollers[address]
 
     def _elapsed(self) -> float:
         return self._clock() - self._began
@@ -179,25 +179,25 @@ class Watch:
         """The leader in the highest term, else who has applied most."""
         said = [
             ((status.leads, status.term, status.applied), address)
-            for address, voice in self._voices.items()
-            if voice.up and (status := voice.status) is not None
+            for address, poller in self._pollers.items()
+            if poller.up and (status := poller.status) is not None
         ]
         return max(said)[1] if said else None
 
     def _now(self) -> Sample:
-        standing: dict[str, Said] = {}
+        standing: dict[str, LeaderView] = {}
         down: dict[str, float] = {}
         slow: set[str] = set()
         for member in self.members:
             if member.learner:
                 continue
-            voice = self._voice(member.address)
-            if voice.up and voice.status is not None and voice.status.raft_id == member.raft_id:
-                standing[member.raft_id] = Said(voice.status.leader, voice.status.term)
+            poller = self._poller(member.address)
+            if poller.up and poller.status is not None and poller.status.raft_id == member.raft_id:
+                standing[member.raft_id] = LeaderView(poller.status.leader, poller.status.term)
             else:
-                down[member.raft_id] = voice.heard_at - self._began
-                silent = not voice.up and self._clock() - voice.heard_at < GONE_SECONDS
-                slow |= {member.raft_id} if voice.listens and silent else set()
+                down[member.raft_id] = poller.heard_at - self._began
+                silent = not poller.up and self._clock() - poller.heard_at < GONE_SECONDS
+                slow |= {member.raft_id} if poller.listens and silent else set()
         return Sample(
             at=self._elapsed(),
             voters=frozenset(standing.keys() | down.keys()),
@@ -227,7 +227,7 @@ class Watch:
     def _term(self) -> int:
         if self.record.leader is not None:
             return self.record.leader.term
-        return max((v.status.term for v in self._voices.values() if v.up and v.status), default=0)
+        return max((v.status.term for v in self._pollers.values() if v.up and v.status), default=0)
 
     def _report(self) -> None:
         """A line when something has changed, and one every half second."""
@@ -249,7 +249,7 @@ class Watch:
                     address=address,
                     standing=_standing(listed.get(address)),
                     is_leader=address == leader,
-                    answering=address in listed and self._voice(address).up,
+                    answering=address in listed and self._poller(address).up,
                 )
                 for address in sorted(listed.keys() | running, key=_numeric)
             ),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from quorumshift_rehearsal.counting.failures import Failure
-from quorumshift_rehearsal.counting.final_count import final_count
+from quorumshift_rehearsal.counting.read_back import final_count
 from quorumshift_rehearsal.players.tally import PlayersResult, PlayersSnapshot, Presence
 from quorumshift_rehearsal.reporting import Reporter, ReporterFailed
 
@@ -27,7 +27,7 @@ class Players:
     """``count`` of them, on ``url`` + ``/ws`` (``http://host:port``).
 
     ``pace``: commands a second, of all together. ``session``: between so many and so many real
-    seconds after it came a player leaves, and a new one takes its place. ``patience``: so many real
+    seconds after it came a player leaves, and a new one takes its place. ``timeout``: so many real
     seconds it waits for an answer.
     """
 
@@ -38,11 +38,11 @@ class Players:
         count: int,
         pace: float = PACE,
         session: tuple[float, float] = SESSION_SECONDS,
-        patience: float = ANSWER_SECONDS,
+        timeout: float = ANSWER_SECONDS,
     ) -> None:
         self._url = url
         self._count = count
-        arguments = {"url": url, "count": count, "pace": pace, "patience": patience}
+        arguments = {"url": url, "count": count, "pace": pace, "timeout": timeout}
         arguments |= {"shortest": session[0], "longest": session[1]}
         self._child = Reporter(
             world,

@@ -23,13 +23,13 @@ def main() -> int:
     parser.add_argument("--shortest", type=float, default=shortest, help="seconds of a session")
     parser.add_argument("--longest", type=float, default=longest, help="seconds of a session")
     parser.add_argument(
-        "--patience", type=float, default=ANSWER_SECONDS, help="seconds to wait for an answer"
+        "--timeout", type=float, default=ANSWER_SECONDS, help="seconds to wait for an answer"
     )
     options = parser.parse_args()
     from quorumshift_rehearsal.players.crowd import run
 
     session = (options.shortest, options.longest)
-    return run(options.url, options.count, options.pace, session, options.patience)
+    return run(options.url, options.count, options.pace, session, options.timeout)
 
 
 if __name__ == "__main__":

@@ -22,17 +22,17 @@ _SETTLE_SECONDS = 5.0
 """After the end so much longer than for one answer."""
 
 
-def run(url: str, count: int, pace: float, session: tuple[float, float], patience: float) -> int:
-    """Keep ``count`` players on ``url`` until told to finish. Returns the exit code."""
-    return asyncio.run(_run(url, count, pace, session, patience))
+def run(url: str, count: int, pace: float, session: tuple[float, float], timeout: float) -> int:
+    """Keep ``count`` players on ``url`` until asked to finish. Returns the exit code."""
+    return asyncio.run(_run(url, count, pace, session, timeout))
 
 
 async def _run(
-    url: str, count: int, pace: float, session: tuple[float, float], patience: float
+    url: str, count: int, pace: float, session: tuple[float, float], timeout: float
 ) -> int:
     orders = await standard_input()
     async with aiohttp.TCPConnector(limit=0) as connector:
-        crowd = Crowd(connector, url, count, pace, session, patience)
+        crowd = Crowd(connector, url, count, pace, session, timeout)
         told = asyncio.create_task(orders.readline())
         endless = [asyncio.create_task(each) for each in (crowd.play(), crowd.command())]
         endless.append(asyncio.create_task(crowd.watch()))
@@ -52,7 +52,7 @@ async def _run(
 
 class Crowd:
     """``pace``: commands a second, of all. ``session``: seconds, at least and at most.
-    ``patience``: seconds for an answer."""
+    ``timeout``: seconds for an answer."""
 
     def __init__(
         self,
@@ -61,7 +61,7 @@ class Crowd:
         count: int,
         pace: float,
         session: tuple[float, float],
-        patience: float,
+        timeout: float,
     ) -> None:
         self._url = url.rstrip("/")
         self._pace = pace
@@ -72,14 +72,14 @@ class Crowd:
         self._clock = asyncio.get_running_loop().time
         self._began = self._clock()
         self._tally = Tally(count, time.time())
-        self.arena = Arena(f"{self._url}/ws", connector, self._tally, self.elapsed, patience)
+        self.arena = Arena(f"{self._url}/ws", connector, self._tally, self.elapsed, timeout)
 
     def elapsed(self) -> float:
         """Seconds since the first player came."""
         return self._clock() - self._began
 
     async def play(self) -> None:
-        """Until they are told to finish."""
+        """Until they are asked to finish."""
         async with asyncio.TaskGroup() as seats:
             for seat in range(len(self._seats)):
                 seats.create_task(self._take(seat))
@@ -97,7 +97,7 @@ class Crowd:
                 await player.command(f"{self._run}-{number:08d}")
 
     async def watch(self) -> None:
-        """Report, note every second who is connected, and look after what is overdue."""
+        """Report, note every second who is connected, and handle what is overdue."""
         for beat in itertools.count():
             await asyncio.sleep(max(0.0, beat * _REPORT_SECONDS - self.elapsed()))
             at = self.elapsed()
@@ -114,12 +114,12 @@ class Crowd:
         """Wait for answers, read back for at most so many ``seconds``, and count it all up."""
         at_end = self.snapshot()
         self.arena.finishing = True
-        deadline = self._clock() + min(seconds, self.arena.patience + _SETTLE_SECONDS)
+        deadline = self._clock() + min(seconds, self.arena.timeout + _SETTLE_SECONDS)
         while self._waiting() and self._clock() < deadline:
             await asyncio.sleep(0.02)
         unanswered, at = self._waiting(), self.elapsed()
         async with aiohttp.ClientSession(
-            timeout=aiohttp.ClientTimeout(total=self.arena.patience),
+            timeout=aiohttp.ClientTimeout(total=self.arena.timeout),
             cookie_jar=aiohttp.DummyCookieJar(),
         ) as session:
             stored = ReadBack(session, self._url, f"{self._run}-")

@@ -11,14 +11,13 @@ import asyncio
 import contextlib
 import json
 import random
-from collections.abc import Callable, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine
 from dataclasses import dataclass
 from typing import Any
 
 import aiohttp
 
 from quorumshift_rehearsal.counting.read_back import value_of
-from quorumshift_rehearsal.players.link import Link, NoLink, open_link
 from quorumshift_rehearsal.players.tally import Cause, Tally
 
 SETTLED_SECONDS = 1.0
@@ -29,7 +28,7 @@ BACK_OFF_SECONDS = (0.05, 1.0)
 
 @dataclass
 class Arena:
-    """What all players share. ``elapsed``: seconds since the first came. ``patience``: a connection
+    """What all players share. ``elapsed``: seconds since the first came. ``timeout``: a connection
     that owes an answer for so many seconds is given up. ``finishing``: nobody leaves any more.
     ``over``: nor is anything sent again."""
 
@@ -37,7 +36,7 @@ class Arena:
     connector: aiohttp.BaseConnector
     tally: Tally
     elapsed: Callable[[], float]
-    patience: float
+    timeout: float
     finishing: bool = False
     over: bool = False
 
@@ -111,11 +110,11 @@ class Player:
         late = {
             command.link
             for command in self._waiting.values()
-            if command.link is not None and at - command.at > self._arena.patience
+            if command.link is not None and at - command.at > self._arena.timeout
         }
         for link in late:
             if link is not None and not link.fault:
-                link.fault = f"no answer within {self._arena.patience:.0f} s"
+                link.fault = f"no answer within {self._arena.timeout:.0f} s"
                 self._close(link)
 
     def _wants_to_leave(self) -> bool:
@@ -133,7 +132,7 @@ class Player:
                 await asyncio.sleep(pause * random.uniform(0.5, 1.5))
             try:
                 arena = self._arena
-                link = await open_link(self._session, arena.url, arena.elapsed, arena.patience)
+                link = await open_link(self._session, arena.url, arena.elapsed, arena.timeout)
             except NoLink as error:
                 self._failed += 1
                 self._tally.failures.note(f"connecting: {error}", self._arena.elapsed())
@@ -224,7 +223,94 @@ class Player:
     def _close(self, link: Link) -> None:
         self._start(link.close())
 
-    def _start(self, deed: Coroutine[Any, Any, None]) -> None:
-        task = asyncio.create_task(deed)
+    def _start(self, action: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.create_task(action)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
+
+
+# One connection of a player, from its Welcome to its end.
+
+
+_TIMEOUT = aiohttp.ClientWSTimeout(ws_close=1.0)  # ty: ignore[unknown-argument] # of attrs
+_LONGEST_MESSAGE = 1 << 16
+_ENDS = (
+    aiohttp.WSMsgType.CLOSE,
+    aiohttp.WSMsgType.CLOSING,
+    aiohttp.WSMsgType.CLOSED,
+    aiohttp.WSMsgType.ERROR,
+)
+
+
+class NoLink(Exception):
+    """There is none; the message says why."""
+
+
+@dataclass(eq=False)
+class Link:
+    """One connection. ``told``: it heard ``Shutdown``; ``leaving``: the player wants to be rid of
+    it; ``owes``: commands without an answer; ``fault``: why it was, or should be, given up."""
+
+    socket: aiohttp.ClientWebSocketResponse
+    version: str
+    node: str
+    since: float
+    told: bool = False
+    leaving: bool = False
+    ended: bool = False
+    owes: int = 0
+    fault: str = ""
+
+    async def words(self) -> AsyncIterator[dict[str, Any]]:
+        """What the node says, until the connection has ended."""
+        while (message := await self.socket.receive()).type not in _ENDS:
+            yield _read(message)
+        self.fault = self.fault or f"closed with {_shown(message)}"
+
+    async def close(self) -> None:
+        """In due form; what is still said is not heard."""
+        await self.socket.close()
+
+
+async def open_link(
+    session: aiohttp.ClientSession, url: str, clock: Callable[[], float], timeout: float
+) -> Link:
+    """Connect and wait for the Welcome, at most ``timeout`` seconds. Raises :class:`NoLink`."""
+    try:
+        async with asyncio.timeout(timeout):
+            socket = await session.ws_connect(url, timeout=_TIMEOUT, max_msg_size=_LONGEST_MESSAGE)
+            try:
+                first = await socket.receive()
+            except BaseException:
+                await socket.close()
+                raise
+    except aiohttp.WSServerHandshakeError as error:
+        raise NoLink(f"status {error.status}") from None
+    except TimeoutError:
+        raise NoLink(f"no answer within {timeout:.0f} s") from None
+    except (aiohttp.ClientError, OSError) as error:
+        raise NoLink(f"{type(error).__name__}: {error}") from error
+    said = _read(first)
+    if said.get("type") != "Welcome":
+        await socket.close()
+        raise NoLink(f"{_shown(first)} instead of a Welcome")
+    return Link(socket, str(said.get("version")), str(said.get("node")), clock())
+
+
+def _read(message: aiohttp.WSMessage) -> dict[str, Any]:
+    """The object it holds; an empty one where it is something else."""
+    if message.type is not aiohttp.WSMsgType.TEXT:
+        return {}
+    try:
+        said = json.loads(message.data)
+    except ValueError:
+        return {}
+    return said if isinstance(said, dict) else {}
+
+
+def _shown(message: aiohttp.WSMessage) -> str:
+    if message.type is aiohttp.WSMsgType.TEXT:
+        return f"{str(message.data)[:100]!r}"
+    if message.type is aiohttp.WSMsgType.CLOSE:
+        return f"code {message.data}"
+    return "no word"

@@ -67,7 +67,7 @@ class PlayersSnapshot:
 class PlayersResult:
     """The whole time; the words of :class:`PlayersSnapshot`.
 
-    ``connected``: when the players were told to finish. ``longest_entry_seconds``: a new player's
+    ``connected``: when the players were asked to finish. ``longest_entry_seconds``: a new player's
     longest wait for its first connection. ``resent``: commands that went out once more, over
     another connection. ``acknowledged`` ones were read back; ``lost`` of them were missing or
     wrong, and nobody could tell of the ``unreadable`` ones. ``unanswered``: sent, and neither
@@ -181,7 +181,7 @@ class Tally:
     def result(
         self, at_end: PlayersSnapshot, at: float, unanswered: int, lost: int, unreadable: int
     ) -> PlayersResult:
-        """The whole time. ``at_end``: when they were told to finish; ``at``: now."""
+        """The whole time. ``at_end``: when they were asked to finish; ``at``: now."""
         return PlayersResult(
             began=self.began,
             count=self.count,

@@ -35,11 +35,11 @@ class Core:
         self.store = Store(self.gateway, self.view)
         self.health = Health(node)
         self._relay = PeerRelay(node) if node.relayed else None
-        self._told_to_end = asyncio.Event()
+        self._asked_to_end = asyncio.Event()
 
     async def start(self) -> None:
         """Heed SIGTERM, and listen where peers and functions expect it."""
-        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, self._told_to_end.set)
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, self._asked_to_end.set)
         if self._relay is not None:
             await self._relay.start()
         await ControlPort(self.node.task, self.membership).listen()
@@ -54,7 +54,7 @@ class Core:
         """
         member = asyncio.create_task(self.membership.live())
         look_out = asyncio.create_task(self.view.follow())
-        parts = [member, look_out, asyncio.create_task(self._told_to_end.wait())]
+        parts = [member, look_out, asyncio.create_task(self._asked_to_end.wait())]
         parts += [asyncio.create_task(other) for other in others]
         if self._relay is not None:
             parts.append(asyncio.create_task(self._relay.follow()))

@@ -10,7 +10,7 @@ from typing import Any
 
 from quorumshift.launcher.etcd.client import Gateway, NoAnswer, View
 
-PATIENCE_SECONDS = 8.0
+RETRY_SECONDS = 8.0
 """A client is answered within this time, whatever happens to the cluster."""
 FIRST_TRY_SECONDS = 4.0
 """A leader that is silent for so long is asked again. It is the last resort: what usually ends a
@@ -21,7 +21,7 @@ _LAST_PAUSE_SECONDS = 0.1
 
 
 class NotServed(Exception):
-    """The cluster did not serve the request in time; the message tells the last refusal."""
+    """The cluster did not serve the request in time; the message reports the last refusal."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,26 +77,26 @@ class Store:
         """Raises :class:`NotServed`, and ``Invalid`` when etcd takes the request for wrong."""
         body = json.dumps(question).encode()
         clock = asyncio.get_running_loop().time
-        deadline = clock() + PATIENCE_SECONDS
-        patience, pause = FIRST_TRY_SECONDS, _FIRST_PAUSE_SECONDS
+        deadline = clock() + RETRY_SECONDS
+        timeout, pause = FIRST_TRY_SECONDS, _FIRST_PAUSE_SECONDS
         said = "no member says that it leads"
         while (left := deadline - clock()) > 0:
             leader = await self._view.find_leader(left)
             if leader is None:
                 continue
             try:
-                async with asyncio.timeout(min(patience, deadline - clock())) as limit:
+                async with asyncio.timeout(min(timeout, deadline - clock())) as limit:
                     with leader.trying(limit):
                         return await self._gateway.post(leader.address, path, body)
             except TimeoutError:
                 said = f"{leader.address} is silent, or leads no more"
-                patience *= 2
+                timeout *= 2
             except NoAnswer as error:
                 said = str(error)
                 self._view.doubt(leader)
                 await asyncio.sleep(pause)
                 pause = min(pause * 2, _LAST_PAUSE_SECONDS)
-        raise NotServed(f"not served within {PATIENCE_SECONDS:.0f} s: {said}")
+        raise NotServed(f"not served within {RETRY_SECONDS:.0f} s: {said}")
 
 
 def _encode(text: str) -> str:

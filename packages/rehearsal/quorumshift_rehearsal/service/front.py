@@ -10,23 +10,23 @@ from typing import Any
 from aiohttp import web
 
 from quorumshift.launcher.etcd.client import Invalid
-from quorumshift_rehearsal.service.forward import PATIENCE_SECONDS, NotServed, Store
+from quorumshift_rehearsal.service.forward import RETRY_SECONDS, NotServed, Store
 from quorumshift_rehearsal.service.health import Health
 from quorumshift_rehearsal.service.node import Node
 from quorumshift_rehearsal.service.sockets import Sockets
 
 SLOW_SECONDS = 1.5
 LINGER_SECONDS = 0.3
-"""How long a front that was told to end goes on taking requests: who sends them has learnt from
+"""How long a front that was asked to end goes on taking requests: who sends them has learnt from
 the health check, or from ``Connection: close``, that it should not."""
-_FINISH_SECONDS = PATIENCE_SECONDS + 1
+_FINISH_SECONDS = RETRY_SECONDS + 1
 _PAGE = 500
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 
 
 class Front:
-    """Every answer tells the version and the node, in the headers and in the JSON.
+    """Every answer reports the version and the node, in the headers and in the JSON.
 
     ``GET /health``: whether this node works.
     ``GET``/``PUT /kv/<key>``: read, write (the body is the value).

@@ -51,7 +51,7 @@ class MembersApi:
             return _said(503, str(error))
         try:
             members = (await self._gateway.members(self._address, _STATUS_SECONDS)).members
-        except NoAnswer:  # etcd's learners do not tell the list
+        except NoAnswer:  # etcd's learners do not return the list
             members = (Member(own.raft_id, "", self._address, learner=True),)
         confirmed = await self._confirmed() if own.leads else None
         return web.json_response(
@@ -70,7 +70,7 @@ class MembersApi:
                     }
                     for one in (members if confirmed is None else confirmed)
                 ],
-                "membersCommitted": True,  # etcd tells what it has applied, and nothing else
+                "membersCommitted": True,  # etcd reports what it has applied, and nothing else
                 "confirmed": confirmed is not None,
             }
         )

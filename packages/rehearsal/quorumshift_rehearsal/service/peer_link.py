@@ -2,12 +2,12 @@
 
 A network that is cut is *silent*. So nothing is closed: a link that is held back is not read, and
 what was under way waits in the kernel's buffers, as a TCP without acknowledgements keeps it, even
-the news that one side has closed. To etcd this is another matter than connections that break.
+the notice that one side has closed. To etcd this is another matter than connections that break.
 Those it notices at once, reports as errors and dials anew every 100 ms. Silence only Raft notices:
 followers miss heartbeats, and a leader steps down when it has heard of no quorum for an election
 timeout. The connections themselves live on for minutes (the five seconds after which etcd means to
 give up reading never begin: in 3.5 the dialler that knows of them is not the one that is used), so
-at the mend everything goes on where it was, late news first.
+at the mend everything goes on where it was, late data first.
 
 Who dials meanwhile is accepted, because the kernel does that, and then waits for an answer where a
 real network would let it wait for a connection. At the mend such links are broken off: etcd dials

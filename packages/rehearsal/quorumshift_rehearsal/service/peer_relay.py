@@ -9,13 +9,16 @@ for requests stay as they are.
 from __future__ import annotations
 
 import asyncio
+import os
+import socket
+import sys
+from pathlib import Path
 
-from quorumshift_rehearsal.service.callers import Endpoint, far_socket, holds
 from quorumshift_rehearsal.service.node import PEER_PORT, RELAYED_PEER_PORT, Node
 from quorumshift_rehearsal.service.peer_files import Cuts, PeerFiles
 from quorumshift_rehearsal.service.peer_link import Link
 
-_LOOK_SECONDS = 0.01
+_POLL_SECONDS = 0.01
 
 
 class PeerRelay:
@@ -39,7 +42,7 @@ class PeerRelay:
         """Cut and mend as told, until cancelled; then break everything off."""
         try:
             while True:
-                await asyncio.sleep(_LOOK_SECONDS)
+                await asyncio.sleep(_POLL_SECONDS)
                 cuts = self._files.cuts()
                 if cuts != self._cuts:
                     self._obey(cuts)
@@ -50,7 +53,7 @@ class PeerRelay:
                 link.abort()
 
     def _obey(self, cuts: Cuts) -> None:
-        """Cut and mend, and then tell that it was done."""
+        """Cut and mend, and then report that it was done."""
         before, self._cuts = self._cuts, cuts
         for link in tuple(self._links):
             if self._is_cut(link, cuts):
@@ -86,3 +89,51 @@ class PeerRelay:
 
     def _is_cut(self, link: Link, cuts: Cuts) -> bool:
         return self._node.address in cuts.addresses or link.caller in cuts.addresses
+
+
+# Which process is at the other end of a loopback connection.
+#
+# The source address does not tell: whatever dials a loopback address comes from 127.0.0.1, and
+# etcd 3.5 cannot be told to use another. Nor do the requests: etcd names itself (`X-Server-From`)
+# in Raft's own, and not when it asks for versions or the member list, or passes a promotion on.
+# The kernel knows: `/proc/net/tcp` gives the number of the socket at the far end, and
+# `/proc/<pid>/fd` who holds it, for processes of one's own user.
+
+
+Endpoint = tuple[str, int]
+
+_TRIES = 3
+
+
+def far_socket(here: Endpoint, there: Endpoint) -> str | None:
+    """The name, ``socket:[…]``, of the socket at ``there`` that is connected to ``here``; ``None``
+    when nobody holds it any more."""
+    wanted = f" {_kernel_form(there)} {_kernel_form(here)} ".encode()
+    for _ in range(_TRIES):  # a table that changes while it is read may lack a row
+        table = Path("/proc/net/tcp").read_bytes()
+        at = table.find(wanted)
+        if at >= 0:
+            inode = table[at : table.find(b"\n", at)].split()[8].decode()
+            return None if inode == "0" else f"socket:[{inode}]"
+    return None
+
+
+def holds(process: int, name: str) -> bool:
+    """Whether the process has this socket open; ``False`` for one that is gone."""
+    folder = f"/proc/{process}/fd"
+    try:
+        return any(_target(f"{folder}/{each}") == name for each in os.listdir(folder))
+    except (FileNotFoundError, ProcessLookupError, PermissionError):
+        return False
+
+
+def _target(link: str) -> str:
+    try:
+        return os.readlink(link)
+    except FileNotFoundError:
+        return ""  # closed since it was listed
+
+
+def _kernel_form(endpoint: Endpoint) -> str:
+    address, port = endpoint
+    return f"{int.from_bytes(socket.inet_aton(address), sys.byteorder):08X}:{port:04X}"

@@ -46,7 +46,7 @@ class Sockets(ABC):
         return socket
 
     async def drain(self) -> None:
-        """The node was told to end; sockets stay open."""
+        """The node was asked to end; sockets stay open."""
         self.draining = True
 
     async def close(self) -> None:

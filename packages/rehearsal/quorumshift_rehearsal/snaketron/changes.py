@@ -28,7 +28,7 @@ TRANSFER = "/v3/maintenance/transfer-leadership"
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """Whether it is so now, and if not, a ``reason`` for a person."""
+    """Whether it is so now, and if not, a ``reason`` for the operator."""
 
     done: bool
     reason: str = ""

@@ -8,9 +8,9 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from quorumshift_rehearsal.snaketron.table import Row, Unreachable
 
 _AGAIN_SECONDS = 0.5
-"""Between two looks for what was not found."""
-_PATIENCE_SECONDS = 0.5
-"""Whoever asks is answered by then; the look goes on behind."""
+"""Between two lookups of what was not found."""
+_TIMEOUT_SECONDS = 0.5
+"""Whoever asks is answered by then; the lookup goes on in the background."""
 
 
 class Directory:
@@ -23,7 +23,7 @@ class Directory:
         self._read = read
         self._rows: dict[str, Row] = {}
         self._ids: dict[str, str] = {}
-        self._looking: asyncio.Task[None] | None = None
+        self._reading: asyncio.Task[None] | None = None
         self._looked_at = float("-inf")
         self._doubt: Unreachable | None = None
 
@@ -35,7 +35,7 @@ class Directory:
 
     @property
     def alive(self) -> tuple[Row, ...]:
-        """The servers whose heartbeat was young at the last look."""
+        """The servers whose heartbeat was young at the last lookup."""
         return tuple(row for row in self._rows.values() if row.alive and self.is_current(row))
 
     def is_current(self, row: Row) -> bool:
@@ -43,14 +43,14 @@ class Directory:
         return self._ids.get(row.address) == row.raft_id
 
     async def ids(self, addresses: Iterable[str]) -> Mapping[str, str]:
-        """Address → id, of those that are known; looks again when one is not."""
+        """Address → id, of those that are known; reads the table again when one is not."""
         wanted = set(addresses)
         if not wanted <= self._ids.keys():
             await self._look()
         return {address: self._ids[address] for address in wanted & self._ids.keys()}
 
     async def row(self, raft_id: str) -> Row | None:
-        """The server with this id, as far as is known; looks again when there is none."""
+        """The server with this id, as far as is known; reads the table again when there is none."""
         if raft_id not in self._rows:
             await self._look()
         return self._rows.get(raft_id)
@@ -65,12 +65,12 @@ class Directory:
     async def _look(self) -> None:
         """Read the table, unless somebody has just done so."""
         now = asyncio.get_running_loop().time()
-        if self._looking is None or (
-            self._looking.done() and now - self._looked_at > _AGAIN_SECONDS
+        if self._reading is None or (
+            self._reading.done() and now - self._looked_at > _AGAIN_SECONDS
         ):
             self._looked_at = now
-            self._looking = asyncio.create_task(self._refresh())
-        _, late = await asyncio.wait([self._looking], timeout=_PATIENCE_SECONDS)
+            self._reading = asyncio.create_task(self._refresh())
+        _, late = await asyncio.wait([self._reading], timeout=_TIMEOUT_SECONDS)
         if late:
             self._doubt = Unreachable("the table of servers could not be read yet")
 

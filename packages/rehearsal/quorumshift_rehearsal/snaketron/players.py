@@ -2,7 +2,7 @@
 
 From a player: ``{"type": "Command", "id": key, "value": text}``, as many at once as they like. To a
 player: ``Welcome`` first; ``Ack`` {id} once a command's value is on a majority's disks, or ``Nack``
-{id, reason}; ``Shutdown`` when the node was taken out of the cluster, or is told to end, with time
+{id, reason}; ``Shutdown`` when the node was taken out of the cluster, or is asked to end, with time
 to open a connection elsewhere;
 ``Error`` {reason} for what is no command.
 """
@@ -28,7 +28,7 @@ _AT_ONCE = 64
 _FINISH_SECONDS = 0.3
 """For commands under way when a socket is about to be closed."""
 _CLOSE_SECONDS = 0.3
-_TELL_SECONDS = 0.2
+_REPORT_SECONDS = 0.2
 
 Socket = web.WebSocketResponse
 Commands = dict[asyncio.Task[None], str]
@@ -50,22 +50,22 @@ class Players(Sockets):
     async def drain(self) -> None:
         """Tell everybody to go elsewhere; who is slow to hear it is not waited for."""
         await super().drain()
-        told = [asyncio.create_task(self._tell_shutdown(each)) for each in tuple(self._open)]
+        told = [asyncio.create_task(self._send_shutdown(each)) for each in tuple(self._open)]
         if told:
-            await asyncio.wait(told, timeout=_TELL_SECONDS)
+            await asyncio.wait(told, timeout=_REPORT_SECONDS)
 
     async def send_on(self, seconds: float) -> None:
         """Tell those who are here to go elsewhere, one after the other over this time, so that they
         do not all come to the same door at once. Who comes later may stay."""
         here = tuple(self._open)
         for each in here:
-            await self._tell_shutdown(each)
+            await self._send_shutdown(each)
             await asyncio.sleep(seconds / len(here))
 
     async def _opened(self, socket: Socket) -> None:
         await socket.send_json({"type": "Welcome", **self._about})
         if self.draining:
-            await self._tell_shutdown(socket)
+            await self._send_shutdown(socket)
 
     async def _heard(self, socket: Socket, text: str) -> None:
         try:
@@ -105,7 +105,7 @@ class Players(Sockets):
         for command in self._commands.pop(socket, {}):
             command.cancel()
 
-    async def _tell_shutdown(self, socket: Socket) -> None:
+    async def _send_shutdown(self, socket: Socket) -> None:
         await _send(socket, {"type": "Shutdown", **self._about})
 
 

@@ -1,4 +1,4 @@
-"""This node's own member of the Raft cluster, and what it tells of itself over gRPC."""
+"""This node's own member of the Raft cluster, and what it reports about itself over gRPC."""
 
 from __future__ import annotations
 
@@ -96,9 +96,9 @@ class Raft:
             return self._core.view.members, False
         gateway = self._core.gateway
         if self._settings.extended and status.leads:
-            patience = min(_ASK_SECONDS, _SHARE * (seconds or _ASK_SECONDS))
+            timeout = min(_ASK_SECONDS, _SHARE * (seconds or _ASK_SECONDS))
             with contextlib.suppress(NoAnswer):  # cut off from a quorum, it knows what it knew
-                told = await gateway.members(self._own, patience, confirmed=True)
+                told = await gateway.members(self._own, timeout, confirmed=True)
                 return told.members, (told.told_by, told.term) == (status.raft_id, status.term)
         with contextlib.suppress(NoAnswer):
             return (await gateway.members(self._own, _ASK_SECONDS)).members, False

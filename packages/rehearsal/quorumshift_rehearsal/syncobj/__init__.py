@@ -1,1 +1,2 @@
-"""A sample service over PySyncObj, a Raft library without learners, behind the dialect http."""
+"""A sample service over PySyncObj, a Raft library without learners, behind the server kind
+``http``."""

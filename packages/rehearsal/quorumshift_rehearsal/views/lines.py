@@ -1,4 +1,4 @@
-"""Which events a person wants to read, and how each reads."""
+"""Which events the operator wants to read, and how each reads."""
 
 from __future__ import annotations
 
@@ -65,9 +65,9 @@ def _worth_reading(event: Event) -> bool:
         state = STATES.get(event.data.get("state", ""))
         return event.data.get("verb") == "entered" and state is not None and not state.quiet
     if event.kind == "notification":
-        return not event.text.startswith("{")  # an event of AWS, already told by its engine
+        return not event.text.startswith("{")  # an event of AWS, already reported by its engine
     if event.kind == "traffic":
-        return "port" not in event.data  # the balancer's own word for what was told already
+        return "port" not in event.data  # the balancer's own word for what was reported already
     if event.kind == "alarm":
         return (event.data.get("before"), event.data.get("state")) != ("INSUFFICIENT_DATA", "OK")
     if event.kind == "task":

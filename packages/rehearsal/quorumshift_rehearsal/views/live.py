@@ -60,11 +60,11 @@ class Log(View):
         while not self._closed.wait(self.EVERY_SECONDS):
             load, players = self._rehearsal.load, self._rehearsal.players
             if load is not None:
-                self._tell("load", load_figures(load.snapshot()))
+                self._report("load", load_figures(load.snapshot()))
             if players is not None:
-                self._tell("players", player_figures(players.snapshot()))
+                self._report("players", player_figures(players.snapshot()))
 
-    def _tell(self, who: str, figures: str) -> None:
+    def _report(self, who: str, figures: str) -> None:
         self._write(f"{self._rehearsal.world.events.now():6.1f} s  {who:<11} {figures}")
 
     def _write(self, text: str) -> None:

@@ -1,4 +1,4 @@
-"""A rehearsal's result, for a person and for a program."""
+"""A rehearsal's result, as text and as JSON."""
 
 from __future__ import annotations
 

@@ -21,16 +21,16 @@ if TYPE_CHECKING:
     from awsstage.core.world import Event
     from quorumshift_rehearsal.run import Rehearsal
 
-NEWS = 12
+EVENTS_SHOWN = 12
 """How many of the last lines are shown."""
 
 
 class Terminal(View):
-    """Keeps what the events told and draws it; never in the way of who tells."""
+    """Keeps what the events reported and draws it; never in the way of the reporter."""
 
     def __init__(self, rehearsal: Rehearsal, stream: TextIO) -> None:
         self._rehearsal = rehearsal
-        self._news: collections.deque[str] = collections.deque(maxlen=NEWS)
+        self._events: collections.deque[str] = collections.deque(maxlen=EVENTS_SHOWN)
         self._state = ""
         self._stage = ""
         self._green = 0
@@ -51,7 +51,7 @@ class Terminal(View):
             self._green = int(event.data["green"])
         text = line(event)
         if text is not None:
-            self._news.append(one_line(f"{event.at:6.1f} s  {text}"))
+            self._events.append(one_line(f"{event.at:6.1f} s  {text}"))
 
     def _picture(self) -> RenderableType:
         parts: list[RenderableType] = [
@@ -62,7 +62,7 @@ class Terminal(View):
         ]
         title = f"quorumshift rehearsal · {self._rehearsal.world.events.now():.0f} s"
         subtitle = self._state or self._stage
-        news = Text("\n".join(self._news), overflow="ellipsis", no_wrap=True)
+        news = Text("\n".join(self._events), overflow="ellipsis", no_wrap=True)
         return Group(
             Panel(Group(*parts), title=Text(title), subtitle=Text(subtitle), title_align="left"),
             news,

@@ -23,13 +23,13 @@ if TYPE_CHECKING:
     from quorumshift_rehearsal.run import Rehearsal
 
 EVERY_SECONDS = 1.0
-"""How often the load is told, at least."""
+"""How often the load is reported, at least."""
 SETTLED_SECONDS = 2
 """After how long nearly all requests of a second have ended."""
 
 
 class Page(View):
-    """Follows the first execution of ``deploy``. What happens before is told as well."""
+    """Follows the first execution of ``deploy``. What happens before is reported as well."""
 
     def __init__(self, rehearsal: Rehearsal, stream: TextIO) -> None:
         world, names = rehearsal.world, rehearsal.configuration.names
@@ -50,7 +50,7 @@ class Page(View):
         self._thread.start()
 
     def close(self) -> None:
-        """Tell the end, and stop."""
+        """Report the end, and stop."""
         if not self._closed:
             self._closed = True
             self._changed.set()

@@ -1,6 +1,6 @@
-"""The CloudWatch alarms of a service deployment: one that begins to ring is a failure.
+"""The CloudWatch alarms of a service deployment: one that fires is a failure.
 
-An alarm that rings already when the deployment starts switches the watch off.
+An alarm that is in ALARM already when the deployment starts switches the watch off.
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/deployment-alarm-failure.html
 """
 
@@ -16,7 +16,7 @@ from awsstage.core.world import World
 from awsstage.ecs.deployment_configuration import Alarms
 
 EVERY = 0.3
-"""Real seconds between two looks."""
+"""Real seconds between two polls."""
 
 
 class AlarmWatch:
@@ -29,16 +29,16 @@ class AlarmWatch:
         self._status = "DISABLED"
         self._over = threading.Event()
 
-    def start(self, rings: Callable[[list[str]], bool]) -> None:
-        """Look from now on. ``rings(names)`` says whether it could make use of that; if not, it is
+    def start(self, fires: Callable[[list[str]], bool]) -> None:
+        """Poll from now on. ``fires(names)`` says whether it could make use of that; if not, it is
         called again."""
-        if self._alarms.names and not self._ringing():
+        if self._alarms.names and not self._in_alarm():
             self._status = "MONITORING"
             name = "deployment-alarms"
-            threading.Thread(target=self._run, args=(rings,), name=name, daemon=True).start()
+            threading.Thread(target=self._run, args=(fires,), name=name, daemon=True).start()
 
     def stop(self) -> None:
-        """Look no more."""
+        """Stop polling."""
         self._over.set()
         if self._status == "MONITORING":
             self._status = "MONITORING_COMPLETE"
@@ -48,19 +48,19 @@ class AlarmWatch:
         triggered = {"triggeredAlarmNames": self._triggered} if self._triggered else {}
         return {"status": self._status, "alarmNames": list(self._alarms.names), **triggered}
 
-    def _run(self, rings: Callable[[list[str]], bool]) -> None:
+    def _run(self, fires: Callable[[list[str]], bool]) -> None:
         while not self._over.wait(EVERY) and not self._world.stopping.is_set():
-            ringing = self._ringing()
-            if ringing and rings(ringing):
+            ringing = self._in_alarm()
+            if ringing and fires(ringing):
                 self._status, self._triggered = "TRIGGERED", ringing
                 return
 
-    def _ringing(self) -> list[str]:
+    def _in_alarm(self) -> list[str]:
         try:
             found = self._world.client("cloudwatch").describe_alarms(
                 AlarmNames=list(self._alarms.names), AlarmTypes=["MetricAlarm", "CompositeAlarm"]
             )
         except botocore.exceptions.BotoCoreError:
-            return []  # the stage ends, or is too busy; the next look will tell
+            return []  # the stage ends, or is too busy; the next poll retries
         alarms = [*found.get("MetricAlarms", []), *found.get("CompositeAlarms", [])]
         return sorted(one["AlarmName"] for one in alarms if one["StateValue"] == "ALARM")

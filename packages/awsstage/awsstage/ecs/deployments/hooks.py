@@ -32,7 +32,7 @@ TIMED_OUT = "TIMED_OUT"
 AWAITING_ACTION = "AWAITING_ACTION"
 
 DELAY = 30.0
-"""AWS's seconds until a hook that said IN_PROGRESS is asked again, unless it says when."""
+"""AWS's seconds until a hook that returned IN_PROGRESS is asked again, unless it says when."""
 LEAST_DELAY = 0.1
 LEAST_TIMEOUT = 240.0
 """Real seconds, at any speed: what a hook waits for takes its real time."""
@@ -118,7 +118,7 @@ class Asked:
 
 
 def ask(world: World, asked: Asked, event: Mapping[str, Any], uncertain: Uncertain) -> None:
-    """Ask its function until it says yes or no; in a thread of its own."""
+    """Ask its function until it passes or fails; in a thread of its own."""
     hook, details, execution = asked.hook, asked.details, str(uuid.uuid4())
     while not asked.over.is_set() and not world.stopping.is_set():
         told = {"executionId": execution, **event, **({"hookDetails": details} if details else {})}

@@ -43,10 +43,10 @@ class Lifecycle(Run):
                 Rollback(self.world, deployment).run(why)
         except Stopped as why:
             deployment.turn(STOPPED, str(why))
-            notices.tell_state(self.world, deployment.target, "FAILED", str(why))
+            notices.notify_state(self.world, deployment.target, "FAILED", str(why))
         except (Deleted, StageEnds):
             return
-        except Exception as error:  # noqa: BLE001 # a broken engine is a failed deployment, told
+        except Exception as error:  # noqa: BLE001 # a broken engine is a failed deployment, and reported
             if self.world.stopping.is_set():
                 return
             said = f"the stage's ECS broke: {type(error).__name__}: {error}"
@@ -62,11 +62,11 @@ class Lifecycle(Run):
             self.go_on()
             deployment.start()
         self.say("started")
-        self.tell_begin(deployment.target)
+        self.notify_begin(deployment.target)
         if deployment.others and deployment.source is not None:
             self._reconcile(deployment.source)
         self._find_routes()
-        deployment.watch.start(self._rings)
+        deployment.watch.start(self._fires)
         self._hooked("PRE_SCALE_UP")
         self.enter("SCALE_UP")
         self._start_tasks()
@@ -87,7 +87,7 @@ class Lifecycle(Run):
             limited = deployment.uncertain.limits_clean_up
             self.end(deployment.source, STAGE_LIMIT if limited else float("inf"))
 
-    def _rings(self, alarms: list[str]) -> bool:
+    def _fires(self, alarms: list[str]) -> bool:
         deployment = self.deployment
         asking = any(one.is_open for one in deployment.hooks)
         if asking and deployment.uncertain.alarms_wait_for_hooks:
@@ -150,7 +150,7 @@ class Lifecycle(Run):
             target.task_set.balancers = [{"targetGroupArn": found.target, **place}]
 
 
-# The way back: the same service deployment gives the traffic to its source again.
+# The rollback: the same service deployment gives the traffic to its source again.
 #
 # There is no stage of its own for it (developer guide, Lambda hooks, "during rollback").
 
@@ -176,7 +176,7 @@ class Rollback(Run):
             if isinstance(deployment.interruption, Failed):
                 deployment.interruption = None  # it has had its effect
         self.say(str(why))
-        notices.tell_state(self.world, deployment.target, "FAILED", str(why))
+        notices.notify_state(self.world, deployment.target, "FAILED", str(why))
         target = deployment.target
         target.service.events.tell(
             f"(service {target.service.name}) (deployment {target.task_set.id}) deployment failed:"
@@ -187,7 +187,7 @@ class Rollback(Run):
                 deployment.target.task_set.scale_to(0)  # a deployment that failed starts no tasks
                 raise Failed(NO_CANDIDATE)
             deployment.rollback["serviceRevisionArn"] = source.arn
-            self.tell_begin(source)
+            self.notify_begin(source)
             self._back(source)
             self.finish(ROLLBACK_SUCCESSFUL, source, target, *deployment.others)
         except Failed as error:

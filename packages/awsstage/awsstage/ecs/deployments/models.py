@@ -1,4 +1,4 @@
-"""What ECS knows of one service deployment, and how its API tells it.
+"""What ECS knows of one service deployment, and how its API returns it.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/service-deployment.html
 """
@@ -123,7 +123,7 @@ class ServiceDeployment(Acted):
         return self._details.setdefault(id(hook), dict(hook.details))
 
     def fail(self, why: Failed | Stopped) -> bool:
-        """Something speaks against it; not if it is on its way back, or its old tasks end."""
+        """Something speaks against it; not if it is rolling back, or its old tasks end."""
         with self.changed:
             if self.status not in (PENDING, IN_PROGRESS) or self.stage == CLEAN_UP:
                 return False

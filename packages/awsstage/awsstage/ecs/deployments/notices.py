@@ -1,4 +1,4 @@
-"""What ECS tells EventBridge of a service deployment and of its hooks.
+"""What ECS sends to EventBridge about a service deployment and of its hooks.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/ecs_service_deployment_events.html
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/ecs_hook_state_change_events.html
@@ -14,7 +14,7 @@ from awsstage.ecs.tasks.record import now
 from awsstage.eventbridge.events import emit, iso
 
 
-def tell_state(world: World, revision: Revision, state: str, reason: str) -> None:
+def notify_state(world: World, revision: Revision, state: str, reason: str) -> None:
     """``state``: IN_PROGRESS, COMPLETED or FAILED. A rollback tells them of its source."""
     detail = {
         "eventType": "ERROR" if state == "FAILED" else "INFO",
@@ -27,7 +27,7 @@ def tell_state(world: World, revision: Revision, state: str, reason: str) -> Non
     emit(world, "aws.ecs", "ECS Deployment State Change", detail, [arn])
 
 
-def tell_hook(world: World, deployment: ServiceDeployment, asked: Asked) -> None:
+def notify_hook(world: World, deployment: ServiceDeployment, asked: Asked) -> None:
     """How the hook stands now."""
     service = deployment.target.service.record
     detail = {

@@ -92,7 +92,7 @@ def between(balancers: Sequence[Mapping[str, Any]], source: str) -> Routes | Non
 
 def find(world: World, balancers: Sequence[Mapping[str, Any]]) -> Routes | None:
     """Which group the new revision gets: the one that the production rule sends nothing to *now*.
-    ECS does not look where tasks are, so a rule that somebody has set back mixes the colours.
+    ECS does not check where tasks are, so a rule that somebody has set back mixes the colours.
 
     ``None`` without a load balancer. Raises :class:`Failed`.
     """

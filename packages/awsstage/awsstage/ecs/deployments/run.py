@@ -1,4 +1,4 @@
-"""What the way forward and the way back of a service deployment have in common."""
+"""What a service deployment and its rollback have in common."""
 
 from __future__ import annotations
 
@@ -33,10 +33,10 @@ class Run(Actor):
         """What becomes of protected tasks that should end."""
         return self.deployment.uncertain.protected
 
-    def tell_begin(self, revision: Revision) -> None:
-        """Tell that this one is being deployed."""
+    def notify_begin(self, revision: Revision) -> None:
+        """Report that this one is being deployed."""
         said = f"ECS deployment {revision.task_set.id} in progress."
-        notices.tell_state(self.world, revision, "IN_PROGRESS", said)
+        notices.notify_state(self.world, revision, "IN_PROGRESS", said)
 
     def finish(self, status: str, revision: Revision, *ended: Revision) -> None:
         """The service is this revision now, and those that have :meth:`end`-ed are gone; unless
@@ -46,7 +46,7 @@ class Run(Actor):
             self.forget(*ended)
             self.deployment.turn(status)
         said = f"ECS deployment {revision.task_set.id} completed."
-        notices.tell_state(self.world, revision, "COMPLETED", said)
+        notices.notify_state(self.world, revision, "COMPLETED", said)
         revision.service.events.tell(
             f"(service {revision.service.name}) (deployment {revision.task_set.id}) deployment"
             " completed."
@@ -61,7 +61,7 @@ class Run(Actor):
 
     def ask(self, production: float | None = None, test: float | None = None) -> None:
         """Ask the hooks of the stage, all at once, and wait for their answers. ``production``,
-        ``test``: the target's percent of that traffic, as the hooks are told. Raises
+        ``test``: the target's percent of that traffic, as the hooks get it. Raises
         :class:`Failed`."""
         deployment, stage = self.deployment, self.deployment.stage
         hooks = [hook for hook in deployment.configuration.hooks if stage in hook.stages]
@@ -87,13 +87,13 @@ class Run(Actor):
         finally:
             for one in asked:
                 one.over.set()
-                self._tell(one)
+                self._report(one)
         if refused := [one.why for one in asked if one.refuses]:
             said = f"{ROLLED_BACK} {stage} lifecycle hook(s) failed."
             raise Failed(" ".join([said, *refused]))
 
     def _begin(self, asked: Asked, event: dict[str, Any]) -> None:
-        notices.tell_hook(self.world, self.deployment, asked)
+        notices.notify_hook(self.world, self.deployment, asked)
         if asked.hook.kind == PAUSE:
             return  # until somebody ends it
         threading.Thread(
@@ -103,11 +103,11 @@ class Run(Actor):
             daemon=True,
         ).start()
 
-    def _tell(self, asked: Asked) -> None:
+    def _report(self, asked: Asked) -> None:
         self.say(f"{self.deployment.stage}: {asked.hook.name} {asked.status}")
         silent = asked.status == FAILED and not self.deployment.uncertain.tells_failed_hooks
         if asked.status in (SUCCEEDED, FAILED, TIMED_OUT) and not silent:
-            notices.tell_hook(self.world, self.deployment, asked)
+            notices.notify_hook(self.world, self.deployment, asked)
 
     def _told(self, percent: float | None) -> dict[str, float]:
         """Service revision → percent, or nothing."""
@@ -118,7 +118,7 @@ class Run(Actor):
         return {arn: int(share) if share == int(share) else share for arn, share in weights.items()}
 
     def say(self, text: str) -> None:
-        """Tell the stage's story."""
+        """Add to the stage's event log."""
         deployment = self.deployment
         self.world.events.say(
             "deployment",
@@ -177,7 +177,7 @@ class Run(Actor):
             raise Failed(f"{ROLLED_BACK} its old tasks did not end in time.")
 
     def forget(self, *revisions: Revision) -> None:
-        """There is no way back to these."""
+        """These cannot be rolled back to."""
         for revision in revisions:
             forced = self.protected == "end"
             revision.task_set.drain(even_protected=forced)

@@ -60,7 +60,7 @@ class Uncertain:
 
     ``shows_hook_details``: what is described has the ``hookDetails`` that were given, or not.
 
-    ``keeps_execution_id``: a hook that said IN_PROGRESS is asked again with the same
+    ``keeps_execution_id``: a hook that returned IN_PROGRESS is asked again with the same
     ``executionId``, or with another one.
 
     ``shows_pre_production``: ``lifecycleStage`` can be PRE_PRODUCTION_TRAFFIC_SHIFT, or says
@@ -70,7 +70,7 @@ class Uncertain:
     service over. Or it stays a task set, the deployment that replaces it names no revision before
     it, and while the service is CodeDeploy's, ECS refuses to list deployments.
 
-    ``tells_failed_hooks``: EventBridge hears of a function that said FAILED, or not.
+    ``tells_failed_hooks``: EventBridge hears of a function that returned FAILED, or not.
 
     ``resets_weights``: a deployment that rolls back shows the weights as they are, or still those
     that it had asked for before.

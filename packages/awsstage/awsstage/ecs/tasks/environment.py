@@ -63,7 +63,7 @@ def environment(
             "AWSSTAGE_TASK_ARN": task.arn,
             "AWSSTAGE_TASK_DIRECTORY": str(disk),
             "AWSSTAGE_INSTANCES": str(instances),
-            "AWSSTAGE_FOUNDERS": str(task.founders),
+            "AWSSTAGE_FOUNDERS": str(task.initial_count),
         }
     return variables
 

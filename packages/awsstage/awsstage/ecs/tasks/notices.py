@@ -1,4 +1,4 @@
-"""ECS tells EventBridge of each change of a task's status or health, as it describes the task.
+"""ECS notifies EventBridge of each change of a task's status or health, as it describes the task.
 
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/ecs_task_events.html
 """
@@ -15,8 +15,8 @@ from awsstage.eventbridge.events import emit
 DETAIL_TYPE = "ECS Task State Change"
 
 
-def tell(world: World, task: TaskRecord) -> None:
-    """Trouble with telling never harms the task; it is said aloud."""
+def notify(world: World, task: TaskRecord) -> None:
+    """A failure to notify never harms the task; it is logged."""
     try:
         emit(world, "aws.ecs", DETAIL_TYPE, _told(task.describe()), [task.arn])
     except Exception as error:  # noqa: BLE001 # as the docstring says

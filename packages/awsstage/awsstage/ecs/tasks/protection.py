@@ -125,7 +125,7 @@ def _without_cluster(arn: str) -> str:
 
 
 def _describe(world: World, task: TaskRecord) -> dict[str, Any]:
-    """The expiry is told in AWS's time, so that who renews "with a quarter left" does so."""
+    """The expiry is reported in AWS's time, so that who renews "with a quarter left" does so."""
     arn = _without_cluster(task.arn)
     described: dict[str, Any] = {"taskArn": arn, "protectionEnabled": task.protected}
     if task.protected:

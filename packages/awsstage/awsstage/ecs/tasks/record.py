@@ -1,4 +1,4 @@
-"""What ECS knows of one task, and how DescribeTasks tells it."""
+"""What ECS knows of one task, and how DescribeTasks returns it."""
 
 from __future__ import annotations
 
@@ -46,12 +46,12 @@ class TaskRecord:
     ``number``: counts the tasks of the stage from 0.
     ``sequence``: counts those of the service from 1.
     ``provider``: its capacity provider; empty for the launch type FARGATE.
-    ``founders``: how many tasks the service was made with.
+    ``initial_count``: how many tasks the service was made with.
     ``pid``: of the container's process, while it runs.
     ``proved``: it has been healthy or, without a health check, has run for a while.
     ``protected_until``: epoch seconds.
     ``times``: DescribeTasks' time stamps by name.
-    ``told``, ``noticed``: its state as the story and as EventBridge last told it.
+    ``told``, ``noticed``: its state as last reported to the event log and to EventBridge.
     """
 
     arn: str
@@ -64,7 +64,7 @@ class TaskRecord:
     address: str
     provider: str
     place: Place
-    founders: int = 0
+    initial_count: int = 0
     last_status: str = "PROVISIONING"
     desired_status: str = RUNNING
     health: str = UNKNOWN

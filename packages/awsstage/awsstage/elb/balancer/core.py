@@ -1,4 +1,4 @@
-"""The load balancer as a whole: becomes what it is told to be, and tells what it sees."""
+"""The load balancer as a whole: becomes what it is told to be, and reports what it sees."""
 
 from __future__ import annotations
 

@@ -317,7 +317,7 @@ def matches(codes: str, status: int) -> bool:
 
 Report = Callable[[Target], None]
 
-_LOOK_AGAIN = 0.02
+_POLL_SECONDS = 0.02
 
 
 class Group:
@@ -419,7 +419,7 @@ class Group:
         loop = asyncio.get_running_loop()
         target.cut_tunnels()
         if target.active and loop.time() < latest:
-            loop.call_later(_LOOK_AGAIN, self._end_drain, target, latest)
+            loop.call_later(_POLL_SECONDS, self._end_drain, target, latest)
         else:
             self._finish(target)
 

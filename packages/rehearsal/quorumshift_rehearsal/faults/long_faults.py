@@ -1,4 +1,4 @@
-"""Deeds that go on for a while: what also happens between deployments, in the middle of one.
+"""Faults that go on for a while: what also happens between deployments, in the middle of one.
 
 Each yields when its first part has happened. The rest may take long.
 """
@@ -29,8 +29,8 @@ OUTAGE_SECONDS = 300.0
 COMMAND_SECONDS = 60.0
 
 
-class Lasting:
-    """``described``: writes the service's description for the commands of a person."""
+class LongFaults:
+    """``described``: writes the service's configuration for the commands of the operator."""
 
     def __init__(
         self,
@@ -49,7 +49,7 @@ class Lasting:
         self._described = described
 
     def saw_tooth(self, fewer: int) -> Iterator[None]:
-        """A person wants so many tasks fewer, then as many as before, and both once more."""
+        """The operator wants so many tasks fewer, then as many as before, and both once more."""
         tasks = self._configuration.service.desired_count
         for number, count in enumerate((tasks - fewer, tasks) * 2):
             if number:
@@ -71,13 +71,13 @@ class Lasting:
             yield
 
     def lose_quorum(self) -> Iterator[None]:
-        """So many voters crash at once that the others are no quorum. A person recovers."""
+        """So many voters crash at once that the others are no quorum. The operator recovers."""
         self._victims.kill_majority()
         yield
         recover(self._world, self._configuration.names, RecoveryDecision.RESTART, self._say)
 
     def replace(self) -> None:
-        """A person wants another node instead of the leader. The command must refuse it: the
+        """The operator wants another node instead of the leader. The command must refuse it: the
         deployment replaces every node."""
         leader = self._victims.leader()
         env = {

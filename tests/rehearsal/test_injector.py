@@ -18,10 +18,9 @@ from quorumshift.config import load
 from quorumshift.domain.data import to_json
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift_rehearsal.faults.aftermath import Aftermath
-from quorumshift_rehearsal.faults.deeds import Deeds, NeverCame
+from quorumshift_rehearsal.faults.injector import FaultInjector, NeverCame, changed
 from quorumshift_rehearsal.faults.interruptions import Interruptions
 from quorumshift_rehearsal.faults.moments import Moment, Phase
-from quorumshift_rehearsal.faults.stack_update import changed
 from quorumshift_rehearsal.faults.steps_done import StepsDone
 from quorumshift_rehearsal.faults.table import parse_fault
 from quorumshift_rehearsal.observer import Observer
@@ -33,51 +32,53 @@ CONFIGURATION = load(ETCD.configuration)
 
 
 @pytest.fixture
-def deeds(aws: EmbeddedAws, tmp_path: Path) -> Deeds:
+def injector(aws: EmbeddedAws, tmp_path: Path) -> FaultInjector:
     """In a world without the service: there is no deployment to interrupt."""
     observer = Observer(aws.world, tmp_path / "instances.json")
-    return Deeds(aws.world, CONFIGURATION, EcsEngine(aws.world), observer, aws, Path)
+    return FaultInjector(aws.world, CONFIGURATION, EcsEngine(aws.world), observer, aws, Path)
 
 
-def play(world: World, deeds: Deeds, fault: str, *events: dict[str, Any]) -> None:
+def play(world: World, injector: FaultInjector, fault: str, *events: dict[str, Any]) -> None:
     """A deployment of which the story tells no more than this."""
-    with deeds.during(parse_fault(fault)):
+    with injector.during(parse_fault(fault)):
         for event in events:
             world.events.say("traffic", "said", **event)
 
 
 def test_a_moment_that_never_came_is_an_error_that_tells_what_did(
-    world: World, deeds: Deeds
+    world: World, injector: FaultInjector
 ) -> None:
     moved = [{"deployment": "d-1", "green": share, "blue": 100 - share} for share in (30, 40)]
     with pytest.raises(NeverCame, match=r"stop@35%: its moment never came.*came: 30%, 40%\)"):
-        play(world, deeds, "stop@35%", *moved)
-    assert not deeds.failed
+        play(world, injector, "stop@35%", *moved)
+    assert not injector.failed
 
 
-def test_a_moment_of_a_rollback_is_not_meant(world: World, deeds: Deeds) -> None:
+def test_a_moment_of_a_rollback_is_not_meant(world: World, injector: FaultInjector) -> None:
     done = {"event": "AllowTraffic", "status": "Succeeded"}
     with pytest.raises(NeverCame):
-        play(world, deeds, "stop@after", {"deployment": "d-1"}, {"deployment": "d-2", **done})
+        play(world, injector, "stop@after", {"deployment": "d-1"}, {"deployment": "d-2", **done})
 
 
-def test_a_deed_that_cannot_be_done_ends_the_rehearsal(world: World, deeds: Deeds) -> None:
+def test_a_deed_that_cannot_be_done_ends_the_rehearsal(
+    world: World, injector: FaultInjector
+) -> None:
     with pytest.raises(RuntimeError, match=r"stop@30%: .*ApplicationDoesNotExist"):
-        play(world, deeds, "stop@30%", {"deployment": "d-1", "green": 30, "blue": 70})
-    assert deeds.failed
+        play(world, injector, "stop@30%", {"deployment": "d-1", "green": 30, "blue": 70})
+    assert injector.failed
 
 
 def test_a_hook_that_cannot_be_killed_is_no_rehearsal(
-    world: World, deeds: Deeds, monkeypatch: pytest.MonkeyPatch
+    world: World, injector: FaultInjector, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("quorumshift_rehearsal.faults.dead_hooks.BEGIN_SECONDS", 0.1)
     asked = {"deployment": "d-1", "event": "BeforeAllowTraffic", "status": "InProgress"}
     with pytest.raises(RuntimeError, match=r"hook-killed: .*sample-before-allow-traffic asked AWS"):
-        play(world, deeds, "hook-killed", asked)
+        play(world, injector, "hook-killed", asked)
 
 
 def test_the_aftermath_is_waited_for_though_the_deployment_ends_during_the_deed(
-    deeds: Deeds, aws: EmbeddedAws, monkeypatch: pytest.MonkeyPatch
+    injector: FaultInjector, aws: EmbeddedAws, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     begun, goes_on = threading.Event(), threading.Event()
     waited: list[str] = []
@@ -88,7 +89,7 @@ def test_the_aftermath_is_waited_for_though_the_deployment_ends_during_the_deed(
 
     monkeypatch.setattr(Interruptions, "kill_deploy", kills)
     monkeypatch.setattr(Aftermath, "wait", lambda self: waited.append("until all is in order"))
-    with deeds.during(parse_fault("deploy-killed@admit-1")):
+    with injector.during(parse_fault("deploy-killed@admit-1")):
         step = (act(StepKind.ADMIT, "a"), lambda: DONE)
         threading.Thread(target=aws.lambdas._around["sample-act"], args=step).start()
         assert begun.wait(30)
@@ -96,10 +97,10 @@ def test_the_aftermath_is_waited_for_though_the_deployment_ends_during_the_deed(
     assert waited
 
 
-def test_without_a_fault_nothing_is_waited_for(deeds: Deeds) -> None:
-    with deeds.during(None), deeds.during(parse_fault("slow-green")):
+def test_without_a_fault_nothing_is_waited_for(injector: FaultInjector) -> None:
+    with injector.during(None), injector.during(parse_fault("slow-green")):
         pass
-    assert not deeds.failed
+    assert not injector.failed
 
 
 class OneFunction(LambdaEngine):
@@ -156,23 +157,25 @@ def test_steps_that_put_the_votes_in_order_beforehand_do_not_count(deployment: s
     assert (engine.act(event, lambda: DONE), steps.labels) == (DONE, [])
 
 
-def test_a_step_without_its_moment_is_told(deeds: Deeds, aws: EmbeddedAws) -> None:
+def test_a_step_without_its_moment_is_told(injector: FaultInjector, aws: EmbeddedAws) -> None:
     def play_steps() -> None:
-        with deeds.during(parse_fault("lost-reply@promote-9")):
+        with injector.during(parse_fault("lost-reply@promote-9")):
             aws.lambdas._around["sample-act"](act(StepKind.ADMIT, "a"), lambda: DONE)
 
     with pytest.raises(NeverCame, match="what came: admit-1"):
         play_steps()
 
 
-def test_a_lost_reply_is_one_of_a_step_that_was_done(deeds: Deeds, aws: EmbeddedAws) -> None:
+def test_a_lost_reply_is_one_of_a_step_that_was_done(
+    injector: FaultInjector, aws: EmbeddedAws
+) -> None:
     done: list[str] = []
 
     def proceed() -> Outcome:
         done.append("x")
         return DONE
 
-    with deeds.during(parse_fault("lost-reply@admit-1")):
+    with injector.during(parse_fault("lost-reply@admit-1")):
         around = aws.lambdas._around["sample-act"]
         first, second = (around(act(StepKind.ADMIT, "a"), proceed) for _ in range(2))
     assert done == ["x", "x"]

@@ -1,4 +1,4 @@
-"""Lets a scenario happen, through the doors that people and AWS use."""
+"""Lets a scenario happen, through the APIs that operators and AWS use."""
 
 from __future__ import annotations
 
@@ -17,29 +17,29 @@ from quorumshift.domain.recovery.lone_restart import RecoveryDecision
 from quorumshift.states import SAVE_SNAPSHOT
 from quorumshift.usecases.reconciling import Replacing
 from quorumshift_rehearsal.between.picture import Picture, Task
-from quorumshift_rehearsal.between.scenarios import Happening, Scenario
+from quorumshift_rehearsal.between.scenarios import Scenario, Trigger
 from quorumshift_rehearsal.function_outage import without_functions
 from quorumshift_rehearsal.recovering import recover
-from quorumshift_rehearsal.running import Running
+from quorumshift_rehearsal.running import RunningService
 from quorumshift_rehearsal.scaling import scale
 from quorumshift_rehearsal.waiting import wait_for
 
 PAUSE_SECONDS = 600.0
 """AWS's seconds between two changes of the desired count: some of the votes have moved by then."""
 NOTICE_SECONDS = 600.0
-"""AWS's seconds from the news of a retirement to the end of the task: AWS takes days."""
+"""AWS's seconds from the notice of a retirement to the end of the task: AWS takes days."""
 LEADER_SECONDS = 10.0
 
 
-class Happenings:
+class Triggers:
     """What happens, and when.
 
-    ``seen``: tells how the service stands.
+    ``seen``: reports how the service stands.
     ``at``: when the last of it began, as epoch seconds.
     ``ending``: addresses of the tasks that AWS ends.
     """
 
-    def __init__(self, now: Running, seen: Callable[[], Picture]) -> None:
+    def __init__(self, now: RunningService, seen: Callable[[], Picture]) -> None:
         self.at = 0.0
         self.ending: frozenset[str] = frozenset()
         self._world = now.world
@@ -48,39 +48,39 @@ class Happenings:
         self._ecs = now.ecs
         self._seen = seen
 
-    def look(self) -> Picture:
+    def observe(self) -> Picture:
         """How the service stands now, and who was to end."""
         return dataclasses.replace(self._seen(), ending=self.ending)
 
     def happen(self, scenario: Scenario) -> None:
         """Return when all of it has happened. Raises ``NotSeen``."""
-        match scenario.happening:
-            case Happening.SCALE:
+        match scenario.trigger:
+            case Trigger.SCALE:
                 self._scale(scenario)
-            case Happening.SCALE_UNHEARD:
+            case Trigger.SCALE_UNHEARD:
                 self._aws.events.drop()
                 self._scale(scenario)
-            case Happening.SCALE_UNGUARDED:
+            case Trigger.SCALE_UNGUARDED:
                 minutes = self._configuration.raft.lock_minutes
                 with without_functions(self._world, self._aws.lambdas, minutes, self._say):
                     self._scale(scenario)
-            case Happening.INTERRUPT_FOLLOWER:
+            case Trigger.INTERRUPT_FOLLOWER:
                 self._interrupt(self._leader_first()[1:2])
-            case Happening.INTERRUPT_LEADER:
+            case Trigger.INTERRUPT_LEADER:
                 self._interrupt(self._leader_first()[:1])
-            case Happening.INTERRUPT_BOTH:
+            case Trigger.INTERRUPT_BOTH:
                 self._interrupt(self._leader_first()[:2])
-            case Happening.RETIRE:
+            case Trigger.RETIRE:
                 self._retire(self._leader_first()[:1])
-            case Happening.REPLACE:
+            case Trigger.REPLACE:
                 self._replace(self._leader_first()[0])
-            case Happening.LOSE_ZONE:
+            case Trigger.LOSE_ZONE:
                 self._lose_zone()
-            case Happening.REBALANCE:
+            case Trigger.REBALANCE:
                 self._lose_and_restore(scenario)
-            case Happening.LOSE_QUORUM:
+            case Trigger.LOSE_QUORUM:
                 self._lose_quorum()
-            case Happening.LOSE_ALL:
+            case Trigger.LOSE_ALL:
                 self._lose_all()
 
     def _scale(self, scenario: Scenario) -> None:
@@ -101,7 +101,8 @@ class Happenings:
         self._world.sleep(NOTICE_SECONDS)
 
     def _replace(self, task: Task) -> None:
-        """As ``quorumshift replace NODE --no-wait`` does: the keeper brings it to its end."""
+        """As ``quorumshift replace NODE --no-wait`` does: the periodic reconciler brings it to its
+        end."""
         (arn,) = self._end([task])
         names, client = self._configuration.names, self._world.client
         scaling = client("application-autoscaling")
@@ -110,7 +111,7 @@ class Happenings:
             ServiceScaling(scaling, names.cluster, names.service),
         )
         self._say(f"a person replaces {task.address}")
-        replacing.begin(Replacement(task_id(arn), len(self.look().tasks), self.at))
+        replacing.begin(Replacement(task_id(arn), len(self.observe().tasks), self.at))
 
     def _end(self, tasks: list[Task]) -> list[str]:
         """The ARNs of tasks that AWS ends from now on."""
@@ -122,7 +123,7 @@ class Happenings:
     def _lose_zone(self) -> str:
         """The leader's; its name."""
         zone = self._leader_first()[0].zone
-        self._end([task for task in self.look().tasks if task.zone == zone])
+        self._end([task for task in self.observe().tasks if task.zone == zone])
         self._ecs.lose_zone(zone)
         return zone
 
@@ -132,7 +133,7 @@ class Happenings:
         settled = dataclasses.replace(scenario.end, spread=False)
 
         def left() -> str:
-            return settled.lacks(self.look())
+            return settled.lacks(self.observe())
 
         what = f"the votes to follow the tasks out of {zone}"
         wait_for(self._world, lambda: not left(), what, seconds, left)
@@ -154,14 +155,14 @@ class Happenings:
         execution = json.dumps({"execution": {"name": "rehearsal", "startTime": now}})
         saved = call(self._world.client("lambda"), names, SAVE_SNAPSHOT, execution)
         self._say(f"a snapshot of {saved['bytes']:,} bytes is saved; now every task is lost")
-        for task in self._end(list(self.look().tasks)):
+        for task in self._end(list(self.observe().tasks)):
             self._ecs.kill(task)
         recover(self._world, names, RecoveryDecision.RESTORE, self._say)
 
     def _leader_first(self) -> list[Task]:
         """The tasks that vote. Raises ``NotSeen`` when nobody leads."""
-        wait_for(self._world, lambda: self.look().leader is not None, "a leader", LEADER_SECONDS)
-        seen = self.look()
+        wait_for(self._world, lambda: self.observe().leader is not None, "a leader", LEADER_SECONDS)
+        seen = self.observe()
         voters = [task for task in seen.tasks if task.address in seen.voters]
         return sorted(voters, key=lambda task: (task.address != seen.leader, task.address))
 

@@ -12,8 +12,8 @@ from quorumshift_rehearsal.reporting import ReporterFailed
 EVERY_SECONDS = 0.2
 
 
-def tell_membership(world: World, observer: Observer) -> None:
-    """Compare one look with the next in a thread, until the rehearsal stops."""
+def report_membership(world: World, observer: Observer) -> None:
+    """Compare one observation with the next in a thread, until the rehearsal stops."""
 
     def run() -> None:
         before: ObserverSnapshot | None = None
@@ -30,7 +30,7 @@ def tell_membership(world: World, observer: Observer) -> None:
 
 
 def changes(before: ObserverSnapshot | None, now: ObserverSnapshot) -> list[str]:
-    """One sentence for each node whose standing changed, for a quorum lost or found again, and
+    """One sentence for each node whose role changed, for a quorum lost or found again, and
     for a new leader."""
     old = {member.address: member.standing for member in before.members} if before else {}
     new = {member.address: member.standing for member in now.members}
@@ -44,15 +44,15 @@ def changes(before: ObserverSnapshot | None, now: ObserverSnapshot) -> list[str]
         count = sum(standing is Standing.VOTER for standing in new.values())
         texts[-1] += f" ({count} voters)"
     if before and before.has_quorum and not now.has_quorum:
-        texts.append(f"the quorum is lost: {_who_stands(now)}")
+        texts.append(f"the quorum is lost: {_voters_answering(now)}")
     elif before and now.has_quorum and not before.has_quorum and now.quorum_lost_seconds:
-        texts.append(f"there is a quorum again: {_who_stands(now)}")
+        texts.append(f"there is a quorum again: {_voters_answering(now)}")
     if now.leader and (before is None or now.leader != before.leader):
         texts.append(f"{now.leader} leads in term {now.term}")
     return texts
 
 
-def _who_stands(now: ObserverSnapshot) -> str:
+def _voters_answering(now: ObserverSnapshot) -> str:
     voters = [member for member in now.members if member.standing is Standing.VOTER]
     stand = sum(member.answering for member in voters)
     return f"{stand} of {len(voters)} voters answer, {quorum(len(voters))} must"

@@ -3,10 +3,16 @@
 from __future__ import annotations
 
 import contextlib
+import copy
+import json
 import threading
 import time
 from collections.abc import Callable, Iterator
+from operator import itemgetter
 from pathlib import Path
+from typing import Any
+
+from botocore.exceptions import ClientError
 
 from awsstage.core.world import Event, World
 from awsstage.ecs.engine import EcsEngine
@@ -28,12 +34,11 @@ from quorumshift_rehearsal.faults.blackout import Blackout
 from quorumshift_rehearsal.faults.dead_hooks import kill_hook, silence_hook
 from quorumshift_rehearsal.faults.engines import engine_of, preempt
 from quorumshift_rehearsal.faults.interruptions import Interruptions
-from quorumshift_rehearsal.faults.lasting import Lasting
+from quorumshift_rehearsal.faults.long_faults import LongFaults
 from quorumshift_rehearsal.faults.moments import Moment, Phase
 from quorumshift_rehearsal.faults.peer_cuts import PeerCuts
-from quorumshift_rehearsal.faults.stack_update import update_stacks
 from quorumshift_rehearsal.faults.steps_done import StepsDone
-from quorumshift_rehearsal.faults.table import Deed, Fault
+from quorumshift_rehearsal.faults.table import Action, Fault
 from quorumshift_rehearsal.faults.victims import Victims
 from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.result import Outcome
@@ -44,16 +49,17 @@ from quorumshift_rehearsal.waiting import wait_for
 CRASHING_HOOK = "BeforeAllowTraffic"
 DEADLINE_SECONDS = 20.0
 TASKS = 2
-"""How many tasks a person takes away, or wants besides."""
+"""How many tasks the operator takes away, or wants besides."""
 NOTICE_SECONDS = 60.0
-"""AWS's seconds from the news of a retirement to the end of the task: AWS takes days."""
+"""AWS's seconds from the notice of a retirement to the end of the task: AWS takes days."""
 
 
 class NeverCame(RuntimeError):
-    """The moment of a fault never came, so nothing went wrong. The message tells what did come."""
+    """The moment of a fault never came, so nothing went wrong. The message reports what did
+    come."""
 
 
-class Deeds:
+class FaultInjector:
     """What a fault does, and when. Made when blue is up and there is no green yet."""
 
     def __init__(
@@ -65,14 +71,16 @@ class Deeds:
         aws: EmbeddedAws,
         described: Callable[[], Path],
     ) -> None:
-        """``described``: writes the service's description for the commands of a person."""
+        """``described``: writes the service's configuration for the commands of the operator."""
         self._world = world
         self._names = configuration.names
         self._tasks = configuration.service.desired_count
         self._by_ecs = configuration.deployment.engine == ECS
         self._aws = aws
         self._victims = Victims(world, ecs, observer)
-        self._lasting = Lasting(world, configuration, ecs, aws.lambdas, self._victims, described)
+        self._long_faults = LongFaults(
+            world, configuration, ecs, aws.lambdas, self._victims, described
+        )
         engine = engine_of(world, configuration)
         self._interruptions = Interruptions(world, self._names, engine)
         self._aftermath = Aftermath(world, self._names, ecs, observer, engine)
@@ -82,7 +90,7 @@ class Deeds:
         self._lock = threading.Lock()
         self._struck = False
         self._done = threading.Event()
-        """Set once every thread of the deed is among ``_threads``."""
+        """Set once every thread of the action is among ``_threads``."""
         self._seconds = 0
         self._threads: list[threading.Thread] = []
         self._failures: list[Exception] = []
@@ -90,29 +98,29 @@ class Deeds:
 
     @property
     def failed(self) -> bool:
-        """Whether a deed could not be done: there is nothing to wait for any more."""
+        """Whether an action could not be done: there is nothing to wait for any more."""
         return bool(self._failures)
 
     def before(self, fault: Fault) -> None:
         """What happens before the deployment starts; returns when it is seen to have happened."""
-        if fault.deed is Deed.CUT_FOLLOWER_BEFORE:
+        if fault.action is Action.CUT_FOLLOWER_BEFORE:
             self._cut_off(self._victims.follower(), "a follower")
-        elif fault.deed is Deed.LOSE_TASK_BEFORE:
+        elif fault.action is Action.LOSE_TASK_BEFORE:
             self._victims.kill(self._victims.follower(), "a follower")
             self._victims.wait_for_its_successor()
-        elif fault.deed is Deed.DROP_EVENTS:
+        elif fault.action is Action.DROP_EVENTS:
             self._aws.events.drop()
-        elif fault.deed is Deed.CRASH_HOOK:
+        elif fault.action is Action.CRASH_HOOK:
             self._break_hook()
-        elif fault.deed is Deed.SILENCE_HOOK:
+        elif fault.action is Action.SILENCE_HOOK:
             silence_hook(self._world, self._names)
 
     @contextlib.contextmanager
     def during(self, fault: Fault | None) -> Iterator[None]:
-        """What happens while the deployment runs. When it is left, the deed is over.
+        """What happens while the deployment runs. When it is left, the action is over.
 
         Raises :class:`NeverCame` when the fault's moment did not come, and whatever went wrong
-        with the deed.
+        with the action.
         """
         if fault is None or fault.moment is None:
             yield
@@ -126,14 +134,14 @@ class Deeds:
         self._finish(fault)
 
     def _strike_at_step(self, fault: Fault, moment: Moment) -> None:
-        """Just before the step is done; it is not done before the deed is."""
+        """Just before the step is done; it is not done before the action is."""
 
         def strike(step: Step, proceed: Callable[[], Answered]) -> Answered:
             self._claim()
             try:
-                if fault.deed is Deed.LOSE_REPLY:
+                if fault.action is Action.LOSE_REPLY:
                     return self._lose_reply(step, proceed)
-                self._try(lambda: self._do(fault.deed, moment, step))
+                self._try(lambda: self._do(fault.action, moment, step))
             finally:
                 self._done.set()
             return proceed()
@@ -155,7 +163,7 @@ class Deeds:
             if event.kind == "traffic" and "green" in event.data:
                 self._came.append(f"{event.data['green']}%")
             if moment.comes_with(event) and self._claim():
-                self._start(lambda: self._do(fault.deed, moment, None))
+                self._start(lambda: self._do(fault.action, moment, None))
                 self._done.set()
 
         return listen
@@ -176,20 +184,20 @@ class Deeds:
 
         self._start(finish)
 
-    def _start(self, deed: Callable[[], None]) -> None:
-        thread = threading.Thread(target=self._try, args=(deed,), name="deed", daemon=True)
+    def _start(self, action: Callable[[], None]) -> None:
+        thread = threading.Thread(target=self._try, args=(action,), name="fault", daemon=True)
         self._threads.append(thread)
         thread.start()
 
-    def _try(self, deed: Callable[[], None]) -> None:
+    def _try(self, action: Callable[[], None]) -> None:
         try:
-            deed()
+            action()
         except Exception as error:  # noqa: BLE001 # whoever left :meth:`during` raises it
             self._failures.append(error)
 
     def _finish(self, fault: Fault) -> None:
-        """Every deed has an end of its own to what it waits for. The deployment may end while the
-        deed is being done."""
+        """Every action has an end of its own to what it waits for. The deployment may end while the
+        action is being done."""
         if self._struck:
             self._done.wait()
         for thread in self._threads:
@@ -202,74 +210,74 @@ class Deeds:
             came = f"what came: {', '.join(dict.fromkeys(self._came)) or 'nothing of the kind'}"
             raise NeverCame(f"{fault.name}: its moment never came, so nothing was done ({came})")
 
-    def _do(self, deed: Deed, moment: Moment, step: Step | None) -> None:
+    def _do(self, action: Action, moment: Moment, step: Step | None) -> None:
         victims = self._victims
-        match deed:
-            case Deed.MOVE_LEADER:
+        match action:
+            case Action.MOVE_LEADER:
                 self._move_leader()
-            case Deed.KILL_BLUE_LEADER:
+            case Action.KILL_BLUE_LEADER:
                 victims.kill(victims.blue_leader(), "the leader, blue")
-            case Deed.KILL_BLUE_FOLLOWER:
+            case Action.KILL_BLUE_FOLLOWER:
                 victims.kill(victims.blue_follower(), "a follower, blue")
-            case Deed.KILL_GREEN:
+            case Action.KILL_GREEN:
                 victims.kill(victims.green(step), "green")
-            case Deed.SCALE_IN:
+            case Action.SCALE_IN:
                 scale(self._world, self._names, self._tasks - TASKS)
-            case Deed.SCALE_OUT:
+            case Action.SCALE_OUT:
                 scale(self._world, self._names, self._tasks + TASKS)
-            case Deed.SAW_TOOTH:
-                self._begin(self._lasting.saw_tooth(TASKS))
-            case Deed.REPLACE:
-                self._lasting.replace()
-            case Deed.RETIRE:
+            case Action.SAW_TOOTH:
+                self._begin(self._long_faults.saw_tooth(TASKS))
+            case Action.REPLACE:
+                self._long_faults.replace()
+            case Action.RETIRE:
                 victims.retire(victims.blue_leader(), NOTICE_SECONDS)
-            case Deed.INTERRUPT:
+            case Action.INTERRUPT:
                 victims.interrupt(victims.blue_leader())
-            case Deed.INTERRUPT_FOLLOWER:
+            case Action.INTERRUPT_FOLLOWER:
                 victims.interrupt(victims.blue_follower())
-            case Deed.INTERRUPT_TWO:
+            case Action.INTERRUPT_TWO:
                 victims.interrupt(victims.blue_leader(), victims.blue_follower())
-            case Deed.LOSE_ZONE:
+            case Action.LOSE_ZONE:
                 victims.lose_zone(victims.leader())
-            case Deed.LOSE_ZONE_FOR_A_WHILE:
-                self._begin(self._lasting.lose_zone_for_a_while())
-            case Deed.LOSE_QUORUM:
-                self._begin(self._lasting.lose_quorum())
-            case Deed.WITHOUT_FUNCTIONS:
-                self._begin(self._lasting.without_functions())
-            case Deed.CUT_LEADER:
+            case Action.LOSE_ZONE_FOR_A_WHILE:
+                self._begin(self._long_faults.lose_zone_for_a_while())
+            case Action.LOSE_QUORUM:
+                self._begin(self._long_faults.lose_quorum())
+            case Action.WITHOUT_FUNCTIONS:
+                self._begin(self._long_faults.without_functions())
+            case Action.CUT_LEADER:
                 self._cut_leader()
-            case Deed.RING_ALARM:
-                self._interruptions.ring_alarm()
-            case Deed.STOP:
+            case Action.FIRE_ALARM:
+                self._interruptions.fire_alarm()
+            case Action.STOP:
                 self._interruptions.stop()
-            case Deed.STOP_WITHOUT_FUNCTIONS:
+            case Action.STOP_WITHOUT_FUNCTIONS:
                 self._blackout.begin()
                 self._start(self._blackout.end)
-            case Deed.API_OUTAGE:
+            case Action.API_OUTAGE:
                 self._aws.outage.begin(self._seconds)
                 self._start(self._outlast)
-            case Deed.KILL_HANDOVER:
+            case Action.KILL_HANDOVER:
                 self._interruptions.kill_handover()
-            case Deed.KILL_DEPLOY:
+            case Action.KILL_DEPLOY:
                 self._interruptions.kill_deploy()
                 self._start(self._aftermath.wait)
-            case Deed.DEPLOY_TWICE:
+            case Action.DEPLOY_TWICE:
                 self._deploy_twice()
-            case Deed.PREEMPT:
+            case Action.PREEMPT:
                 preempt(self._world, self._names)
                 self._start(lambda: self._aftermath.wait(DEPLOYMENT_SECONDS))
-            case Deed.UPDATE_STACKS:
+            case Action.UPDATE_STACKS:
                 if update_stacks(self._world):
                     self._start(lambda: self._aftermath.wait(DEPLOYMENT_SECONDS))
-            case Deed.KILL_HOOK:
+            case Action.KILL_HOOK:
                 kill_hook(
                     self._world, self._aws, self._names, moment.phase, tried_again=not self._by_ecs
                 )
-            case Deed.FIRE_SCHEDULE:
+            case Action.FIRE_SCHEDULE:
                 self._fire_schedule()
             case _:
-                raise ValueError(f"{deed.name} is not done while a deployment runs")
+                raise ValueError(f"{action.name} is not done while a deployment runs")
 
     def _outlast(self) -> None:
         if not self._aws.outage.end():
@@ -334,3 +342,48 @@ class Deeds:
                 continue
             self._world.events.say("fault", f"leadership moved from {old} to {new}")
             return
+
+
+# Somebody changes the service's configuration, and deploys its stacks in the middle of a deployment
+# (docs/operations.md, "Change the stacks").
+
+
+MORE_GRACE_SECONDS = 30
+OWNED = "Unable to update"
+"""What ECS says of properties that CodeDeploy owns."""
+
+Template = dict[str, Any]
+
+
+def changed(template: Template) -> Template:
+    """With twice the memory for its tasks, and more time for them to become healthy."""
+    after = copy.deepcopy(template)
+    for resource in after["Resources"].values():
+        properties = resource.get("Properties", {})
+        if resource["Type"] == "AWS::ECS::TaskDefinition":
+            properties["Memory"] = str(2 * int(properties["Memory"]))
+        if resource["Type"] == "AWS::ECS::Service":
+            properties["HealthCheckGracePeriodSeconds"] += MORE_GRACE_SECONDS
+    return after
+
+
+def update_stacks(world: World) -> bool:
+    """Deploy all stacks with what :func:`changed` makes of them. ``False``: CodeDeploy deploys the
+    service, so ECS has refused to change it."""
+    client = world.client("cloudformation")
+    world.events.say("fault", "somebody deploys the stacks with other settings of the service")
+    for stack in sorted(client.describe_stacks()["Stacks"], key=itemgetter("CreationTime")):
+        name = stack["StackName"]
+        template = client.get_template(StackName=name)["TemplateBody"]
+        after = changed(template)
+        if after == template:
+            continue
+        try:
+            client.update_stack(StackName=name, TemplateBody=json.dumps(after))
+        except ClientError as error:
+            said = error.response["Error"]["Message"]
+            if OWNED not in said:
+                raise
+            world.events.say("fault", f"the stack {name} stays as it was: {said}")
+            return False
+    return True
