@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.nodes.security import Access
     from quorumshift.adapters.slack import SlackNotifier
     from quorumshift.config.tables.checks import OwnCheck
-    from quorumshift.domain.cluster.policy import Dialect, Policy
+    from quorumshift.domain.cluster.policy import Capabilities, Policy
     from quorumshift.domain.deployment.existing_service import ExistingService
     from quorumshift.domain.deployment.progress import Deployment
     from quorumshift.engines.codedeploy.deployments import CodeDeployDeployments
@@ -140,7 +140,7 @@ class Wiring:
         )
 
     @property
-    def dialect(self) -> Dialect:
+    def dialect(self) -> Capabilities:
         """What the service's kind of Raft can do."""
         from quorumshift.servers.dialects import dialect
 

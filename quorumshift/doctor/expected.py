@@ -11,7 +11,7 @@ from quorumshift.config.tables.adopt import Adopt
 from quorumshift.config.tables.load_balancer import LoadBalancer
 from quorumshift.config.tables.raft import Raft
 from quorumshift.config.tables.service import Service
-from quorumshift.domain.cluster.policy import Dialect
+from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
 from quorumshift.domain.deployment.strategy import stages_of_hooks
 from quorumshift.function_specs import FUNCTIONS, SPECS
@@ -31,7 +31,7 @@ class Expected:
 
     configuration: Configuration
     file: str
-    dialect: Dialect
+    dialect: Capabilities
     environment: Mapping[str, str]
 
     @property

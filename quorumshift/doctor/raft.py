@@ -8,7 +8,7 @@ from quorumshift.doctor.facts import Facts
 from quorumshift.doctor.stage import AGAIN, Stage
 from quorumshift.domain.cluster.health import Decision, assess
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Membership
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.handover.forecast import Objective
 from quorumshift.domain.handover.prospect import imagine_green
@@ -99,7 +99,7 @@ def check_nodes(
 def check_health(
     checks: Checklist,
     cluster: ClusterObservation,
-    dialect: Dialect,
+    dialect: Capabilities,
     policy: Policy,
     *,
     path: bool = False,

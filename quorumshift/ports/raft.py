@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
 from quorumshift.domain.cluster.observation import RaftView
-from quorumshift.domain.cluster.policy import Dialect
+from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.recovery.lone_restart import SavedSnapshot
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ class RaftControl(Protocol):
     no, and ``Transient`` when no node could be asked or no reply came.
     """
 
-    dialect: Dialect
+    dialect: Capabilities
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
         """Ask all addresses at once. Never raises for a node that does not answer."""

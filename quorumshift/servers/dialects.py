@@ -7,14 +7,14 @@ from dataclasses import replace
 from typing import TypeVar
 
 from quorumshift.config.keys import LEARNERS, TRANSFER
-from quorumshift.domain.cluster.policy import Dialect
+from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.servers.snaketron.dialect import DIALECT as SNAKETRON
 from quorumshift.servers.snaketron.dialect import ENVIRONMENT
 
 T = TypeVar("T")
 
-ETCD = Dialect(
+ETCD = Capabilities(
     name="etcd",
     learners_at_a_time=1,
     leadership_transfer=True,
@@ -22,7 +22,7 @@ ETCD = Dialect(
     joins_need_every_voter=True,
 )
 
-HTTP = Dialect(
+HTTP = Capabilities(
     name="http",
     learners_at_a_time=1,
     leadership_transfer=True,
@@ -30,11 +30,11 @@ HTTP = Dialect(
     joins_need_every_voter=True,  # not known of a service; the path that does without fits all
 )
 
-_CAN: Mapping[str, Dialect] = {"etcd": ETCD, "http": HTTP, "snaketron": SNAKETRON}
+_CAN: Mapping[str, Capabilities] = {"etcd": ETCD, "http": HTTP, "snaketron": SNAKETRON}
 _NEEDS: Mapping[str, Mapping[str, str]] = {"snaketron": ENVIRONMENT}
 
 
-def dialect(name: str, without: Collection[str] = ()) -> Dialect:
+def dialect(name: str, without: Collection[str] = ()) -> Capabilities:
     """What the adapter of that name can do with a Raft that lacks these (``raft.without``). Raises
     ``InvalidConfiguration``."""
     can = named(name, _CAN)

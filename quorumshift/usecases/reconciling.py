@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Replacement
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.replacement import ReplacementProgress, leaving_node, progress_of
 from quorumshift.domain.cluster.state import (
     SAME_CAUSE_SECONDS,
@@ -57,7 +57,7 @@ class Reconciling:
 
     handover: Handover
     handovers: Handovers
-    dialect: Dialect
+    dialect: Capabilities
     policy: Policy
     bootstrapper: Bootstrapper | None = None
 

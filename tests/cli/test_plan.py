@@ -17,7 +17,7 @@ from typing import Any
 import pytest
 
 from quorumshift.cli.main import main, parser
-from quorumshift.domain.cluster.policy import Dialect
+from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.servers.etcd.control import EtcdRaft
@@ -53,7 +53,7 @@ def file_of(name: str) -> str:
 def usual(name: str) -> bool:
     """Whether the case asks what the repository's quorumshift.toml asks."""
     asked = cases.question("handover", name)
-    able = from_json(Dialect, asked["dialect"]) == EtcdRaft.dialect
+    able = from_json(Capabilities, asked["dialect"]) == EtcdRaft.dialect
     return able and USUAL.items() <= asked["policy"].items()
 
 

@@ -15,7 +15,7 @@ from greenlet import getcurrent
 from quorumshift.adapters.aws.client import ONCE, Client
 from quorumshift.adapters.aws.newer_fields import RAW
 from quorumshift.domain.cluster.observation import Membership, RaftView
-from quorumshift.domain.cluster.policy import Dialect
+from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.ports.traffic import Reply
 from tests.adapters.aws.api import model, refusal
@@ -203,7 +203,7 @@ class _Api:
 class FaultyRaft:
     """``ports.RaftControl`` with the same faults. ``healthy``: how many voters are up."""
 
-    def __init__(self, calls: Calls, dialect: Dialect, healthy: Callable[[], int]) -> None:
+    def __init__(self, calls: Calls, dialect: Capabilities, healthy: Callable[[], int]) -> None:
         self.dialect = dialect
         self._calls = calls
         self._healthy = healthy

@@ -15,9 +15,9 @@ from quorumshift.domain.cluster.observation import (
     Report,
     Standing,
 )
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 
-ETCD = Dialect("etcd", 1, leadership_transfer=True, removal=True, joins_need_every_voter=True)
+ETCD = Capabilities("etcd", 1, leadership_transfer=True, removal=True, joins_need_every_voter=True)
 NO_LEARNERS = replace(ETCD, name="http", learners_at_a_time=0)
 NO_TRANSFER = replace(ETCD, name="http", leadership_transfer=False)
 NEITHER = replace(NO_LEARNERS, leadership_transfer=False)
@@ -177,10 +177,10 @@ def policies() -> st.SearchStrategy[Policy]:
     )
 
 
-def dialects() -> st.SearchStrategy[Dialect]:
+def dialects() -> st.SearchStrategy[Capabilities]:
     """Rafts that can do more or less."""
     return st.builds(
-        Dialect,
+        Capabilities,
         name=st.just("some"),
         learners_at_a_time=st.integers(0, 3),
         leadership_transfer=st.sampled_from([True, True, False]),

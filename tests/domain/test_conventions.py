@@ -44,7 +44,7 @@ def test_a_code_is_its_name_in_camel_case() -> None:
 
 
 SAYS_SOMETHING: dict[str, Any] = {
-    "Dialect.membership_list": True,
+    "Capabilities.membership_list": True,
     "LimitedContract.lacks": ("the removal of members", "the transfer of leadership"),
     "LimitedContract.name": "a contract",
     "LimitedContract.page": "docs/handover.md",

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.data import from_json, to_json
 from tests.domain.strategies import dialects, observations, policies
 
@@ -184,6 +184,6 @@ def test_every_observation_survives_the_trip(observation: ClusterObservation) ->
 
 
 @given(policies(), dialects())
-def test_every_policy_and_dialect_survives_the_trip(policy: Policy, dialect: Dialect) -> None:
+def test_every_policy_and_dialect_survives_the_trip(policy: Policy, dialect: Capabilities) -> None:
     assert from_json(Policy, json.loads(json.dumps(to_json(policy)))) == policy
-    assert from_json(Dialect, json.loads(json.dumps(to_json(dialect)))) == dialect
+    assert from_json(Capabilities, json.loads(json.dumps(to_json(dialect)))) == dialect

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.data import from_json
 from quorumshift.domain.handover.forecast import Outlook, TaskLoss
 from quorumshift.domain.handover.prospect import Prospect, look_ahead
@@ -26,7 +26,7 @@ PAGES = Path(__file__).parent.parent / "testdata" / "plan"
 
 def prospect(name: str) -> Prospect:
     asked = cases.question("handover", name)
-    dialect, policy = from_json(Dialect, asked["dialect"]), from_json(Policy, asked["policy"])
+    dialect, policy = from_json(Capabilities, asked["dialect"]), from_json(Policy, asked["policy"])
     return look_ahead(cases.observation("handover", name), Colour(asked["goal"]), dialect, policy)
 
 

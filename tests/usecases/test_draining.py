@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover.draining import (
@@ -190,7 +190,7 @@ def test_the_wait_for_users_only_delays_the_answer(
     seen: ClusterObservation,
     users: list[int | None],
     stopped: bool,
-    dialect: Dialect,
+    dialect: Capabilities,
     policy: Policy,
     earlier: float,
     drained: int,

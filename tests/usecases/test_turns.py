@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.observation import Colour, Task, quorum
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.budgets import BRISK_TURNS, least_pause
@@ -426,7 +426,7 @@ def test_a_leader_that_cannot_hand_over_is_ended_and_waited_for_past_the_deadlin
     ("dialect", "kind"), [(NO_TRANSFER, StepKind.END), (NO_LEARNERS, StepKind.ADMIT)]
 )
 def test_no_tolerance_is_spent_that_a_voter_has_used_up_since_the_look(
-    dialect: Dialect, kind: StepKind
+    dialect: Capabilities, kind: StepKind
 ) -> None:
     service = MemoryService(5)
     handover = machine(service)

@@ -73,7 +73,7 @@ UNNAMED_CONTRACT = LimitedContract()
 
 
 @dataclass(frozen=True, slots=True)
-class Dialect:
+class Capabilities:
     """What a service's Raft can do. The planner refuses a handover that needs more."""
 
     name: str

@@ -20,7 +20,7 @@ from quorumshift.domain.cluster.observation import (
     Report,
     Standing,
 )
-from quorumshift.domain.cluster.policy import Dialect, Policy, fully_capable
+from quorumshift.domain.cluster.policy import Capabilities, Policy, fully_capable
 from quorumshift.domain.data import also_written_as
 from quorumshift.domain.handover.locks import is_locked, is_pinned
 from quorumshift.domain.handover.planner import fallback_goal, goal_for, last_resort_policy, plan
@@ -68,7 +68,7 @@ class Objective:
 
     goal: Colour
     """The colour that should vote."""
-    dialect: Dialect
+    dialect: Capabilities
     """What the service's Raft can do."""
     policy: Policy
     """What the team requires."""

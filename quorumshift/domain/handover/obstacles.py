@@ -7,7 +7,12 @@ from dataclasses import replace
 
 from quorumshift.domain.cluster.health import Reading, alarms, foreign_nodes_text, never_confirmable
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, quorum
-from quorumshift.domain.cluster.policy import Dialect, Policy, explain_missing_list, limited_nodes
+from quorumshift.domain.cluster.policy import (
+    Capabilities,
+    Policy,
+    explain_missing_list,
+    limited_nodes,
+)
 from quorumshift.domain.handover.locks import protected_by_others, quorum_lock_step
 from quorumshift.domain.handover.path import Rows, find_path, present_row
 from quorumshift.domain.handover.situation import (
@@ -28,7 +33,7 @@ def goal_obstacle(
     observation: ClusterObservation,
     reading: Reading,
     goal: Goal,
-    dialect: Dialect,
+    dialect: Capabilities,
     policy: Policy,
 ) -> Obstacle | None:
     """What makes the goal impossible or unsafe, whatever the path; ``None``: nothing does."""

@@ -18,7 +18,7 @@ from quorumshift.domain.cluster.observation import (
     Standing,
     quorum,
 )
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.choice import choose_voters
 from quorumshift.domain.handover.ending_voters import urgent_step
 from quorumshift.domain.handover.locks import (
@@ -87,7 +87,7 @@ def goal_for(
 def plan(
     observation: ClusterObservation,
     goal: Goal,
-    dialect: Dialect,
+    dialect: Capabilities,
     policy: Policy,
     refused: RefusedSteps = frozenset(),
 ) -> Plan:
@@ -129,7 +129,7 @@ def plan(
 def fallback_goal(
     observation: ClusterObservation,
     goal: Goal,
-    dialect: Dialect,
+    dialect: Capabilities,
     policy: Policy,
     *,
     stuck: bool = True,

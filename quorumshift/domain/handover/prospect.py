@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.health import Verdict
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.calls import Change
 from quorumshift.domain.handover.forecast import (
     Objective,
@@ -46,7 +46,7 @@ class Prospect:
     goal."""
     observation: ClusterObservation
     """What all this rests on, with the imagined tasks."""
-    dialect: Dialect
+    dialect: Capabilities
     """What the service's Raft can do."""
     policy: Policy
     """What the team requires."""
@@ -65,7 +65,7 @@ class Prospect:
 
 
 def look_ahead(
-    observation: ClusterObservation, colour: Colour, dialect: Dialect, policy: Policy
+    observation: ClusterObservation, colour: Colour, dialect: Capabilities, policy: Policy
 ) -> Prospect:
     """Plan the handover to ``colour``. Pure; never raises for what is observed."""
     seen, imagined = imagine_green(observation, colour)

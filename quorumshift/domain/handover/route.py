@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.deployment.progress import WAS_STOPPED
 from quorumshift.domain.handover.locks import is_pinned
@@ -28,7 +28,7 @@ PROTECTION_SECONDS = 1800.0
 class PlanningRules:
     """What the planner is told besides the observation and the goal."""
 
-    dialect: Dialect
+    dialect: Capabilities
     """What the service's Raft can do."""
     policy: Policy
     """What the team requires."""

@@ -8,7 +8,7 @@ from functools import cached_property
 
 from quorumshift.domain.cluster.health import Reading, complaint, lag_of
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
-from quorumshift.domain.cluster.policy import Dialect, Policy, fully_capable
+from quorumshift.domain.cluster.policy import Capabilities, Policy, fully_capable
 from quorumshift.domain.handover.locks import is_locked, is_pinned
 from quorumshift.domain.handover.search.problem import Counts, NodeGroup, Problem
 from quorumshift.domain.handover.steps import Goal, LockCover, RefusedSteps, StepKind
@@ -28,7 +28,7 @@ class Situation:
     """Who leads, and which voters are healthy."""
     goal: Goal
     """Who should vote."""
-    dialect: Dialect
+    dialect: Capabilities
     """What the service's Raft can do."""
     policy: Policy
     """What the team requires."""

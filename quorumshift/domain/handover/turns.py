@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.deployment.budgets import least_pause
 from quorumshift.domain.handover.between_deployments import (
@@ -79,7 +79,7 @@ def next_turn(
     asked: Colour,
     last: Planned | None,
     last_result: StepResult | None,
-    dialect: Dialect,
+    dialect: Capabilities,
     policy: Policy,
     *,
     between_deployments: bool = False,

@@ -27,7 +27,7 @@ from quorumshift.adapters.nodes.calls import LOOK_AGAIN, READ_THE_LOG, endpoint,
 from quorumshift.adapters.nodes.http import JsonResponse
 from quorumshift.config.keys import ETCD_PEER_PORT, ETCD_PORT
 from quorumshift.domain.cluster.observation import Membership, RaftView, Standing
-from quorumshift.domain.cluster.policy import Dialect
+from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import Change, Changes
 from quorumshift.servers.dialects import ETCD
@@ -55,7 +55,7 @@ class EtcdRaft(Changes):
     spells that address; etcd does not join as ``localhost`` if it was admitted as ``127.0.0.1``.
     """
 
-    dialect: Dialect = ETCD
+    dialect: Capabilities = ETCD
 
     def __init__(
         self,

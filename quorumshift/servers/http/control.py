@@ -41,7 +41,7 @@ from quorumshift.domain.cluster.observation import (
     Standing,
     quorum,
 )
-from quorumshift.domain.cluster.policy import Dialect
+from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import Change, Changes
 from quorumshift.servers.dialects import HTTP
@@ -82,7 +82,7 @@ class HttpRaft(Changes):
         access: Access | None = None,
         timeout: float = 1.0,
         *,
-        dialect: Dialect = HTTP,
+        dialect: Capabilities = HTTP,
     ) -> None:
         self.dialect = dialect
         self._port = port

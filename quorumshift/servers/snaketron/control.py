@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from quorumshift.domain.cluster.observation import RaftView
-from quorumshift.domain.cluster.policy import Dialect
+from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.ports.raft import NodeRegistry
 from quorumshift.servers.snaketron import changes
 from quorumshift.servers.snaketron.dialect import DIALECT
@@ -29,7 +29,7 @@ class SnaketronRaft:
     extension.
     """
 
-    dialect: Dialect = DIALECT
+    dialect: Capabilities = DIALECT
 
     def __init__(
         self, port: int = 50051, timeout: float = 1.0, registry: NodeRegistry | None = None

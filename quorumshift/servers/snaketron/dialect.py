@@ -6,9 +6,9 @@ only speaks the first contract says so in its report (``Report.capabilities``).
 
 from __future__ import annotations
 
-from quorumshift.domain.cluster.policy import Dialect, LimitedContract
+from quorumshift.domain.cluster.policy import Capabilities, LimitedContract
 
-DIALECT = Dialect(
+DIALECT = Capabilities(
     name="snaketron",
     learners_at_a_time=1,
     leadership_transfer=True,

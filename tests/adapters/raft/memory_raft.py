@@ -12,7 +12,7 @@ from quorumshift.domain.cluster.observation import (
     Standing,
     quorum,
 )
-from quorumshift.domain.cluster.policy import Dialect
+from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from tests.adapters.raft.memory_cluster import Config, MemoryCluster, MemoryNode
 
@@ -24,7 +24,7 @@ class MemoryRaft:
     ``lying``: changes ("remove 3") that are refused for good, or answered as done and not done.
     """
 
-    dialect = Dialect(
+    dialect = Capabilities(
         name="memory",
         learners_at_a_time=1,
         leadership_transfer=True,

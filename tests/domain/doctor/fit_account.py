@@ -39,7 +39,7 @@ from quorumshift.doctor.network_facts import (
     Subnet,
 )
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.cluster.policy import Dialect
+from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.cluster.state import Look
 from tests.domain.cluster_builder import cluster
 
@@ -58,7 +58,7 @@ EXPECTED = Expected(
         database=Database(secret="app/database"),
     ),
     file="quorumshift.toml",
-    dialect=Dialect("etcd", 1, True, True),
+    dialect=Capabilities("etcd", 1, True, True),
     environment={"PROMOTION": "orchestrated"},
 )
 

@@ -2,7 +2,7 @@
 
 Without a word there are three blue and three green tasks, blue votes, b1 leads, nothing is locked,
 and green should vote, with etcd and the default policy. The words are the arguments of ``fleet``,
-the fields of ``Policy`` and ``Dialect`` (with values as in JSON), and those of the tables below.
+the fields of ``Policy`` and ``Capabilities`` (with values as in JSON), and of the tables below.
 Of a word that stands twice the last one counts.
 """
 
@@ -14,7 +14,7 @@ from dataclasses import fields, replace
 from typing import Any
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Membership, Node
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.steps import StepKind
 from tests.domain.strategies import ETCD, LAST, LATER, NOW, TERM, fleet
 
@@ -60,7 +60,7 @@ OTHERS = {
 }
 _FLEET = set(inspect.signature(fleet).parameters)
 _POLICY = {field.name for field in fields(Policy)} - _FLEET
-_DIALECT = {field.name for field in fields(Dialect)}
+_DIALECT = {field.name for field in fields(Capabilities)}
 
 
 class Sketch:

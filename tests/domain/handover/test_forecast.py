@@ -11,7 +11,7 @@ from hypothesis import given, settings
 
 from quorumshift.domain.cluster.health import Decision, read
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import Look
 from quorumshift.domain.data import from_json
 from quorumshift.domain.handover.forecast import (
@@ -47,7 +47,7 @@ from tests.domain.strategies import (
 def case(name: str) -> Prospect:
     """The prospect in one of the planner's cases."""
     asked = cases.question("handover", name)
-    dialect, policy = from_json(Dialect, asked["dialect"]), from_json(Policy, asked["policy"])
+    dialect, policy = from_json(Capabilities, asked["dialect"]), from_json(Policy, asked["policy"])
     return look_ahead(cases.observation("handover", name), Colour(asked["goal"]), dialect, policy)
 
 
@@ -85,7 +85,7 @@ def test_healthy_voters_stay_healthy_under_a_leader_with_a_longer_log() -> None:
 @settings(max_examples=200, deadline=None)
 @given(observations() | under_way(), dialects(), policies())
 def test_every_observation_has_a_forecast(
-    seen: ClusterObservation, dialect: Dialect, policy: Policy
+    seen: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
     for goal in (Colour.GREEN, Colour.BLUE):
         found = look_ahead(seen, goal, dialect, policy)
@@ -106,7 +106,7 @@ def test_every_observation_has_a_forecast(
 @settings(max_examples=200, deadline=None)
 @given(observations() | under_way(), dialects(), policies())
 def test_a_row_read_back_as_an_observation_is_that_row(
-    seen: ClusterObservation, dialect: Dialect, policy: Policy
+    seen: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
     check_rows(look_ahead(seen, Colour.GREEN, dialect, policy))
 
@@ -371,7 +371,7 @@ def test_a_new_voter_catches_up_and_a_leader_that_was_ended_is_silent() -> None:
 
 
 @pytest.mark.parametrize("dialect", [ETCD, NEITHER], ids=["learners", "none"])
-def test_only_without_learners_an_admission_gives_a_vote(dialect: Dialect) -> None:
+def test_only_without_learners_an_admission_gives_a_vote(dialect: Capabilities) -> None:
     found = Objective(Colour.GREEN, dialect, Policy()).plan(fleet(5, 5))
     admits = next(row.step for row in found.path if row.step and row.step.kind is StepKind.ADMIT)
     assert replace(found, step=admits).admits_voter is (dialect is NEITHER)

@@ -11,7 +11,7 @@ from quorumshift.domain.cluster.observation import (
     Colour,
     Membership,
 )
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.planner import fallback_goal, goal_for, last_resort_policy, plan
 from quorumshift.domain.handover.steps import (
     Goal,
@@ -34,7 +34,7 @@ BLUES = Goal(frozenset({"b1", "b2", "b3"}))
 @settings(max_examples=100, deadline=None)
 @given(observations() | under_way(), dialects(), policies())
 def test_a_fallback_goal_is_the_goal_of_one_colour(
-    observation: ClusterObservation, dialect: Dialect, policy: Policy
+    observation: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
     green = goal_for(observation, Colour.GREEN)
     blue = goal_for(observation, Colour.BLUE)

@@ -19,7 +19,7 @@ from quorumshift.domain.cluster.observation import (
     NodeCapabilities,
     Standing,
 )
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.path import find_path
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.search.space import Space
@@ -211,7 +211,7 @@ def compare(
     policy: Policy,
     keep: bool = False,
     back: bool = False,
-    dialect: Dialect = ETCD,
+    dialect: Capabilities = ETCD,
     *,
     unlocked_green: bool = False,
 ) -> None:
@@ -277,7 +277,7 @@ def test_no_path_from_anywhere_is_better_than_ours(
 @settings(max_examples=150, deadline=None)
 @given(under_way(), st.integers(0, 1), st.booleans(), st.sampled_from(list(LACKING.values())))
 def test_no_path_of_a_raft_that_lacks_calls_is_better_than_ours(
-    observation: ClusterObservation, tolerance: int, back: bool, dialect: Dialect
+    observation: ClusterObservation, tolerance: int, back: bool, dialect: Capabilities
 ) -> None:
     compare(observation, Policy(tolerance=tolerance), back=back, dialect=dialect)
 

@@ -16,7 +16,7 @@ from quorumshift.domain.cluster.observation import (
     Membership,
     NodeCapabilities,
 )
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover.forecast import caught_up
 from quorumshift.domain.handover.planner import fallback_goal, goal_for, last_resort_policy, plan
@@ -68,7 +68,7 @@ def readable(found: Plan) -> dict[str, Any]:
 def test_case(name: str) -> None:
     asked = cases.question("handover", name)
     seen = cases.observation("handover", name)
-    dialect = from_json(Dialect, asked["dialect"])
+    dialect = from_json(Capabilities, asked["dialect"])
     policy = from_json(Policy, asked["policy"])
     found = plan(seen, goal_for(seen, Colour(asked["goal"])), dialect, policy)
     cases.compare("handover", name, "plan", readable(found))
@@ -84,7 +84,7 @@ def test_there_are_enough_cases() -> None:
 @settings(max_examples=400, deadline=None)
 @given(observations() | under_way(), dialects(), policies())
 def test_every_plan_is_sound(
-    observation: ClusterObservation, dialect: Dialect, policy: Policy
+    observation: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
     for colour in (Colour.GREEN, Colour.BLUE):
         goal = goal_for(observation, colour)

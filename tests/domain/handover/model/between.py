@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from quorumshift.domain.cluster.matching import wait_after_scale_in
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.between_deployments import with_votes_locked
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import Plan, PlanDecision, Step, StepKind
@@ -66,7 +66,7 @@ class Between:
     """The numbers of tasks that may be wanted."""
     policy: Policy = field(default_factory=Policy)
     """What the team requires."""
-    dialect: Dialect = ETCD
+    dialect: Capabilities = ETCD
     """What the Raft can do."""
     planner: Planner = plan
     """The planner under check."""

@@ -10,7 +10,7 @@ from quorumshift.domain.cluster.observation import (
     Report,
     Standing,
 )
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import Goal, Plan, RefusedSteps
 from tests.domain.handover.model.planting import (
@@ -82,7 +82,7 @@ def admits_as_many_as_it_likes(_: Patch) -> Planner:
     def planner(
         seen: ClusterObservation,
         goal: Goal,
-        dialect: Dialect,
+        dialect: Capabilities,
         policy: Policy,
         refused: RefusedSteps,
     ) -> Plan:

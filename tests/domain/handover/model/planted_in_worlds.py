@@ -6,7 +6,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.search.votes import Tally, Votes
 from quorumshift.domain.handover.steps import Goal, Plan, RefusedSteps
@@ -47,7 +47,7 @@ def takes_the_tasks_there_are_for_all(_: Patch) -> Planner:
     def planner(
         seen: ClusterObservation,
         goal: Goal,
-        dialect: Dialect,
+        dialect: Capabilities,
         policy: Policy,
         refused: RefusedSteps,
     ) -> Plan:

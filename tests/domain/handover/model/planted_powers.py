@@ -12,7 +12,7 @@ from quorumshift.domain.cluster.observation import (
     Report,
     Standing,
 )
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import Goal, Plan, PlanDecision, RefusedSteps, StepKind
 from tests.domain.handover.model.planting import Patch, believing, bug, do, each, instead
@@ -66,7 +66,7 @@ def _told(change: dict[StepKind, StepKind | None]) -> Planner:
     def planner(
         seen: ClusterObservation,
         goal: Goal,
-        dialect: Dialect,
+        dialect: Capabilities,
         policy: Policy,
         refused: RefusedSteps,
     ) -> Plan:
@@ -92,7 +92,7 @@ def takes_what_was_refused_for_done(_: Patch) -> Planner:
     def planner(
         seen: ClusterObservation,
         goal: Goal,
-        dialect: Dialect,
+        dialect: Capabilities,
         policy: Policy,
         refused: RefusedSteps,
     ) -> Plan:
@@ -108,7 +108,7 @@ def does_without_locks_once_anything_is_refused(_: Patch) -> Planner:
     def planner(
         seen: ClusterObservation,
         goal: Goal,
-        dialect: Dialect,
+        dialect: Capabilities,
         policy: Policy,
         refused: RefusedSteps,
     ) -> Plan:
@@ -125,7 +125,7 @@ def takes_out_who_does_not_let_go_of_the_lead(_: Patch) -> Planner:
     def planner(
         seen: ClusterObservation,
         goal: Goal,
-        dialect: Dialect,
+        dialect: Capabilities,
         policy: Policy,
         refused: RefusedSteps,
     ) -> Plan:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.search import search as handover_search
 from quorumshift.domain.handover.search import votes as handover_votes
@@ -76,7 +76,7 @@ def counts_no_minimum(patch: Patch) -> Planner:
     def planner(
         seen: ClusterObservation,
         goal: Goal,
-        dialect: Dialect,
+        dialect: Capabilities,
         policy: Policy,
         refused: RefusedSteps,
     ) -> Plan:
@@ -90,7 +90,7 @@ def admits_beside_a_voter_that_is_not_connected(_: Patch) -> Planner:
     def planner(
         seen: ClusterObservation,
         goal: Goal,
-        dialect: Dialect,
+        dialect: Capabilities,
         policy: Policy,
         refused: RefusedSteps,
     ) -> Plan:

@@ -13,7 +13,7 @@ from typing import Protocol
 import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover import planner as handover
 from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.search import search as handover_search
@@ -62,7 +62,7 @@ def believing(lie: Callable[[ClusterObservation], ClusterObservation]) -> Planne
     def planner(
         seen: ClusterObservation,
         goal: Goal,
-        dialect: Dialect,
+        dialect: Capabilities,
         policy: Policy,
         refused: RefusedSteps,
     ) -> Plan:
@@ -79,7 +79,7 @@ def instead(change: Callable[[Plan, ClusterObservation, Goal], Plan]) -> Planner
     def planner(
         seen: ClusterObservation,
         goal: Goal,
-        dialect: Dialect,
+        dialect: Capabilities,
         policy: Policy,
         refused: RefusedSteps,
     ) -> Plan:

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Standing
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import Goal, Plan, PlanDecision, RefusedSteps, StepKind
 from tests.domain.handover.model.between import Between
@@ -53,7 +53,7 @@ def believing(lie: Callable[[ClusterObservation], ClusterObservation]) -> Planne
     def planner(
         seen: ClusterObservation,
         goal: Goal,
-        dialect: Dialect,
+        dialect: Capabilities,
         policy: Policy,
         refused: RefusedSteps,
     ) -> Plan:

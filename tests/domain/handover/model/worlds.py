@@ -19,7 +19,7 @@ from quorumshift.domain.cluster.observation import (
     Report,
     Standing,
 )
-from quorumshift.domain.cluster.policy import Dialect, Policy
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.steps import Goal, Plan, RefusedSteps, Step, StepKind
 
 BLUE, GREEN, NONE = "blue", "green", "none"
@@ -91,7 +91,7 @@ class Flaw(Exception):
     """A property does not hold. The message says which, and where."""
 
 
-ETCD = Dialect("etcd", 1, leadership_transfer=True, removal=True, joins_need_every_voter=True)
+ETCD = Capabilities("etcd", 1, leadership_transfer=True, removal=True, joins_need_every_voter=True)
 
 
 @dataclass(frozen=True)
@@ -104,7 +104,7 @@ class Rules:
     """How many tasks the service wants."""
     policy: Policy
     """What the team requires."""
-    dialect: Dialect = ETCD
+    dialect: Capabilities = ETCD
     """What the Raft can do."""
     adversary: bool = True
     """Whether there is an adversary at all."""
@@ -130,7 +130,7 @@ class Rules:
     """After a fault, one in so many worlds is visited."""
 
 
-Planner = Callable[[ClusterObservation, Goal, Dialect, Policy, RefusedSteps], Plan]
+Planner = Callable[[ClusterObservation, Goal, Capabilities, Policy, RefusedSteps], Plan]
 
 
 def majority(nodes: Nodes) -> int:
@@ -207,7 +207,7 @@ def _report(node: N, at: int, leader: str | None) -> Report:
     )
 
 
-def apply(nodes: Nodes, step: Step, dialect: Dialect = ETCD) -> Nodes:
+def apply(nodes: Nodes, step: Step, dialect: Capabilities = ETCD) -> Nodes:
     """The nodes after one step of the plan. Raises :class:`Flaw` if Raft would refuse the step or
     come to harm."""
     if step.kind in (StepKind.LOCK, StepKind.RELEASE):
