@@ -1,21 +1,19 @@
-"""Builds the adapters and use cases of one service.
+"""The composition root: builds the adapters and use cases of one service, each on first use.
 
-The caller brings the clients of AWS: a Lambda function (``tasks/wiring.py``) or a person's command
-(``quorumshift/cli/service.py``). Every module is imported in the function that uses it. So a Lambda
-function loads only what it uses, and its package contains nothing else
-(``infra/packaging/imports.py``).
+The caller brings the AWS clients: a Lambda function (``tasks/wiring.py``) or a command
+(``cli/service.py``). What depends on the engine or on the server kind is built in its room. Every
+module is imported where it is used, so a function compiles only what it runs.
 """
 
 from __future__ import annotations
 
-import functools
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
+from functools import cached_property, partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import ECS, VERIFY_FULL
-from quorumshift.config.settings import Settings, bootstrap_table, evidence_group
-from quorumshift.names import HOOKS, kebab
+from quorumshift import registry
+from quorumshift.config.keys import VERIFY_FULL
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
@@ -24,22 +22,28 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
     from quorumshift.adapters.aws.ecs.service import EcsService
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
+    from quorumshift.adapters.aws.logs import TaskLogs
     from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
     from quorumshift.adapters.aws.sns import SnsNotifier
+    from quorumshift.adapters.aws.stepfunctions.executions import (
+        HandoverHistories,
+        StepFunctionsExecutions,
+    )
     from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers, Waits
     from quorumshift.adapters.nodes.security import Access
     from quorumshift.adapters.slack import SlackNotifier
+    from quorumshift.config.settings import Settings
     from quorumshift.config.tables.checks import OwnCheck
+    from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.cluster.policy import Capabilities, Policy
-    from quorumshift.domain.deployment.existing_service import ExistingService
+    from quorumshift.domain.deployment.marks import StopRequest
     from quorumshift.domain.deployment.progress import Deployment
-    from quorumshift.engines.codedeploy.deployments import CodeDeployDeployments
-    from quorumshift.engines.codedeploy.groups import GroupAlarms
-    from quorumshift.engines.codedeploy.starter import CodeDeployStarter
-    from quorumshift.engines.ecs.deployments import ServiceAlarms, ServiceDeployments
-    from quorumshift.engines.ecs.starter import ServiceStarter, ServiceTakeover
-    from quorumshift.engines.ecs.traffic import ServiceRules
-    from quorumshift.ports.deployments import Evidence, HookAnswers
+    from quorumshift.ports.deployments import (
+        AlarmReader,
+        DeploymentRecords,
+        DeploymentStarter,
+        Evidence,
+    )
     from quorumshift.ports.raft import NodeRegistry, RaftControl
     from quorumshift.ports.system import Clock, SentMessages
     from quorumshift.usecases.approvals import ApprovalGate, Approver
@@ -53,29 +57,22 @@ if TYPE_CHECKING:
     from quorumshift.usecases.reconciling import Replacing
     from quorumshift.usecases.recovering import Recovering, Snapshots
     from quorumshift.usecases.starting import Preflight
+    from quorumshift.usecases.stopping import DeploymentStopper
     from quorumshift.usecases.vote_locks import VoteLocks
     from quorumshift.usecases.votes_first import VotesFirst
     from quorumshift.usecases.watching import DeploymentMonitor
 
 _PACKAGE = Path(__file__).resolve().parents[1]
 """Where a function's package was unpacked."""
-
-
-def hook_answers(client: Callable[[str], Client], engine: str) -> HookAnswers:
-    """Answers the hooks' questions. Needs no settings, so that a hook can say no without them."""
-    if engine == ECS:
-        from quorumshift.engines.ecs.deployments import ReturnedAnswers
-
-        return ReturnedAnswers()
-    from quorumshift.engines.codedeploy.deployments import CodeDeployAnswers
-
-    return CodeDeployAnswers(client("codedeploy"))
+_STOP_SECONDS = 3
+"""How long a stop waits for each response of the log that records who requested it."""
 
 
 def evidence(client: Callable[[str], Client], service: str) -> Evidence:
     """The log in which the hooks of a service keep what they saw."""
     from quorumshift.adapters.aws.logs import EvidenceLog
     from quorumshift.adapters.clock import SystemClock
+    from quorumshift.config.settings import evidence_group
 
     return EvidenceLog(client("logs"), evidence_group(service), SystemClock())
 
@@ -87,14 +84,19 @@ class Wiring:
         """``client``: AWS service → its client. With a number of seconds after the service: one
         that waits so long for an answer."""
         self.settings = settings
-        self._client = client
+        self.client = client
+        self.engine = registry.engine(settings.engine)
+
+    def locate(self, resource: str) -> str:
+        """Return the ARN or URI of ``deploy``, ``handover`` or ``repository``."""
+        return getattr(self.settings, resource)
 
     @property
-    def _which(self) -> tuple[Client, str, str]:
+    def ecs_service(self) -> tuple[Client, str, str]:
         """The ECS service: a client, its cluster, its name."""
-        return self._client("ecs"), self.settings.cluster, self.settings.service
+        return self.client("ecs"), self.settings.cluster, self.settings.service
 
-    @functools.cached_property
+    @cached_property
     def clock(self) -> Clock:
         """The system's clock."""
         from quorumshift.adapters.clock import SystemClock
@@ -106,26 +108,20 @@ class Wiring:
         """The rules for moving votes, from ``[raft]``."""
         return self.settings.policy
 
-    @functools.cached_property
+    @cached_property
     def service(self) -> EcsService:
-        """The ECS service and its tasks."""
         from quorumshift.adapters.aws.ecs.service import EcsService
 
-        settings = self.settings
-        if settings.engine != ECS:
-            return EcsService(*self._which, settings.container)
-        from quorumshift.engines.ecs.listed import ServiceRevisions
+        return EcsService(*self.ecs_service, self.settings.container, self.engine.task_sets(self))
 
-        return EcsService(*self._which, settings.container, ServiceRevisions(*self._which))
-
-    @functools.cached_property
+    @cached_property
     def raft(self) -> RaftControl:
         """Reads and changes the Raft cluster."""
         from quorumshift.servers.control import raft_control
 
         return raft_control(self.settings, self.registry, self.access)
 
-    @functools.cached_property
+    @cached_property
     def access(self) -> Access:
         """How the nodes let us in: with TLS, a user or a token if the settings say so."""
         from quorumshift.adapters.aws.secrets import NodeSecret
@@ -134,7 +130,7 @@ class Wiring:
         settings = self.settings
         secret = settings.raft_secret
         return Access(
-            NodeSecret(self._client("secretsmanager"), secret) if secret else NodeCredentials,
+            NodeSecret(self.client("secretsmanager"), secret) if secret else NodeCredentials,
             tls=settings.raft_tls == VERIFY_FULL,
             name=settings.raft_tls_name,
         )
@@ -146,7 +142,7 @@ class Wiring:
 
         return dialect(self.settings.dialect, self.settings.raft_without)
 
-    @functools.cached_property
+    @cached_property
     def registry(self) -> NodeRegistry | None:
         """The table in which the nodes register. ``None``: each node tells its own id."""
         settings = self.settings
@@ -156,90 +152,45 @@ class Wiring:
         from quorumshift.servers.snaketron.secret import DatabaseSecret
 
         return PostgresRegistry(
-            DatabaseSecret(self._client("secretsmanager"), settings.database_secret),
+            DatabaseSecret(self.client("secretsmanager"), settings.database_secret),
             region=settings.database_region,
             port=settings.raft_port,
             tls=settings.database_tls,
             ca_file=_PACKAGE / settings.database_ca if settings.database_ca else None,
         )
 
-    @functools.cached_property
+    @cached_property
     def observer(self) -> Observer:
         """Observes the tasks and the Raft cluster together."""
         from quorumshift.usecases.observer import Observer
 
         return Observer(self.service, self.raft, self.clock, self.policy)
 
-    @functools.cached_property
+    @cached_property
     def locks(self) -> VoteLocks:
         """Protects the tasks that vote."""
         from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
         from quorumshift.usecases.vote_locks import VoteLocks
 
-        protection = EcsTaskProtection(self._client("ecs"), self.settings.cluster, self.clock)
+        protection = EcsTaskProtection(self.client("ecs"), self.settings.cluster, self.clock)
         return VoteLocks(self.observer, protection, self.policy)
 
-    @functools.cached_property
-    def deployments(self) -> CodeDeployDeployments | ServiceDeployments:
-        """Reads and stops deployments."""
-        settings = self.settings
-        if settings.engine == ECS:
-            from quorumshift.engines.ecs.deployments import ServiceDeployments
+    @cached_property
+    def deployments(self) -> DeploymentRecords:
+        return self.engine.deployments(self)
 
-            moved = settings.moved_from_codedeploy
-            return ServiceDeployments(*self._which, self._asked, moved=moved)
-        from quorumshift.engines.codedeploy.deployments import CodeDeployDeployments
+    @cached_property
+    def starter(self) -> DeploymentStarter:
+        return self.engine.starter(self)
 
-        return CodeDeployDeployments(
-            self._client("codedeploy"),
-            settings.application,
-            settings.deployment_group,
-            target=f"{settings.cluster}:{settings.service}",
-        )
-
-    @functools.cached_property
-    def starter(self) -> CodeDeployStarter | ServiceStarter:
-        """Starts deployments."""
-        settings = self.settings
-        if settings.engine == ECS:
-            from quorumshift.engines.ecs.starter import ServiceStarter
-
-            return ServiceStarter(
-                *self._which,
-                self._asked,
-                self.clock,
-                bake_minutes=settings.bake_minutes,
-                takeover=self._takeover(settings.existing) if settings.existing else None,
-            )
-        from quorumshift.engines.codedeploy.starter import CodeDeployStarter
-
-        return CodeDeployStarter(
-            self._client("codedeploy"),
-            settings.application,
-            settings.deployment_group,
-            hooks={stage: settings.hook_prefix + kebab(stage) for stage in HOOKS},
-            blueprint=lambda: self.service.blueprint(settings.port),
-            brought_alarms=settings.brought_alarms,
-        )
-
-    def _takeover(self, existing: ExistingService) -> ServiceTakeover:
-        from quorumshift.engines.ecs.starter import ServiceTakeover
-
-        return ServiceTakeover(
-            self._client("elbv2"),
-            existing,
-            self.settings.hook_prefix,
-            moves=self.settings.moved_from_codedeploy,
-        )
-
-    @functools.cached_property
+    @cached_property
     def definitions(self) -> EcsTaskDefinitions:
         """The revisions of the task definition."""
         from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
         from quorumshift.servers.dialects import environment
 
         return EcsTaskDefinitions(
-            self._client("ecs"),
+            self.client("ecs"),
             self.settings.family,
             self.settings.container,
             self.service.live,
@@ -248,103 +199,95 @@ class Wiring:
             self.service.digest,
         )
 
-    @functools.cached_property
+    @cached_property
     def images(self) -> EcrImages:
         """Container images."""
         from quorumshift.adapters.aws.ecr import EcrImages
 
-        return EcrImages(self._client("ecr"), self.settings.repository, self.settings.images_allow)
+        return EcrImages(self.client("ecr"), self.locate("repository"), self.settings.images_allow)
 
-    @functools.cached_property
+    @cached_property
     def builds(self) -> CodeBuilds:
         """Builds images."""
         from quorumshift.adapters.aws.codebuild import CodeBuilds
 
-        return CodeBuilds(
-            self._client("codebuild"), self.settings.project, self.settings.repository
-        )
+        return CodeBuilds(self.client("codebuild"), self.settings.project, self.settings.repository)
 
-    @functools.cached_property
+    @cached_property
     def notifier(self) -> SnsNotifier:
         """Sends messages to people."""
         from quorumshift.adapters.aws.sns import SnsNotifier
 
-        return SnsNotifier(self._client("sns"), self.settings.topic)
+        return SnsNotifier(self.client("sns"), self.settings.topic)
 
-    @functools.cached_property
+    @cached_property
     def sent(self) -> SentMessages:
         """Remembers what people were told."""
         from quorumshift.adapters.aws.logs import SentMessageLog
 
-        return SentMessageLog(self._client("logs"), evidence_group(self.settings.service))
+        return SentMessageLog(self.client("logs"), self.settings.evidence_group)
 
-    @functools.cached_property
+    @cached_property
     def telling(self) -> Telling:
         """Notifies the operator of what quorumshift cannot repair."""
         from quorumshift.usecases.periodic import Telling
 
         return Telling(self.settings.service, self.notifier, self.sent)
 
-    def _evidence(self) -> Evidence:
-        return evidence(self._client, self.settings.service)
+    def evidence(self) -> Evidence:
+        return evidence(self.client, self.settings.service)
 
-    def _asked(self, deployment: str) -> Mapping[str, Any]:
-        from quorumshift.domain.deployment.hook_call import ASKED
-
-        kept = (check.evidence.get(ASKED) for check in self._evidence().read(deployment))
-        return next(filter(None, kept), {})
-
-    @functools.cached_property
+    @cached_property
     def slack(self) -> SlackNotifier:
         """Sends messages to Slack."""
         from quorumshift.adapters.aws.secrets import WebhookSecret
         from quorumshift.adapters.slack import SlackNotifier
 
         secret = self.settings.slack_secret
-        webhook = WebhookSecret(self._client("secretsmanager"), secret)
+        webhook = WebhookSecret(self.client("secretsmanager"), secret)
         return SlackNotifier(webhook, secret, self.clock)
 
-    @functools.cached_property
+    @cached_property
     def handovers(self) -> StepFunctionsHandovers:
         """Executions of the state machine ``handover``."""
         from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
 
-        return StepFunctionsHandovers(self._client("stepfunctions"), self.settings.handover)
+        return StepFunctionsHandovers(self.client("stepfunctions"), self.locate("handover"))
 
-    @functools.cached_property
+    @cached_property
     def waits(self) -> Waits:
         """Wakes the execution that waits for its next look."""
         from quorumshift.adapters.aws.stepfunctions.handovers import Waits
 
-        clients = self._client("sqs"), self._client("stepfunctions")
+        clients = self.client("sqs"), self.client("stepfunctions")
         return Waits(*clients, self.settings.waits, self.clock)
 
-    @functools.cached_property
+    @cached_property
     def scaling(self) -> ServiceScaling:
         """The service's automatic scaling."""
         from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 
         settings = self.settings
         return ServiceScaling(
-            self._client("application-autoscaling"), settings.cluster, settings.service
+            self.client("application-autoscaling"), settings.cluster, settings.service
         )
 
-    @functools.cached_property
+    @cached_property
     def replacing(self) -> Replacing:
         """Replaces a node that a person names."""
         from quorumshift.adapters.aws.ecs.service import EcsServiceSize
         from quorumshift.usecases.reconciling import Replacing
 
-        return Replacing(EcsServiceSize(*self._which), self.scaling)
+        return Replacing(EcsServiceSize(*self.ecs_service), self.scaling)
 
-    @functools.cached_property
+    @cached_property
     def preflight(self) -> Preflight:
         """Checks that a deployment may begin."""
         from quorumshift.usecases.starting import Preflight
 
         return Preflight(self.deployments, self.handovers, self.clock)
 
-    @functools.cached_property
+    @cached_property
     def handover(self) -> Handover:
         """The turns of the handover."""
         from quorumshift.adapters.aws.ecs.service import EcsServiceSize
@@ -357,29 +300,14 @@ class Wiring:
             self.deployments,
             self.clock,
             self.policy,
-            end_task=EcsServiceSize(*self._which).stop,
+            end_task=EcsServiceSize(*self.ecs_service).stop,
         )
 
-    @functools.cached_property
-    def alarms(self) -> GroupAlarms | ServiceAlarms:
-        """The alarms that watch the deployments."""
-        settings = self.settings
-        if settings.engine == ECS:
-            from quorumshift.engines.ecs.deployments import ServiceAlarms
+    @cached_property
+    def alarms(self) -> AlarmReader:
+        return self.engine.alarms(self)
 
-            clients = self._client("ecs"), self._client("cloudwatch")
-            return ServiceAlarms(*clients, settings.cluster, settings.service)
-        from quorumshift.engines.codedeploy.groups import GroupAlarms
-
-        return GroupAlarms(
-            self._client("codedeploy"),
-            self._client("cloudwatch"),
-            settings.application,
-            settings.deployment_group,
-            settings.brought_alarms,
-        )
-
-    @functools.cached_property
+    @cached_property
     def monitor(self) -> DeploymentMonitor:
         """Reports how a deployment stands."""
         from quorumshift.usecases.watching import DeploymentMonitor
@@ -390,12 +318,11 @@ class Wiring:
             deployments=self.deployments,
             green=self.service,
             alarms=self.alarms,
-            evidence=self._evidence(),
+            evidence=self.evidence(),
             handovers=self.handovers,
             clock=self.clock,
             policy=self.policy,
-            # ECS asks a hook before each step.
-            own=self.own_checks if self.settings.engine != ECS else None,
+            own=None if self.engine.has_hook_per_step else self.own_checks,
             analyzer=self._analyzer() if self.metric_checks else None,
         )
 
@@ -412,10 +339,10 @@ class Wiring:
             checks=self.metric_checks,
             balancer=self.settings.balancer,
             groups=self.settings.target_groups,
-            metrics=CloudWatchMetrics(self._client("cloudwatch")),
+            metrics=CloudWatchMetrics(self.client("cloudwatch")),
             route=self.traffic_meter.route,
             tasks=self.service,
-            evidence=self._evidence(),
+            evidence=self.evidence(),
         )
 
     def votes_may_move(self, rollout: Deployment) -> bool:
@@ -424,9 +351,9 @@ class Wiring:
             return True
         from quorumshift.usecases.own_checks import votes_may_move
 
-        return votes_may_move(rollout, self._evidence())
+        return votes_may_move(rollout, self.evidence())
 
-    @functools.cached_property
+    @cached_property
     def own_checks(self) -> OwnChecks | None:
         """Asks the team's own paths and functions. ``None``: it has none."""
         settings = self.settings
@@ -442,12 +369,12 @@ class Wiring:
             service=settings.service,
             family=settings.family,
             test_url=settings.test_url,
-            functions=LambdaCheckFunctions(functools.partial(self._client, "lambda")),
+            functions=LambdaCheckFunctions(partial(self.client, "lambda")),
             probe=HttpProbe(host=settings.host),
             clock=self.clock,
         )
 
-    @functools.cached_property
+    @cached_property
     def snapshots(self) -> Snapshots:
         """Saves the data of the Raft cluster, which is etcd's."""
         from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
@@ -461,9 +388,9 @@ class Wiring:
     def _saved(self) -> SnapshotBucket:
         from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
 
-        return SnapshotBucket(self._client("s3"), self.settings.snapshots)
+        return SnapshotBucket(self.client("s3"), self.settings.snapshots)
 
-    @functools.cached_property
+    @cached_property
     def finalizer(self) -> Finalizer:
         """Cleans up at the end of an execution."""
         from quorumshift.usecases.ending import Finalizer
@@ -477,27 +404,16 @@ class Wiring:
             policy=self.policy,
         )
 
-    @functools.cached_property
+    @cached_property
     def traffic_meter(self) -> TrafficMeter:
         """Measures which tasks serve users."""
         from quorumshift.adapters.aws.listeners import ProductionListener
         from quorumshift.usecases.ending import TrafficMeter
 
-        listener = self.rules.production if self.settings.engine == ECS else self._listener
-        route = ProductionListener(self._client("elbv2"), listener)
+        route = ProductionListener(self.client("elbv2"), lambda: self.engine.production_route(self))
         return TrafficMeter(route, self.service, self.clock)
 
-    def _listener(self) -> str:
-        return self.settings.listener
-
-    @functools.cached_property
-    def rules(self) -> ServiceRules:
-        """Where ECS itself moves the traffic."""
-        from quorumshift.engines.ecs.traffic import ServiceRules
-
-        return ServiceRules(*self._which, listener=self.settings.listener)
-
-    @functools.cached_property
+    @cached_property
     def votes_first(self) -> VotesFirst:
         """Answers ECS's last hook."""
         from quorumshift.usecases.votes_first import VotesFirst
@@ -513,7 +429,7 @@ class Wiring:
             self.alarms,
         )
 
-    @functools.cached_property
+    @cached_property
     def bootstrapper(self) -> Bootstrapper | None:
         """Bootstraps the Raft cluster. ``None``: the service does that itself."""
         settings = self.settings
@@ -521,26 +437,27 @@ class Wiring:
             return None
         from quorumshift.adapters.aws.bootstrap_table import BootstrapTable
         from quorumshift.adapters.nodes.launcher import BootstrapPort
+        from quorumshift.config.settings import bootstrap_table
         from quorumshift.usecases.bootstrap import Bootstrapper
 
         return Bootstrapper(
             service=settings.service,
             observer=self.observer,
-            store=BootstrapTable(self._client("dynamodb"), bootstrap_table(settings.service)),
+            store=BootstrapTable(self.client("dynamodb"), bootstrap_table(settings.service)),
             tasks=BootstrapPort(settings.bootstrap_port),
             notifier=self.notifier,
             sent=self.sent,
             clock=self.clock,
         )
 
-    @functools.cached_property
+    @cached_property
     def keeping(self) -> Keeping:
         """The keeper, which looks every ten minutes and never gives up."""
         from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsFollowers
         from quorumshift.usecases.periodic import Keeping
         from quorumshift.usecases.reconciling import Reconciling
 
-        steps, settings = self._client("stepfunctions"), self.settings
+        steps, settings = self.client("stepfunctions"), self.settings
         return Keeping(
             observer=self.observer,
             locks=self.locks,
@@ -548,8 +465,8 @@ class Wiring:
             history=self.deployments,
             handovers=self.handovers,
             followers=StepFunctionsFollowers(steps, settings.deploy, self.clock),
-            answers=hook_answers(self._client, settings.engine),
-            evidence=self._evidence,
+            answers=self.engine.hook_answers(self.client),
+            evidence=self.evidence,
             finalizer=self.finalizer,
             scaling=self.scaling,
             reconciling=Reconciling(self.handover, self.handovers, self.dialect, self.policy),
@@ -561,7 +478,7 @@ class Wiring:
             bootstrapper=self.bootstrapper,
         )
 
-    @functools.cached_property
+    @cached_property
     def recovering(self) -> Recovering:
         """Brings a cluster back that has lost its quorum."""
         from quorumshift.adapters.nodes.launcher import RecoveryPort
@@ -579,7 +496,7 @@ class Wiring:
             bootstrapper=self.bootstrapper,
         )
 
-    @functools.cached_property
+    @cached_property
     def approval_gate(self) -> ApprovalGate:
         """Has a deployment wait for a person."""
         from quorumshift.domain.messages.execution import dashboard_page
@@ -588,30 +505,24 @@ class Wiring:
         settings = self.settings
         link = dashboard_page(settings.dashboard, settings.deploy)
         return ApprovalGate(
-            settings.service, settings.test_url, link, self._evidence(), self.notifier, self.clock
+            settings.service, settings.test_url, link, self.evidence(), self.notifier, self.clock
         )
 
-    @functools.cached_property
+    @cached_property
     def approver(self) -> Approver:
         """Gives a deployment that person's answer."""
         from quorumshift.usecases.approvals import Approver
 
-        answers = hook_answers(self._client, self.settings.engine)
-        return Approver(self._evidence(), answers, self.handovers, self.clock)
+        answers = self.engine.hook_answers(self.client)
+        return Approver(self.evidence(), answers, self.handovers, self.clock)
 
-    @functools.cached_property
+    @cached_property
     def checks(self) -> HookChecks:
         """What the hooks check."""
-        from quorumshift.adapters.aws.listeners import ListenerRoute, RuleRoute
         from quorumshift.adapters.http_probe import HttpProbe
         from quorumshift.usecases.hook_checks import Addresses, HookChecks, TrialLoad
 
-        settings, elbv2 = self.settings, self._client("elbv2")
-        route = (
-            RuleRoute(elbv2, self.rules.test)
-            if settings.engine == ECS
-            else ListenerRoute(elbv2, settings.listener, settings.test_url)
-        )
+        settings = self.settings
         probe = HttpProbe(host=settings.host)
         if settings.trial_grpc:  # only then do the functions have its library
             from quorumshift.adapters.grpc import GrpcProbe
@@ -626,7 +537,7 @@ class Wiring:
             definitions=self.definitions,
             images=self.images,
             probe=probe,
-            route=route,
+            route=self.engine.test_route(self),
             clock=self.clock,
             policy=self.policy,
             addresses=Addresses(
@@ -639,4 +550,42 @@ class Wiring:
             ),
             trial=TrialLoad(settings.trial_requests, settings.trial_seconds, settings.trial_p99_ms),
             own=self.own_checks,
+        )
+
+    # What only commands use.
+
+    @cached_property
+    def executions(self) -> StepFunctionsExecutions:
+        from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
+
+        return StepFunctionsExecutions(self.client("stepfunctions"), self.locate("deploy"))
+
+    @cached_property
+    def handover_histories(self) -> HandoverHistories:
+        from quorumshift.adapters.aws.stepfunctions.executions import HandoverHistories
+
+        return HandoverHistories(self.client("stepfunctions"), self.locate("handover"))
+
+    def task_logs(self, revision: str) -> TaskLogs:
+        from quorumshift.adapters.aws.logs import TaskLogs
+
+        contents = self.definitions.contents(revision)
+        return TaskLogs(self.client("logs"), contents, self.settings.container)
+
+    def stopper(
+        self,
+        request: StopRequest,
+        observe: Callable[[str], ClusterObservation],
+        notify: Callable[[str], None],
+    ) -> DeploymentStopper:
+        from quorumshift.usecases.stopping import DeploymentStopper
+
+        return DeploymentStopper(
+            executions=self.executions,
+            deployments=self.deployments,
+            look=observe,
+            clock=self.clock,
+            request=request,
+            tell=notify,
+            evidence=evidence(lambda name: self.client(name, _STOP_SECONDS), self.settings.service),
         )

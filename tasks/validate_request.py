@@ -38,7 +38,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         usual,
         irreversible=settings.irreversible,
         approval=settings.approve,
-        engine=settings.engine,
+        check_strategy=w.engine.check_strategy,
         minutes=settings.deadline_minutes
         - settings.termination_wait_minutes
         - settings.bake_minutes

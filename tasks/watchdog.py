@@ -26,7 +26,7 @@ from quorumshift.usecases.hooks import HookInvocation, answer
 from quorumshift.usecases.reconciling import Resuming
 from quorumshift.usecases.retries import find_deployment
 from quorumshift.usecases.votes_first import awaits_answer
-from tasks.wiring import answers_ping, evidence, hook_answers, patience, wiring
+from tasks.wiring import answers_ping, engine, evidence, hook_answers, patience, wiring
 
 _A_TRY = 12
 """For how many minutes each try of a hook waits for AWS."""
@@ -143,6 +143,7 @@ def _asked(given: str | None, settings: Settings) -> dict[str, Any]:
     changes")."""
     try:
         asked, usual = json.loads(given or ""), settings.deployment_config
-        return {"request": to_json(parse_request(asked, usual, engine=settings.engine))}
+        request = parse_request(asked, usual, check_strategy=engine().check_strategy)
+        return {"request": to_json(request)}
     except (ValueError, InvalidRequest):
         return {}

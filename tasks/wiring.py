@@ -11,15 +11,15 @@ import os
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import CODEDEPLOY
+from quorumshift import registry
 from quorumshift.config.settings import PREFIX, Settings
 from quorumshift.names import PING
 from quorumshift.wiring import Wiring
 from quorumshift.wiring import evidence as evidence_of
-from quorumshift.wiring import hook_answers as hook_answers_of
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
+    from quorumshift.engines.base import Engine
     from quorumshift.ports.deployments import Evidence, HookAnswers
     from quorumshift.usecases.retries import Patience
 
@@ -62,9 +62,14 @@ def wiring() -> Wiring:
     return Wiring(Settings.read(os.environ), client)
 
 
+def engine() -> Engine:
+    """The service's engine. Needs no other setting, so that a hook can fail without them."""
+    return registry.engine(os.environ.get(f"{PREFIX}ENGINE") or next(iter(registry.ENGINES)))
+
+
 def hook_answers() -> HookAnswers:
-    """Answers the hooks' questions. Needs no settings, so that a hook can say no without them."""
-    return hook_answers_of(client, os.environ.get(f"{PREFIX}ENGINE", CODEDEPLOY))
+    """Sends the results of hooks."""
+    return engine().hook_answers(client)
 
 
 def evidence() -> Evidence:

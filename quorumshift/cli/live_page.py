@@ -273,7 +273,7 @@ class WebView:
         from quorumshift.report.web.reading import add_handovers
 
         self._execution, story = execution, self.story
-        add_handovers(story, self._service.handovers)
+        add_handovers(story, self._service.handover_histories)
         actions: list[dict[str, str]] = []
         if execution.running:
             waits = waits_for_approval(story.document)

@@ -8,6 +8,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, replace
 from typing import Any
 
+from quorumshift import registry
 from quorumshift.cli.service import Cluster, Service
 from quorumshift.config.tables.deployment import Deployment
 from quorumshift.domain.cluster.health import Decision
@@ -39,7 +40,7 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
 
     Raises ``InvalidRequest`` when what it names does not exist, and ``ObservationFailed``.
     """
-    shifts = service.shifts
+    shifts = service.engine.traffic_plan(service)
     choice, differ = _of_file(service, request, file) if file else _of_request(service, request)
     live, after = choice.live, None if choice.copy else choice.base
     active = service.deployments.active()
@@ -186,7 +187,7 @@ def _busy(active: str, whose: str = "") -> str:
 
 def ringing(service: Service) -> tuple[Alarm, ...]:
     """The alarms of the deployment group that ring now."""
-    return tuple(one for one in service.wiring.alarms.describe() if one.ringing)
+    return tuple(one for one in service.alarms.describe() if one.ringing)
 
 
 def _stops(alarm: Alarm) -> str:
@@ -245,7 +246,7 @@ def checked(request: dict[str, Any], usual: Deployment) -> Request:
         usual.config,
         irreversible=usual.irreversible,
         approval=usual.approve,
-        engine=usual.engine,
+        check_strategy=registry.engine(usual.engine).check_strategy,
         minutes=usual.deadline_minutes - usual.minutes_after_traffic,
     )
 

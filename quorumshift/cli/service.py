@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Any
 from quorumshift.cli.errors import ExitCode, add_debug, broke, say
 from quorumshift.cli.output import put_out
 from quorumshift.cli.signals import heed
-from quorumshift.config.keys import ECS
 from quorumshift.domain.errors import (
     InvalidConfiguration,
     InvalidRequest,
@@ -23,37 +22,24 @@ from quorumshift.domain.errors import (
     QuorumshiftError,
 )
 from quorumshift.domain.text import as_json, page
+from quorumshift.wiring import Wiring
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.account import Account
-    from quorumshift.adapters.aws.ecr import EcrImages
-    from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
     from quorumshift.adapters.aws.functions import ObserveFunction
-    from quorumshift.adapters.aws.logs import TaskLogs
-    from quorumshift.adapters.aws.stepfunctions.executions import (
-        HandoverHistories,
-        StepFunctionsExecutions,
-    )
     from quorumshift.config import Configuration
     from quorumshift.domain.cluster.health import Verdict
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.cluster.state import Look
     from quorumshift.domain.messages.execution import Execution
     from quorumshift.domain.releases import StackRelease
-    from quorumshift.engines.codedeploy.groups import TrafficShifts
-    from quorumshift.engines.ecs.traffic import ServiceShifts
-    from quorumshift.ports.deployments import Deployments
-    from quorumshift.usecases.approvals import Approver
     from quorumshift.usecases.stopping import DeploymentStopper
-    from quorumshift.wiring import Wiring
 
 
 CODES = (
     "exit codes: 0 deployed; 1 the command broke, or a person must look how it ended; 2 bad usage; "
     "3 rolled back; 4 refused before anything was touched; 130 interrupted."
 )
-_RECORD_SECONDS = 3
-"""How long a stop waits for each response of the log that records who asked for it."""
 
 
 class NotThere(QuorumshiftError):
@@ -125,17 +111,25 @@ def add_execution(verb: Any) -> None:
     )
 
 
-class Service:
-    """A deployed service, as options and configuration name it. What talks to AWS is made here, on
-    first use."""
+class Service(Wiring):
+    """The wiring of a command: the configuration gives the settings, and the operator's credentials
+    give the clients and the ARNs."""
 
     def __init__(self, options: argparse.Namespace) -> None:
-        """Raises ``InvalidConfiguration`` and ``ObservationFailed``."""
+        """Raises ``InvalidConfiguration``."""
         from quorumshift.config import load
+        from quorumshift.config.settings import RESOURCES, Settings
 
         self.options = options
         self.configuration: Configuration = load(options.config)
         self.names = self.configuration.names
+        settings = Settings.of(self.configuration, **dict.fromkeys(RESOURCES, ""))
+        super().__init__(settings, functools.cache(lambda *which: self.account.client(*which)))
+
+    def locate(self, resource: str) -> str:
+        if resource == "repository":
+            return self.account.repository(self.names.repository)
+        return self.account.arn("states", f"stateMachine:{getattr(self.names, resource)}")
 
     @functools.cached_property
     def account(self) -> Account:
@@ -145,71 +139,18 @@ class Service:
         return Account(self.names, self.options.region, self.options.profile)
 
     @functools.cached_property
-    def wiring(self) -> Wiring:
-        """The adapters that the functions use too. Those that need an ARN do not work."""
-        return self._wired()
-
-    def _wired(self, **resources: str) -> Wiring:
-        from quorumshift.config.settings import RESOURCES, Settings
-        from quorumshift.wiring import Wiring
-
-        unknown = dict.fromkeys(RESOURCES, "")
-        settings = Settings.of(self.configuration, **{**unknown, **resources})
-        return Wiring(settings, functools.cache(self.account.client))
-
-    @functools.cached_property
-    def executions(self) -> StepFunctionsExecutions:
-        """Of the state machine ``deploy``."""
-        from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
-
-        machine = self.account.arn("states", f"stateMachine:{self.names.deploy}")
-        return StepFunctionsExecutions(self.account.client("stepfunctions"), machine)
-
-    @functools.cached_property
-    def handovers(self) -> HandoverHistories:
-        """What the executions of the state machine ``handover`` did."""
-        from quorumshift.adapters.aws.stepfunctions.executions import HandoverHistories
-
-        machine = self.account.arn("states", f"stateMachine:{self.names.handover}")
-        return HandoverHistories(self.account.client("stepfunctions"), machine)
-
-    @functools.cached_property
-    def approver(self) -> Approver:
-        """Gives a deployment a person's answer, which may start its handover."""
-        machine = self.account.arn("states", f"stateMachine:{self.names.handover}")
-        return self._wired(handover=machine).approver
-
-    @property
-    def deployments(self) -> Deployments:
-        """Its deployments, to read and to stop."""
-        return self.wiring.deployments
-
-    @property
-    def definitions(self) -> EcsTaskDefinitions:
-        """The task definition's revisions."""
-        return self.wiring.definitions
-
-    @functools.cached_property
-    def images(self) -> EcrImages:
-        """The service's container images."""
-        _, partition, _, region, account, *_ = self.account.arn("ecr", "").split(":")
-        suffix = ".cn" if partition == "aws-cn" else ""
-        host = f"{account}.dkr.ecr.{region}.amazonaws.com{suffix}"
-        return self._wired(repository=f"{host}/{self.names.repository}").images
-
-    @functools.cached_property
     def observe(self) -> ObserveFunction:
         """The function that looks at the cluster. If it is inactive, a look waits for it."""
         from quorumshift.adapters.aws.functions import ObserveFunction
 
-        return ObserveFunction(self.account.client("lambda"), self.deployments, self.names, tell)
+        return ObserveFunction(self.client("lambda"), self.deployments, self.names, tell)
 
     @functools.cached_property
     def observe_at_once(self) -> ObserveFunction:
         """The same for those who must not wait: if it is inactive, a look fails."""
         from quorumshift.adapters.aws.functions import ObserveFunction
 
-        return ObserveFunction(self.account.client("lambda"), self.deployments, self.names)
+        return ObserveFunction(self.client("lambda"), self.deployments, self.names)
 
     @functools.cached_property
     def release(self) -> StackRelease | None:
@@ -219,58 +160,22 @@ class Service:
         except ObservationFailed:
             return None
 
-    @functools.cached_property
-    def shifts(self) -> TrafficShifts | ServiceShifts:
-        """How a deployment moves the traffic."""
-        if self.configuration.deployment.engine == ECS:
-            from quorumshift.engines.ecs.traffic import ServiceShifts
-
-            minutes = self.configuration.deployment.termination_wait_minutes
-            return ServiceShifts(self.wiring.rules, minutes)
-        from quorumshift.engines.codedeploy.groups import TrafficShifts
-
-        group = self.names.application, self.names.deployment_group
-        return TrafficShifts(self.account.client("codedeploy"), *group)
-
     def serving(self) -> dict[str, str]:
         """The revision that should serve, its image, and what users reach, as measured now."""
-        from quorumshift.adapters.aws.listeners import ProductionListener
-        from quorumshift.usecases.ending import TrafficMeter
-
         live = self.definitions.live()
-        route = ProductionListener(self.account.client("elbv2"), self.shifts.production_listener)
-        users = TrafficMeter(route, self.wiring.service, self.wiring.clock).said()
-        return {"taskDefinition": live, "image": self.definitions.image(live), "users": users}
-
-    def task_logs(self, revision: str) -> TaskLogs:
-        """What the tasks of a revision (ARN) wrote."""
-        from quorumshift.adapters.aws.logs import TaskLogs
-
-        contents = self.definitions.contents(revision)
-        return TaskLogs(self.account.client("logs"), contents, self.configuration.service.container)
+        image = self.definitions.image(live)
+        return {"taskDefinition": live, "image": image, "users": self.traffic_meter.said()}
 
     def stopping(
         self, tell: Callable[[str], None], who: str = "", why: str = ""
     ) -> DeploymentStopper:
         """What stops a deployment for the operator ``who``, by default this machine's user.
         ``tell`` is called with what it waits for."""
-        from quorumshift.adapters.clock import SystemClock
         from quorumshift.domain.deployment.marks import StopRequest
         from quorumshift.domain.request.request import first_line
-        from quorumshift.usecases.stopping import DeploymentStopper
-        from quorumshift.wiring import evidence
 
-        impatient = functools.partial(self.account.client, read_seconds=_RECORD_SECONDS)
-
-        return DeploymentStopper(
-            executions=self.executions,
-            deployments=self.deployments,
-            look=lambda deployment: self.observe_at_once.look(deployment).cluster,
-            clock=SystemClock(),
-            request=StopRequest(first_line(who) or somebody(), first_line(why)),
-            tell=tell,
-            evidence=evidence(impatient, self.names.service),
-        )
+        request = StopRequest(first_line(who) or somebody(), first_line(why))
+        return self.stopper(request, lambda one: self.observe_at_once.look(one).cluster, tell)
 
     def execution(self, text: str) -> Execution:
         """The one that a person named. Raises ``NotThere``."""

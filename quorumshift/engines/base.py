@@ -6,6 +6,45 @@ what it needs when it is called.
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+if TYPE_CHECKING:
+    from quorumshift.adapters.aws.client import Client
+    from quorumshift.ports.deployments import (
+        AlarmReader,
+        DeploymentRecords,
+        DeploymentStarter,
+        HookAnswers,
+        TrafficPlan,
+    )
+    from quorumshift.ports.traffic import TrialRoute
+    from quorumshift.usecases.hooks import HookInvocation
+    from quorumshift.wiring import Wiring
+
+TaskSets = Callable[[Mapping[str, Any]], list[dict[str, Any]]]
+"""A service as DescribeServices returns it → its task sets."""
+
+
+class Hook(NamedTuple):
+    """One invocation of a hook's function, as the engine's protocol needs it.
+
+    ``run``: runs the check, logs its result, and sends it if the engine waits for that.
+    ``log_failure``: logs why the hook of a deployment failed without a result.
+    """
+
+    name: str
+    run: Callable[[HookInvocation], dict[str, Any]]
+    log_failure: Callable[[str, str], object]
+    wiring: Callable[[], Wiring]
+
+
+class NoAnswers:
+    """Implements ``ports.HookAnswers`` for an engine that takes no answer through an API."""
+
+    def answer(self, deployment: str, question: str, succeeded: bool) -> None:
+        """Do nothing."""
+
 
 class Engine:
     """Everything that depends on ``deployment.engine``."""
@@ -16,6 +55,58 @@ class Engine:
     # Configuration
 
     # Running
+
+    title: str
+    """Its name in a sentence."""
+    all_at_once: str = ""
+    """The ``deploymentConfig`` that shifts all traffic in one step."""
+    start_calls: tuple[str, ...] = ("ecs:UpdateService",)
+    """The calls with which quorumshift drives a deployment that succeeds, as IAM actions."""
+    has_async_hooks: bool = False
+    """Whether it invokes a hook asynchronously, and takes the result through its API."""
+    has_hook_per_step: bool = False
+    """Whether it invokes ``BeforeAllowTraffic`` before each traffic step. If not, the function that
+    polls the deployment runs the team's own checks between the steps."""
+
+    def check_strategy(self, config: str) -> None:
+        """Raise ``ValueError``, which says what to write, if this is no ``deploymentConfig``."""
+
+    def deployments(self, w: Wiring) -> DeploymentRecords:
+        """Build the adapter that reads and stops deployments."""
+        raise NotImplementedError
+
+    def starter(self, w: Wiring) -> DeploymentStarter:
+        """Build the adapter that starts deployments."""
+        raise NotImplementedError
+
+    def alarms(self, w: Wiring) -> AlarmReader:
+        """Build the adapter that reads the alarms of deployments."""
+        raise NotImplementedError
+
+    def traffic_plan(self, w: Wiring) -> TrafficPlan:
+        """Build the adapter that predicts how a deployment shifts the traffic."""
+        raise NotImplementedError
+
+    def test_route(self, w: Wiring) -> TrialRoute:
+        """Build the adapter that reads which tasks get the test traffic."""
+        raise NotImplementedError
+
+    def task_sets(self, w: Wiring) -> TaskSets | None:
+        """Build what groups the tasks by deployment. ``None``: ECS's own task sets do."""
+        return None
+
+    def production_route(self, w: Wiring) -> str:
+        """Return the ARN of the listener or rule that routes users. Raises ``MissingResource``."""
+        return w.settings.listener
+
+    def hook_answers(self, client: Callable[[str], Client]) -> HookAnswers:
+        """Build the adapter that sends a hook's result. It needs no settings, so that a hook can
+        fail without them."""
+        return NoAnswers()
+
+    def handle_hook(self, hook: Hook, event: Any) -> dict[str, Any]:
+        """Run ``hook`` for the event of its function, and return what the function returns."""
+        raise ValueError(f"{self.title} invokes no hooks, so {hook.name} cannot read this event")
 
     # Provisioning
 

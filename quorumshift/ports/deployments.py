@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.deployment.progress import Alarm, Deployment, HookResult
+from quorumshift.domain.deployment.progress import Alarm, Deployment, HookResult, TrafficStep
 from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.domain.recovery.rollback import HandBack
+
+if TYPE_CHECKING:
+    from quorumshift.domain.deployment.serving import Deployed
 
 
 class DeploymentReader(Protocol):
@@ -90,6 +94,23 @@ class DeploymentHistory(Protocol):
 
     def newest_of_ours(self, since: str) -> OwnDeployment | None:
         """The last one that was started after ``since`` (ISO 8601)."""
+
+
+class DeploymentRecords(Deployments, DeploymentHistory, Protocol):
+    """Everything that an engine knows of its deployments."""
+
+    def ended_well(self) -> Iterable[Deployed]:
+        """The successful deployments of our executions, newest first."""
+
+
+class TrafficPlan(Protocol):
+    """Predicts how a deployment shifts the traffic."""
+
+    def steps(self, config: str) -> tuple[TrafficStep, ...]:
+        """The steps of a ``deploymentConfig``. Raises ``InvalidRequest`` if there is none such."""
+
+    def termination_minutes(self) -> int:
+        """How long blue stays after the traffic has shifted."""
 
 
 class HookAnswers(Protocol):

@@ -25,4 +25,4 @@ def _start(w: Wiring, question: HookInvocation) -> HookResult | None:
     return HookResult("AfterAllowTraffic", False, reason)
 
 
-handler = hook("AfterAllowTraffic", _start, on_ecs=lambda w, call: w.votes_first.answer(call))
+handler = hook("AfterAllowTraffic", _start)

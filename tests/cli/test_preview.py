@@ -28,7 +28,9 @@ def test_only_stacks_that_copy_revisions_are_asked_for_a_copy(answer, after, ref
 def gathered(monkeypatch):
     monkeypatch.setattr(preview, "_votes", lambda _: ("", [], []))
     w = wiring()
-    service = Mock(wiring=w, definitions=w.definitions, images=w.images, deployments=w.deployments)
+    service = Mock(
+        alarms=w.alarms, definitions=w.definitions, images=w.images, deployments=w.deployments
+    )
     service.configuration.deployment = Deployment()
     service.executions.newest.return_value = iter(())
     return preview.gather(service, Request("config", image="v2"))

@@ -34,7 +34,7 @@ def inactive(world, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
         return {"Payload": io.BytesIO(json.dumps(said).encode())}
 
     world.answer("lambda.invoke", invoke)
-    monkeypatch.setattr(Account, "client", lambda _, name, **more: tasks.wiring.client(name))
+    monkeypatch.setattr(Account, "client", lambda _, name, *more: tasks.wiring.client(name))
     return file
 
 

@@ -67,6 +67,12 @@ class Account:
         """The account's id. Raises ``ObservationFailed``."""
         return self.arn("", "").split(":")[4]
 
+    def repository(self, name: str) -> str:
+        """The URI of an ECR repository of this account and region. Raises ``ObservationFailed``."""
+        _, partition, _, region, account, *_ = self.arn("ecr", "").split(":")
+        suffix = ".cn" if partition == "aws-cn" else ""
+        return f"{account}.dkr.ecr.{region}.amazonaws.com{suffix}/{name}"
+
     def arn(self, service: str, what: str) -> str:
         """The ARN of a resource of this account and region. Raises ``ObservationFailed``."""
         with readable_errors(self._names):

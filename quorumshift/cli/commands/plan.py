@@ -106,13 +106,12 @@ def _prospect(options: argparse.Namespace, service: Service) -> Prospect:
 
 
 def _changes(prospect: Prospect, service: Service) -> tuple[Change, ...]:
-    from quorumshift.config.keys import ECS
     from quorumshift.domain.handover.calls import changes
 
     described = service.configuration
     return changes(
         prospect.plan.path,
-        by_ecs=described.deployment.engine == ECS,
+        service.engine,
         builds=bool(described.build_project),
         saves=bool(described.raft.snapshot_days),
         asks=bool(described.functions_of_checks),

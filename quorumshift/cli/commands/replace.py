@@ -110,7 +110,7 @@ def _is_meant(found: Replacement, seen: ClusterObservation, options: argparse.Na
 
 def _begin(service: Service, found: Replacement) -> None:
     try:
-        service.wiring.replacing.begin(found)
+        service.replacing.begin(found)
     except ChangeRefused:  # of the first step
         raise
     except BaseException:
@@ -217,7 +217,7 @@ def _follow(
         if text != told:
             tell(f"{clock(time.time() - found.since):>8}  {text}")
             told = text
-        progress = service.wiring.replacing.follow(found, look.cluster, cluster.policy)
+        progress = service.replacing.follow(found, look.cluster, cluster.policy)
         if progress is ReplacementProgress.LATE:
             text = "it could not leave in time and stays; `quorumshift plan` says what is wrong"
             return say(VERB, text, ExitCode.BROKEN)

@@ -54,7 +54,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
 
     execution = service.execution(options.execution)
     policy = service.configuration.raft.policy
-    story = read_story(service.executions, service.handovers, execution.id, policy)
+    story = read_story(service.executions, service.handover_histories, execution.id, policy)
     document = story.whole(execution, time.time())
     if document["tasks"] and not options.share:
         revision = str(table(story.document, "revision").get("to") or "")

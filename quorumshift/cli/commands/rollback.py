@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.deploy import add_approval, add_start_options, start
 from quorumshift.cli.service import CODES, Service
-from quorumshift.config.keys import ECS
 from quorumshift.domain.request.request import PREVIOUS
 
 if TYPE_CHECKING:
@@ -67,8 +66,7 @@ def _request(
         "skipSnapshot": options.no_snapshot or None,
     }
     if options.now:
-        by_ecs = service.configuration.deployment.engine == ECS
-        target["deploymentConfig"] = "blue-green" if by_ecs else "CodeDeployDefault.ECSAllAtOnce"
+        target["deploymentConfig"] = service.engine.all_at_once
     if known is not None:
         return target | {key: known.request.get(key) for key in ("ignoreAlarms", "asServed")}
     return {**target, "ignoreAlarms": True if options.ignore_alarms or ringing(service) else None}

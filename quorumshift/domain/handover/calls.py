@@ -6,6 +6,7 @@ Tests compare this with what the functions of a rehearsal called, with both engi
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Protocol
 
 from quorumshift.domain.handover.steps import OF_ECS, PathRow, StepKind
 
@@ -27,6 +28,14 @@ class Change:
     only_if: str = ""
 
 
+class EngineCalls(Protocol):
+    """What the list depends on; see ``engines.base.Engine``."""
+
+    title: str
+    start_calls: tuple[str, ...]
+    has_async_hooks: bool
+
+
 _BUILD = Change("builds the image", ("codebuild:StartBuild",), COMMIT)
 _REGISTER = Change("registers a revision", ("ecs:RegisterTaskDefinition",), NEW_IMAGE)
 _SNAPSHOT = Change("saves a snapshot", ("s3:PutObject",))
@@ -38,11 +47,6 @@ _SCALING = Change(
         "application-autoscaling:UntagResource",
     ),
     SCALES,
-)
-_BY_ECS = Change("has ECS start green, move the traffic and end blue", ("ecs:UpdateService",))
-_BY_CODEDEPLOY = Change(
-    "has CodeDeploy start green, move the traffic and end blue",
-    ("codedeploy:CreateDeployment", "codedeploy:PutLifecycleEventHookExecutionStatus"),
 )
 _ASK = Change("asks your own functions", ("lambda:InvokeFunction",))
 _LOCKS = Change(
@@ -56,10 +60,10 @@ _TELL = Change(
 
 
 def changes(
-    path: tuple[PathRow, ...], *, by_ecs: bool, builds: bool, saves: bool, asks: bool
+    path: tuple[PathRow, ...], engine: EngineCalls, *, builds: bool, saves: bool, asks: bool
 ) -> tuple[Change, ...]:
-    """Of a whole deployment whose votes take this path. The flags: whether the service is deployed
-    by ECS itself, has a build project, saves snapshots, and has checks that are functions."""
+    """Of a whole deployment whose votes take this path. The flags: whether the service has a
+    build project, saves snapshots, and has checks that are functions."""
     kinds = dict.fromkeys(row.step.kind for row in path if row.step)
     raft = (f"raft:{kind}" for kind in kinds if kind not in OF_ECS)
     return (
@@ -67,11 +71,15 @@ def changes(
         _REGISTER,
         *[_SNAPSHOT] * saves,
         _SCALING,
-        _BY_ECS if by_ecs else _BY_CODEDEPLOY,
+        Change(
+            f"has {engine.title} start green, move the traffic and end blue", engine.start_calls
+        ),
         *[_ASK] * asks,
         _LOCKS,
         Change("moves the votes", ("states:StartExecution", *raft)),
         *[_END] * (StepKind.END in kinds),
-        Change("wakes itself for news", _WAKE if by_ecs else ("lambda:InvokeFunction", *_WAKE)),
+        Change(
+            "wakes itself for news", (*["lambda:InvokeFunction"] * engine.has_async_hooks, *_WAKE)
+        ),
         _TELL,
     )

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import difflib
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.domain.deployment.approval import APPROVALS, BEFORE_TRAFFIC
-from quorumshift.domain.deployment.strategy import minutes_in_all, parse_strategy
+from quorumshift.domain.deployment.strategy import minutes_in_all
 from quorumshift.domain.errors import InvalidRequest
 
 LONGEST_DESCRIPTION = 200
@@ -38,7 +38,6 @@ _REVISION_ARN = re.compile(
 )
 _REPOSITORY = re.compile(r"[A-Za-z0-9_.-]+(?:/[A-Za-z0-9_.-]+)+")
 _COMMIT = re.compile(r"[0-9a-f]{7,40}")
-_CONFIG = re.compile(r"[A-Za-z0-9+=,.@_-]{1,100}")
 
 BUILD_DEADLINE_SECONDS = 3600
 """How long a build may take."""
@@ -129,11 +128,11 @@ def parse_request(
     *,
     irreversible: bool = False,
     approval: tuple[str, ...] = (),
-    engine: str = "codedeploy",
+    check_strategy: Callable[[str], object] = str,
     minutes: int | None = None,
 ) -> Request:
     """Read an execution's input. ``default_config``, ``irreversible`` and ``approval`` hold for a
-    request that does not say otherwise. ``engine``: who deploys the service. ``minutes``: what the
+    request that does not say otherwise. ``check_strategy``: the engine's. ``minutes``: what the
     deadline leaves for the traffic; ``None``: any time.
 
     Raises ``InvalidRequest`` with the key, the value and the fix.
@@ -149,7 +148,7 @@ def parse_request(
     _only_to_go_back(value, "skipSnapshot", "decide to go without a snapshot")
     _only_to_go_back(value, "asServed", "decide to go back")
     return Request(
-        deployment_config=_config(value, engine, minutes) or default_config,
+        deployment_config=_config(value, check_strategy, minutes) or default_config,
         source=_source(value),
         image=_image(value),
         task_definition=_task_definition(value),
@@ -242,19 +241,15 @@ def _task_definition(value: Mapping[str, Any]) -> str | None:
     return text
 
 
-def _config(value: Mapping[str, Any], engine: str, minutes: int | None) -> str | None:
+def _config(
+    value: Mapping[str, Any], check_strategy: Callable[[str], object], minutes: int | None
+) -> str | None:
     text = _text(value, "deploymentConfig", _LONGEST_TEXT)
-    if text is not None and engine == "ecs":
+    if text is not None:
         try:
-            parse_strategy(text)
+            check_strategy(text)
         except ValueError as error:
             raise _bad("deploymentConfig", text, str(error)) from None
-    elif text is not None and not _CONFIG.fullmatch(text):
-        raise _bad(
-            "deploymentConfig",
-            text,
-            "write a configuration's name, such as CodeDeployDefault.ECSCanary10Percent5Minutes",
-        )
     if text is not None and minutes is not None and (takes := minutes_in_all(text)) >= minutes:
         raise _bad(
             "deploymentConfig",

@@ -2,7 +2,24 @@
 
 from __future__ import annotations
 
-from quorumshift.engines.base import Engine
+import re
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.engines.base import Engine, Hook
+from quorumshift.names import HOOKS, kebab
+
+if TYPE_CHECKING:
+    from quorumshift.adapters.aws.client import Client
+    from quorumshift.ports.deployments import (
+        AlarmReader,
+        DeploymentRecords,
+        DeploymentStarter,
+        HookAnswers,
+        TrafficPlan,
+    )
+    from quorumshift.ports.traffic import TrialRoute
+    from quorumshift.wiring import Wiring
 
 
 class CodeDeploy(Engine):
@@ -12,9 +29,73 @@ class CodeDeploy(Engine):
 
     # Running
 
+    title = "CodeDeploy"
+    all_at_once = "CodeDeployDefault.ECSAllAtOnce"
+    start_calls = ("codedeploy:CreateDeployment", "codedeploy:PutLifecycleEventHookExecutionStatus")
+    has_async_hooks = True
+
+    def check_strategy(self, config: str) -> None:
+        if not re.fullmatch(r"[A-Za-z0-9+=,.@_-]{1,100}", config):
+            raise ValueError(
+                "write a configuration's name, such as CodeDeployDefault.ECSCanary10Percent5Minutes"
+            )
+
+    def deployments(self, w: Wiring) -> DeploymentRecords:
+        from quorumshift.engines.codedeploy.deployments import CodeDeployDeployments
+
+        return CodeDeployDeployments(*_group(w), f"{w.settings.cluster}:{w.settings.service}")
+
+    def starter(self, w: Wiring) -> DeploymentStarter:
+        from quorumshift.engines.codedeploy.starter import CodeDeployStarter
+
+        return CodeDeployStarter(
+            *_group(w),
+            hooks={stage: w.settings.hook_prefix + kebab(stage) for stage in HOOKS},
+            blueprint=lambda: w.service.blueprint(w.settings.port),
+            brought_alarms=w.settings.brought_alarms,
+        )
+
+    def alarms(self, w: Wiring) -> AlarmReader:
+        from quorumshift.engines.codedeploy.groups import GroupAlarms
+
+        codedeploy, application, group = _group(w)
+        added = w.settings.brought_alarms
+        return GroupAlarms(codedeploy, w.client("cloudwatch"), application, group, added)
+
+    def traffic_plan(self, w: Wiring) -> TrafficPlan:
+        from quorumshift.engines.codedeploy.groups import TrafficShifts
+
+        return TrafficShifts(*_group(w))
+
+    def test_route(self, w: Wiring) -> TrialRoute:
+        from quorumshift.adapters.aws.listeners import ListenerRoute
+
+        return ListenerRoute(w.client("elbv2"), w.settings.listener, w.settings.test_url)
+
+    def production_route(self, w: Wiring) -> str:
+        if w.settings.listener:  # a command's settings have none
+            return w.settings.listener
+        from quorumshift.engines.codedeploy.groups import TrafficShifts
+
+        return TrafficShifts(*_group(w)).production_listener()
+
+    def hook_answers(self, client: Callable[[str], Client]) -> HookAnswers:
+        from quorumshift.engines.codedeploy.deployments import CodeDeployAnswers
+
+        return CodeDeployAnswers(client("codedeploy"))
+
+    def handle_hook(self, hook: Hook, event: Any) -> dict[str, Any]:
+        from quorumshift.usecases.hooks import HookInvocation
+
+        return hook.run(HookInvocation.read(event))
+
     # Provisioning
 
     # Doctor, probe and adoption
+
+
+def _group(w: Wiring) -> tuple[Client, str, str]:
+    return w.client("codedeploy"), w.settings.application, w.settings.deployment_group
 
 
 ENGINE = CodeDeploy()

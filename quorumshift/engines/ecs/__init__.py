@@ -2,7 +2,20 @@
 
 from __future__ import annotations
 
-from quorumshift.engines.base import Engine
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.engines.base import Engine, Hook
+
+if TYPE_CHECKING:
+    from quorumshift.engines.base import TaskSets
+    from quorumshift.ports.deployments import (
+        AlarmReader,
+        DeploymentRecords,
+        DeploymentStarter,
+        TrafficPlan,
+    )
+    from quorumshift.ports.traffic import TrialRoute
+    from quorumshift.wiring import Wiring
 
 
 class Ecs(Engine):
@@ -11,6 +24,74 @@ class Ecs(Engine):
     # Configuration
 
     # Running
+
+    title = "ECS"
+    all_at_once = "blue-green"
+    has_hook_per_step = True
+
+    def check_strategy(self, config: str) -> None:
+        from quorumshift.domain.deployment.strategy import parse_strategy
+
+        parse_strategy(config)
+
+    def deployments(self, w: Wiring) -> DeploymentRecords:
+        from quorumshift.engines.ecs.deployments import ServiceDeployments
+        from quorumshift.engines.ecs.listed import logged_details
+
+        moved = w.settings.moved_from_codedeploy
+        return ServiceDeployments(*w.ecs_service, logged_details(w.evidence), moved=moved)
+
+    def starter(self, w: Wiring) -> DeploymentStarter:
+        from quorumshift.engines.ecs.listed import logged_details
+        from quorumshift.engines.ecs.starter import ServiceStarter, ServiceTakeover
+
+        settings, takeover = w.settings, None
+        if settings.existing:
+            takeover = ServiceTakeover(
+                w.client("elbv2"),
+                settings.existing,
+                settings.hook_prefix,
+                moves=settings.moved_from_codedeploy,
+            )
+        return ServiceStarter(
+            *w.ecs_service,
+            logged_details(w.evidence),
+            w.clock,
+            bake_minutes=settings.bake_minutes,
+            takeover=takeover,
+        )
+
+    def alarms(self, w: Wiring) -> AlarmReader:
+        from quorumshift.engines.ecs.deployments import ServiceAlarms
+
+        ecs, cluster, service = w.ecs_service
+        return ServiceAlarms(ecs, w.client("cloudwatch"), cluster, service)
+
+    def traffic_plan(self, w: Wiring) -> TrafficPlan:
+        from quorumshift.engines.ecs.traffic import ServiceShifts
+
+        return ServiceShifts(w.settings.termination_wait_minutes)
+
+    def test_route(self, w: Wiring) -> TrialRoute:
+        from quorumshift.adapters.aws.listeners import RuleRoute
+        from quorumshift.engines.ecs.traffic import ServiceRules
+
+        return RuleRoute(w.client("elbv2"), ServiceRules(*w.ecs_service).test)
+
+    def task_sets(self, w: Wiring) -> TaskSets:
+        from quorumshift.engines.ecs.listed import ServiceRevisions
+
+        return ServiceRevisions(*w.ecs_service)
+
+    def production_route(self, w: Wiring) -> str:
+        from quorumshift.engines.ecs.traffic import ServiceRules
+
+        return ServiceRules(*w.ecs_service, w.settings.listener).production()
+
+    def handle_hook(self, hook: Hook, event: Any) -> dict[str, Any]:
+        from quorumshift.engines.ecs.hooks import handle
+
+        return handle(hook, event)
 
     # Provisioning
 

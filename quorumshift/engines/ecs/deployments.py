@@ -240,16 +240,6 @@ class ServiceDeployments:
         return self._listed.ours(createdAt={"after": since})
 
 
-# ECS takes a hook's answer from what its function returns, so nobody has to send one.
-
-
-class ReturnedAnswers:
-    """Implements ``ports.HookAnswers``."""
-
-    def answer(self, deployment: str, question: str, succeeded: bool) -> None:
-        """Do nothing: ECS asks the hook again, which reads how the handover ended."""
-
-
 # The alarms that watch a service's deployments.
 
 

@@ -12,8 +12,9 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import code, every
 from quorumshift.adapters.aws.ecs import service as active_service
 from quorumshift.domain.deployment.existing_service import is_of_codedeploy
-from quorumshift.domain.deployment.hook_call import AT, FOR
+from quorumshift.domain.deployment.hook_call import ASKED, AT, FOR
 from quorumshift.domain.deployment.marks import Mark, read_mark
+from quorumshift.ports.deployments import Evidence
 
 Asked = Callable[[str], Mapping[str, Any]]
 """Id of a deployment → what its first hook was told that it is for: ECS may not show that again."""
@@ -100,6 +101,16 @@ class ListedDeployments:
         """The ARN of an old service does not name its cluster. That of a deployment does."""
         account = str(self.service()["serviceArn"]).partition(":service/")[0]
         return f"{account}:service-deployment/{self._which['cluster']}/{self._which['service']}"
+
+
+def logged_details(evidence: Callable[[], Evidence]) -> Asked:
+    """Build the function that reads a deployment's ``hookDetails`` from the hooks' log."""
+
+    def read(deployment: str) -> Mapping[str, Any]:
+        logged = (result.evidence.get(ASKED) for result in evidence().read(deployment))
+        return next(filter(None, logged), {})
+
+    return read
 
 
 def id_of(found: Mapping[str, Any]) -> str:

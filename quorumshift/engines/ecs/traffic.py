@@ -50,8 +50,7 @@ class ServiceShifts:
     """What a deployment of one service will do. ``minutes``: how long green serves all users before
     blue may end."""
 
-    def __init__(self, rules: ServiceRules, minutes: int) -> None:
-        self._rules = rules
+    def __init__(self, minutes: int) -> None:
         self._minutes = minutes
 
     def steps(self, config: str) -> tuple[TrafficStep, ...]:
@@ -64,7 +63,3 @@ class ServiceShifts:
     def termination_minutes(self) -> int:
         """How long blue stays after the traffic has moved."""
         return self._minutes
-
-    def production_listener(self) -> str:
-        """ARN of the rule that leads users. Raises ``MissingResource``."""
-        return self._rules.production()

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import pytest
 
+from quorumshift import registry
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import look_from
@@ -27,7 +28,7 @@ def test_a_commit_is_deployed_to_a_service_that_scales(engine: str) -> None:
     found = look_ahead(
         look_from(seen).cluster, Colour.GREEN, dialect("etcd"), world.settings.policy
     )
-    listed = changes(found.plan.path, by_ecs=engine == "ecs", builds=True, saves=False, asks=False)
+    listed = changes(found.plan.path, registry.engine(engine), builds=True, saves=False, asks=False)
     by_lambda = set() if engine == "ecs" else {"lambda:invokefunction"}  # the hooks' destination
     assert {call.lower() for one in listed for call in one.calls} == by_lambda | {
         f"{call.api}:{call.operation}".replace("_", "").replace("stepfunctions", "states")
@@ -37,8 +38,8 @@ def test_a_commit_is_deployed_to_a_service_that_scales(engine: str) -> None:
 
 
 def test_what_only_some_services_do() -> None:
-    least = changes((), by_ecs=True, builds=False, saves=False, asks=False)
-    most = changes((), by_ecs=True, builds=True, saves=True, asks=True)
+    least = changes((), registry.engine("ecs"), builds=False, saves=False, asks=False)
+    most = changes((), registry.engine("ecs"), builds=True, saves=True, asks=True)
     assert [(one.calls, bool(one.only_if)) for one in most if one not in least] == [
         (("codebuild:StartBuild",), True),
         (("s3:PutObject",), False),
@@ -49,7 +50,7 @@ def test_what_only_some_services_do() -> None:
 def test_a_raft_that_lacks_calls_is_not_asked_for_them() -> None:
     seen, raft = fleet(4, 4), dialect("http", ("learners", "transfer"))
     path = plan(seen, goal_for(seen, Colour.GREEN), raft, Policy()).path
-    listed = changes(path, by_ecs=True, builds=False, saves=False, asks=False)
+    listed = changes(path, registry.engine("ecs"), builds=False, saves=False, asks=False)
     assert [one.calls for one in listed[-4:-2]] == [
         ("states:StartExecution", "raft:admit", "raft:remove"),
         END_THE_LEADER["Act"],

@@ -6,7 +6,9 @@ from typing import Any
 
 import pytest
 
+from quorumshift import registry
 from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.deployment.strategy import parse_strategy
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import (
     ImageReference,
@@ -157,7 +159,7 @@ def test_a_request_survives_the_state_machine() -> None:
 )
 def test_anything_else_is_refused_by_key_and_fix(given: Any, says: str) -> None:
     with pytest.raises(InvalidRequest) as caught:
-        parse_request(given, DEFAULT)
+        parse_request(given, DEFAULT, check_strategy=registry.engine("codedeploy").check_strategy)
     assert says in str(caught.value)
     assert str(caught.value).startswith(tuple(given) if isinstance(given, dict) else "the input")
 
@@ -190,9 +192,11 @@ def test_only_previous_or_ignored_alarms_can_mean_nothing_but_going_back() -> No
 def test_with_ecs_the_traffic_must_move_in_a_way_that_it_knows_and_before_the_deadline() -> None:
     def read(config: str) -> str:
         given = {"deploymentConfig": config}
-        return parse_request(given, DEFAULT, engine="ecs", minutes=5).deployment_config
+        return parse_request(
+            given, DEFAULT, check_strategy=parse_strategy, minutes=5
+        ).deployment_config
 
-    assert parse_request({}, DEFAULT, engine="ecs", minutes=5) == Request(DEFAULT)
+    assert parse_request({}, DEFAULT, check_strategy=parse_strategy, minutes=5) == Request(DEFAULT)
     assert read("canary:10%/4m") == "canary:10%/4m"
     for config, says in (("canary:10%/5m", "it takes 5 minutes"), ("Ours", "ECS has no such")):
         with pytest.raises(InvalidRequest, match=f"^deploymentConfig: '{config}' .*; {says}"):

@@ -190,7 +190,7 @@ _SCALED = "Scaling activity initiated"
 A failed health check has the same stop code."""
 
 
-def _of_codedeploy(service: dict[str, Any]) -> list[dict[str, Any]]:
+def _listed_task_sets(service: dict[str, Any]) -> list[dict[str, Any]]:
     """DescribeTaskSets would need their ids: without any it is refused, though its model calls them
     optional (aws-cli's issue 5380)."""
     return list(service.get("taskSets") or ())
@@ -206,17 +206,16 @@ class EcsService:
         cluster: str,
         service: str,
         container: str,
-        task_sets: Callable[[dict[str, Any]], list[dict[str, Any]]] = _of_codedeploy,
+        task_sets: Callable[[dict[str, Any]], list[dict[str, Any]]] | None = None,
     ) -> None:
-        """``task_sets``: what stands for them if ECS itself deploys the service, from what
-        DescribeServices tells; by default those of CodeDeploy."""
+        """``task_sets``: derives them from DescribeServices' response, if that lists none."""
         self._ecs = ecs
         self._cluster = cluster
         self._service = service
         self._container = container
         self._locks = TaskLocks(ecs, cluster)
         self._checked: dict[str, frozenset[str]] = {}
-        self._task_sets = task_sets
+        self._task_sets = task_sets or _listed_task_sets
 
     def roster(self, deployment: str | None) -> Roster:
         """All tasks that run and have an address. Raises ``MissingResource`` if there is no such

@@ -1,0 +1,49 @@
+"""Runs a lifecycle hook for ECS, which takes the result from what the function returns."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any
+
+from quorumshift.domain.deployment.hook_call import HookCall, HookReply, HookStatus
+from quorumshift.domain.deployment.strategy import RECONCILE
+from quorumshift.domain.errors import Transient
+from quorumshift.domain.text import one_line
+from quorumshift.engines.base import Hook
+from quorumshift.names import HOOKS
+from quorumshift.usecases.hooks import HookInvocation
+
+_RETRY_SECONDS = 30
+"""When ECS invokes a hook again that has no result yet, in AWS's time."""
+
+
+def handle(hook: Hook, event: Any) -> dict[str, Any]:
+    """Return the hook's result as ECS reads it.
+
+    An exception would end the deployment at once, or its rollback. So ECS is told to retry after a
+    transient error, and after any error while tasks wait for their votes to leave.
+    """
+    call = HookCall.read(event)
+    if call is None:  # CodeDeploy's, while the service moves to ECS
+        return hook.run(HookInvocation.read(event))
+    try:
+        reply = _run(hook, call)
+    except Exception as error:  # noqa: BLE001 # ECS takes an exception for a failed hook
+        reason = f"{type(error).__name__}: {error}"
+        print(one_line(f"{call.stage}: {reason}"), file=sys.stderr)
+        guards_votes = call.back is not False or call.stage == RECONCILE
+        if guards_votes or isinstance(error, Transient):
+            reply = call.again(_RETRY_SECONDS)
+        else:
+            hook.log_failure(call.deployment, reason)
+            reply = HookReply(HookStatus.FAILED)
+    return reply.document(call.asked)
+
+
+def _run(hook: Hook, call: HookCall) -> HookReply:
+    if hook.name == HOOKS[-1]:  # passes when the votes have moved, also back in a rollback
+        return hook.wiring().votes_first.answer(call)
+    result = hook.run(HookInvocation(call.deployment, "", call.green, call.asked))
+    if not result["answered"]:
+        return call.again(_RETRY_SECONDS)
+    return HookReply(HookStatus.SUCCEEDED if result["passed"] else HookStatus.FAILED)
