@@ -13,12 +13,7 @@ from dataclasses import dataclass, replace
 from multiprocessing.pool import Pool
 
 from benchmarks import page
-from quorumshift.domain.cluster.observation import (
-    ClusterObservation,
-    Colour,
-    Report,
-    Standing,
-)
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole, Report
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import Plan, PlanDecision, Step, StepKind
@@ -96,11 +91,11 @@ def after(seen: ClusterObservation, step: Step) -> ClusterObservation:
         elif node.address != step.address:
             changed.append(node)
         elif step.kind is StepKind.ADMIT:
-            changed.append(replace(node, standing=Standing.LEARNER, raft_id=f"id-{node.address}"))
+            changed.append(replace(node, standing=RaftRole.LEARNER, raft_id=f"id-{node.address}"))
         elif step.kind is StepKind.PROMOTE:
-            changed.append(replace(node, standing=Standing.VOTER))
+            changed.append(replace(node, standing=RaftRole.VOTER))
         elif step.kind is StepKind.REMOVE:
-            changed.append(replace(node, standing=Standing.OUTSIDE, raft_id=None, report=None))
+            changed.append(replace(node, standing=RaftRole.NON_MEMBER, raft_id=None, report=None))
         else:
             raise ValueError(f"{step.kind} is not played here")
     return _reporting(replace(seen, nodes=tuple(changed)), leader)

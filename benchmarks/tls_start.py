@@ -31,7 +31,7 @@ _LOOK = """import {module}
 from tasks.wiring import client, wiring
 client("ecs").list_tasks()
 view = wiring().raft.observe({voters!r})
-assert view.membership.value == "confirmed" and not view.unworkable, view"""
+assert view.membership.value == "confirmed" and not view.unsupported, view"""
 
 
 def measure(

@@ -53,13 +53,13 @@ if TYPE_CHECKING:
     from quorumshift.usecases.hook_checks import HookChecks
     from quorumshift.usecases.observer import Observer
     from quorumshift.usecases.own_checks import MetricAnalyzer, OwnChecks
-    from quorumshift.usecases.periodic import Keeping, Telling
-    from quorumshift.usecases.reconciling import Replacing
-    from quorumshift.usecases.recovering import Recovering, Snapshots
+    from quorumshift.usecases.periodic import Alerter, PeriodicReconciler
+    from quorumshift.usecases.reconciling import NodeReplacer
+    from quorumshift.usecases.recovering import QuorumRecovery, Snapshots
     from quorumshift.usecases.starting import Preflight
     from quorumshift.usecases.stopping import DeploymentStopper
     from quorumshift.usecases.vote_locks import VoteLocks
-    from quorumshift.usecases.votes_first import VotesFirst
+    from quorumshift.usecases.votes_first import HandoverGate
     from quorumshift.usecases.watching import DeploymentMonitor
 
 _PACKAGE = Path(__file__).resolve().parents[1]
@@ -228,11 +228,11 @@ class Wiring:
         return SentMessageLog(self.client("logs"), self.settings.evidence_group)
 
     @cached_property
-    def telling(self) -> Telling:
+    def alerter(self) -> Alerter:
         """Notifies the operator of what quorumshift cannot repair."""
-        from quorumshift.usecases.periodic import Telling
+        from quorumshift.usecases.periodic import Alerter
 
-        return Telling(self.settings.service, self.notifier, self.sent)
+        return Alerter(self.settings.service, self.notifier, self.sent)
 
     def evidence(self) -> Evidence:
         return evidence(self.client, self.settings.service)
@@ -273,12 +273,12 @@ class Wiring:
         )
 
     @cached_property
-    def replacing(self) -> Replacing:
+    def replacer(self) -> NodeReplacer:
         """Replaces a node that a person names."""
         from quorumshift.adapters.aws.ecs.service import EcsServiceSize
-        from quorumshift.usecases.reconciling import Replacing
+        from quorumshift.usecases.reconciling import NodeReplacer
 
-        return Replacing(EcsServiceSize(*self.ecs_service), self.scaling)
+        return NodeReplacer(EcsServiceSize(*self.ecs_service), self.scaling)
 
     @cached_property
     def preflight(self) -> Preflight:
@@ -414,11 +414,11 @@ class Wiring:
         return TrafficMeter(route, self.service, self.clock)
 
     @cached_property
-    def votes_first(self) -> VotesFirst:
+    def handover_gate(self) -> HandoverGate:
         """Answers ECS's last hook."""
-        from quorumshift.usecases.votes_first import VotesFirst
+        from quorumshift.usecases.votes_first import HandoverGate
 
-        return VotesFirst(
+        return HandoverGate(
             self.observer,
             self.deployments,
             self.handovers,
@@ -451,14 +451,14 @@ class Wiring:
         )
 
     @cached_property
-    def keeping(self) -> Keeping:
+    def periodic_reconciler(self) -> PeriodicReconciler:
         """The keeper, which looks every ten minutes and never gives up."""
         from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsFollowers
-        from quorumshift.usecases.periodic import Keeping
-        from quorumshift.usecases.reconciling import Reconciling
+        from quorumshift.usecases.periodic import PeriodicReconciler
+        from quorumshift.usecases.reconciling import Reconciler
 
         steps, settings = self.client("stepfunctions"), self.settings
-        return Keeping(
+        return PeriodicReconciler(
             observer=self.observer,
             locks=self.locks,
             deployments=self.deployments,
@@ -469,28 +469,28 @@ class Wiring:
             evidence=self.evidence,
             finalizer=self.finalizer,
             scaling=self.scaling,
-            reconciling=Reconciling(self.handover, self.handovers, self.dialect, self.policy),
-            replacing=self.replacing,
+            reconciler=Reconciler(self.handover, self.handovers, self.dialect, self.policy),
+            replacer=self.replacer,
             sent=self.sent,
-            telling=self.telling,
+            alerter=self.alerter,
             clock=self.clock,
             policy=self.policy,
             bootstrapper=self.bootstrapper,
         )
 
     @cached_property
-    def recovering(self) -> Recovering:
+    def recovery(self) -> QuorumRecovery:
         """Brings a cluster back that has lost its quorum."""
         from quorumshift.adapters.nodes.launcher import RecoveryPort
-        from quorumshift.usecases.reconciling import Reconciling
-        from quorumshift.usecases.recovering import Recovering
+        from quorumshift.usecases.reconciling import Reconciler
+        from quorumshift.usecases.recovering import QuorumRecovery
 
         port = self.settings.recovery_port
-        return Recovering(
+        return QuorumRecovery(
             observer=self.observer,
             restart=RecoveryPort(port) if port else None,
             snapshots=self._saved if self.settings.snapshots else None,
-            reconciling=Reconciling(self.handover, self.handovers, self.dialect, self.policy),
+            reconciler=Reconciler(self.handover, self.handovers, self.dialect, self.policy),
             clock=self.clock,
             policy=self.policy,
             bootstrapper=self.bootstrapper,

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover.execution_input import HandoverInput
-from quorumshift.domain.handover.planned import Planned
+from quorumshift.domain.handover.planned import Iteration
 from tasks.wiring import answers_ping, wiring
 
 
@@ -15,7 +15,7 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.act``: ``{"refused"}``: why the step was refused, or empty if it was done. The next
     look shows the result."""
-    planned = from_json(Planned, event["plan"])
-    look = from_json(Look, event["observation"])
+    planned = from_json(Iteration, event["plan"])
+    look = from_json(ClusterState, event["observation"])
     asked = HandoverInput.read(event)
     return dict(to_json(wiring().handover.act(planned, look, asked.deployment or None)))

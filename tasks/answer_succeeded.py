@@ -22,7 +22,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     back, so nothing that may be slow stands between the look and the answer.
     """
     asked, handover = HandoverInput.read(event), wiring().handover
-    last = handover.last_look(asked.deployment)
+    last = handover.final_check(asked.deployment)
     found, question = last.found, HookInvocation(asked.deployment, asked.hook)
     if found.passed and asked.hook == RETURNED:  # ECS hears it when this execution has ended
         unsent = replace(found, evidence={**found.evidence, UNSENT: True})

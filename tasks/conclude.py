@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult
@@ -64,4 +64,6 @@ def _between(event: dict[str, Any], done: bool, reason: str) -> None:
         wiring().finalizer.give_back_locks(None)
         return
     look = event.get("observation")
-    wiring().telling.tell(from_json(Look, look).cluster if look else None, reason)
+    wiring().alerter.report_unreconciled(
+        from_json(ClusterState, look).cluster if look else None, reason
+    )

@@ -21,12 +21,12 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     w = wiring()
     try:
-        found = patience(context).keep(w.keeping.keep)
+        found = patience(context).call(w.periodic_reconciler.run)
     except MissingResource:  # a new stack may create its service after the first call
         raise
     except Exception as error:
         _count(1)
-        w.telling.report_gaps([cannot_observe(str(error))], w.clock.now())
+        w.alerter.report_gaps([cannot_observe(str(error))], w.clock.now())
         raise
     _count(len(found.gaps))
     if found.news:

@@ -9,7 +9,7 @@ from typing import Any
 
 from quorumshift.domain.data import to_json
 from quorumshift.domain.messages.outcome import failed, may_still_come
-from quorumshift.usecases.retries import Patience, find_deployment
+from quorumshift.usecases.retries import RetryBudget, find_deployment
 from tasks.wiring import answers_ping, wiring
 
 _RETRY_SECONDS = 45.0
@@ -34,9 +34,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     left = w.finalizer.after_failure(execution["id"], execution["startTime"], known)
     standing = f"{left.standing}. {w.traffic_meter.said()}" if left.touched else left.standing
     outcome = failed(w.settings.service, event, standing, left.touched)
-    retries = Patience(w.clock, w.clock.now() + _RETRY_SECONDS)
+    retries = RetryBudget(w.clock, w.clock.now() + _RETRY_SECONDS)
     try:
-        retries.keep(partial(w.notifier.publish, outcome.subject, outcome.message))
+        retries.call(partial(w.notifier.publish, outcome.subject, outcome.message))
     except Exception as error:  # noqa: BLE001 # see above
         outcome = replace(outcome, cause=f"{outcome.cause} Nobody was told: {error}")
     return {**to_json(outcome), "touched": left.touched}

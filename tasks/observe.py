@@ -19,7 +19,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     without ``deploymentId``, and so does a handover between deployments. Then blue is what
     serves."""
     w, asked = wiring(), HandoverInput.read(event)
-    look = w.handover.look(asked.deployment or None)
+    look = w.handover.observe(asked.deployment or None)
     if asked.goal is None:  # a command asks, which may be of another release
         look = replace(look, release=StackRelease(VERSION, KEYS))
     if asked.deployment and asked.goal is None:  # for ``status`` and ``doctor``

@@ -18,16 +18,16 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     step got no answer, ``$.act`` holds the error that a Catch put there. The look shows whether the
     step was done."""
     # The planner takes most of the time that this function needs to load.
-    from quorumshift.domain.cluster.state import Look
-    from quorumshift.domain.handover.planned import Planned, StepResult
-    from quorumshift.domain.handover.turns import next_turn
+    from quorumshift.domain.cluster.state import ClusterState
+    from quorumshift.domain.handover.planned import Iteration, StepResult
+    from quorumshift.domain.handover.turns import next_iteration
 
     w = wiring()
     asked, last, act = HandoverInput.read(event), event.get("plan"), event.get("act")
-    planned = next_turn(
-        from_json(Look, event["observation"]),
+    planned = next_iteration(
+        from_json(ClusterState, event["observation"]),
         asked.colour,
-        from_json(Planned, last) if last else None,
+        from_json(Iteration, last) if last else None,
         from_json(StepResult, act) if act and "Error" not in act else None,
         w.dialect,
         w.policy,

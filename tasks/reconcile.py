@@ -6,7 +6,7 @@ from typing import Any
 
 from quorumshift.domain.messages.notice import unreconciled
 from quorumshift.domain.text import one_line
-from quorumshift.usecases.reconciling import Reconciling
+from quorumshift.usecases.reconciling import Reconciler
 from tasks.wiring import answers_ping, patience, wiring
 
 
@@ -18,8 +18,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     → ``{"started", "reason"}``: the name of the handover's execution if one was started, and why.
     """
     w = wiring()
-    reconciling = Reconciling(w.handover, w.handovers, w.dialect, w.policy, w.bootstrapper)
-    found = patience(context).keep(reconciling.look)
+    reconciling = Reconciler(w.handover, w.handovers, w.dialect, w.policy, w.bootstrapper)
+    found = patience(context).call(reconciling.reconcile)
     if found.alarming:
         notice = unreconciled(w.settings.service, found.reason)
         w.notifier.publish(notice.subject, notice.message)

@@ -23,7 +23,7 @@ from quorumshift.domain.recovery.rollback import EndedHandover, Recovery
 from quorumshift.domain.request.request import parse_request
 from quorumshift.names import HOOKS, kebab
 from quorumshift.usecases.hooks import HookInvocation, answer
-from quorumshift.usecases.reconciling import Resuming
+from quorumshift.usecases.reconciling import HandoverResumer
 from quorumshift.usecases.retries import find_deployment
 from quorumshift.usecases.votes_first import awaits_answer
 from tasks.wiring import answers_ping, engine, evidence, hook_answers, patience, wiring
@@ -44,7 +44,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     If AWS does not answer, this waits for as long as the function may run. Everything here may be
     repeated.
     """
-    return patience(context).keep(lambda: _look_after(event))
+    return patience(context).call(lambda: _look_after(event))
 
 
 def _look_after(event: dict[str, Any]) -> dict[str, Any]:
@@ -84,7 +84,7 @@ def _dead_handover(detail: dict[str, Any]) -> dict[str, Any]:
         resumed=detail.get("redriveCount") or 0,
         age=w.clock.now() - detail["startDate"] / 1000,
     )
-    found = Resuming(w.deployments, w.handovers).after(death, question)
+    found = HandoverResumer(w.deployments, w.handovers).after(death, question)
     if found is Recovery.RESUME:
         notice = resumed(w.settings.service, question.deployment, death.execution)
         w.notifier.publish(notice.subject, notice.message)

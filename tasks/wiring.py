@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.engines.base import Engine
     from quorumshift.ports.deployments import Evidence, HookAnswers
-    from quorumshift.usecases.retries import Patience
+    from quorumshift.usecases.retries import RetryBudget
 
 Handler = Callable[[dict[str, Any], object], dict[str, Any]]
 
@@ -77,9 +77,9 @@ def evidence() -> Evidence:
     return evidence_of(client, os.environ.get(f"{PREFIX}SERVICE", "unknown"))
 
 
-def patience(context: object) -> Patience:
+def patience(context: object) -> RetryBudget:
     """How long this invocation may wait for AWS. Needs no settings."""
     from quorumshift.adapters.clock import SystemClock
-    from quorumshift.usecases.retries import Patience
+    from quorumshift.usecases.retries import RetryBudget
 
-    return Patience.of(context, SystemClock())
+    return RetryBudget.of(context, SystemClock())

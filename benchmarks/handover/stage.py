@@ -22,7 +22,7 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.service import EcsService
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.adapters.clock import SystemClock
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.deployment.appspec import app_spec
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
@@ -110,7 +110,7 @@ class Stage:
 
     def look(self) -> ClusterObservation:
         """What the product would see."""
-        return self._looker.look(self.deployment)
+        return self._looker.observe(self.deployment)
 
     def pause(self, seconds: float) -> None:
         """Let time pass."""
@@ -135,7 +135,7 @@ class Stage:
         return (
             len(tasks) == 2 * NODES
             and voters == {node.address for node in tasks if node.colour is colour}
-            and all(node.standing is Standing.OUTSIDE for node in tasks if node.colour != colour)
+            and all(node.role is RaftRole.NON_MEMBER for node in tasks if node.colour != colour)
         )
 
     def leader(self) -> str | None:

@@ -18,7 +18,7 @@ from benchmarks.peers.door import Door
 from benchmarks.peers.report import Measured, Reaction
 from benchmarks.peers.tools import BIN, Tool, followers, our_action
 from quorumshift.config.keys import ECS
-from quorumshift.domain.cluster.observation import Standing
+from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift_rehearsal.faults.engines import engine_of
 from quorumshift_rehearsal.faults.interruptions import Interruptions
 from quorumshift_rehearsal.options import Options
@@ -175,9 +175,11 @@ class Course:
         self._followed += [(job, end, reactions) for job in jobs]
         return float(end)
 
-    def _members(self) -> dict[str, Standing]:
+    def _members(self) -> dict[str, RaftRole]:
         seen = self._observer.snapshot().members
-        return {one.address: one.standing for one in seen if one.standing is not Standing.OUTSIDE}
+        return {
+            one.address: one.standing for one in seen if one.standing is not RaftRole.NON_MEMBER
+        }
 
     def _moves(self) -> list[Event]:
         """The engine's. The load balancer reports by target groups, which swap their roles."""

@@ -25,9 +25,9 @@ from typing import Annotated, Any, TypedDict
 
 from quorumshift.doctor.diagnose import Check, CheckState
 from quorumshift.domain.cluster.health import Verdict
-from quorumshift.domain.data import aliases, camel, to_json
+from quorumshift.domain.data import aliases, key_of, to_json
 from quorumshift.domain.deployment.progress import Deployment, HookResult, Traffic
-from quorumshift.domain.handover.prospect import Prospect
+from quorumshift.domain.handover.prospect import PlanPreview
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.messages.timeline import TimelineEntry
 from quorumshift.domain.recovery.gaps import Gap
@@ -109,16 +109,17 @@ def _object(kind: Any, defs: dict[str, Schema]) -> Schema:
     """Of a dataclass or a ``TypedDict``."""
     hints, said = typing.get_type_hints(kind, include_extras=True), _about_fields(kind)
     optional = _defaults(kind)
+    fields = dataclasses.fields(kind) if dataclasses.is_dataclass(kind) else ()
+    keys = {each.name: key_of(each) for each in fields}
     properties: dict[str, Schema] = {}
     for name, hint in hints.items():
         about = {"description": said[name]} if name in said else {}
         default = {"default": optional[name]} if optional.get(name, _NONE) is not _NONE else {}
-        key = camel(name) if dataclasses.is_dataclass(kind) else name
-        properties[key] = {**about, **_schema(hint, defs), **default}
+        properties[keys.get(name, name)] = {**about, **_schema(hint, defs), **default}
     needed = [key for key, name in zip(properties, hints, strict=True) if name not in optional]
     for alias, name in aliases(kind) if dataclasses.is_dataclass(kind) else ():
-        earlier = f"An earlier name of `{camel(name)}`."
-        properties[alias] = {**properties[camel(name)], "description": earlier}
+        earlier = f"An earlier name of `{keys[name]}`."
+        properties[alias] = {**properties[keys[name]], "description": earlier}
         needed += [alias] if name not in optional else []
     summary = _text((kind.__doc__ or "").partition("\n\n")[0])
     about = {} if summary.startswith("`") else {"description": summary}
@@ -402,7 +403,7 @@ DOCUMENTS: Mapping[str, Any] = {
     "replace": Replaced,
     "recover": Recovered,
     "history": list[Record],
-    "plan": Prospect,
+    "plan": PlanPreview,
     "probe": Annotated[dict[str, Any], Together((Finding, _Left))] | Questions,
     "raft": Diagnosis,
 }

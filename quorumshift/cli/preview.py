@@ -15,7 +15,7 @@ from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.handover.prospect import Prospect, look_ahead
+from quorumshift.domain.handover.prospect import PlanPreview, preview_handover
 from quorumshift.domain.releases import ALWAYS_KNOWN
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.images import with_digest
@@ -223,13 +223,13 @@ def _votes(service: Service) -> tuple[str, list[str], list[str]]:
     verdict = cluster.verdict(seen)
     refusals = [verdict.sentence] if verdict.decision is Decision.ABORT else []
     notes = [f"waited for: {verdict.sentence}"] if verdict.decision is Decision.WAIT else []
-    prospect = look_ahead(seen, Colour.GREEN, cluster.dialect, cluster.policy)
+    prospect = preview_handover(seen, Colour.GREEN, cluster.dialect, cluster.policy)
     if prospect.plan.decision is PlanDecision.BLOCKED and not refusals:
         refusals.append(f"the votes cannot be handed over: {prospect.plan.sentence}")
     return _path(prospect), refusals, notes
 
 
-def _path(prospect: Prospect) -> str:
+def _path(prospect: PlanPreview) -> str:
     from quorumshift.report.plan import goal_of
 
     text = goal_of(prospect)

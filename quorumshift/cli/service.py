@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from quorumshift.config import Configuration
     from quorumshift.domain.cluster.health import Verdict
     from quorumshift.domain.cluster.observation import ClusterObservation
-    from quorumshift.domain.cluster.state import Look
+    from quorumshift.domain.cluster.state import ClusterState
     from quorumshift.domain.messages.execution import Execution
     from quorumshift.domain.releases import StackRelease
     from quorumshift.usecases.stopping import DeploymentStopper
@@ -248,7 +248,7 @@ class Cluster:
         self.policy = raft.policy
         self.dialect = dialect(raft.dialect, raft.without)
 
-    def look(self, deployment: str | None) -> Look:
+    def look(self, deployment: str | None) -> ClusterState:
         """One look. Raises ``ObservationFailed``."""
         return self._function.look(deployment)
 

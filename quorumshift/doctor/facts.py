@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from quorumshift.doctor.checks import Fact
 from quorumshift.doctor.network_facts import NetworkFacts, Placement
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 
 
 @dataclass(frozen=True, slots=True)
@@ -396,5 +396,5 @@ class Facts:
     schedule: Fact[Canary] = field(default_factory=Fact)
     quota: Mapping[str, Fact[float]] = field(default_factory=dict)
     unreserved: Fact[int] = field(default_factory=Fact)
-    seen: Fact[Look] = field(default_factory=Fact)
+    seen: Fact[ClusterState] = field(default_factory=Fact)
     failed: str = ""

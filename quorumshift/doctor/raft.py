@@ -9,7 +9,7 @@ from quorumshift.doctor.stage import AGAIN, Stage
 from quorumshift.domain.cluster.health import Decision, assess
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Membership
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.handover.forecast import Objective
 from quorumshift.domain.handover.prospect import imagine_green
 from quorumshift.domain.handover.steps import PlanDecision
@@ -56,7 +56,7 @@ def raft(expected: Expected, facts: Facts, stage: Stage) -> Group:
     return checks.group()
 
 
-def _guard(checks: Checklist, seen: Look, policy: Policy) -> None:
+def _guard(checks: Checklist, seen: ClusterState, policy: Policy) -> None:
     """One check for each gap in the guard, except those that the member list has shown."""
     for gap in find_gaps(seen.cluster, policy, seen.unguarded):
         if gap.code not in (QUORUM_LOST, MEMBERSHIP_UNKNOWN):

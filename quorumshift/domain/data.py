@@ -41,6 +41,16 @@ class _Misfit(Exception):
         return _Misfit(self.said, place + self.place)
 
 
+def stored_as(key: str) -> dict[str, Any]:
+    """Return the metadata of a field that was renamed, and keeps ``key`` in JSON."""
+    return {"key": key}
+
+
+def key_of(field: dataclasses.Field[Any]) -> str:
+    """Return the JSON key of a field."""
+    return field.metadata.get("key") or camel(field.name)
+
+
 def also_written_as(key: str) -> dict[str, Any]:
     """Return the metadata of a field that programs also know by an earlier key."""
     return {"alias": key}
@@ -203,14 +213,14 @@ def _fields(kind: Any) -> tuple[tuple[str, str, Reader, Any], ...]:
 @functools.cache
 def _keys(kind: Any) -> tuple[tuple[str, str], ...]:
     """Key and name of each field."""
-    return tuple((camel(field.name), field.name) for field in dataclasses.fields(kind))
+    return tuple((key_of(field), field.name) for field in dataclasses.fields(kind))
 
 
 def _optional(kind: Any) -> set[str]:
     """The keys that may be left out: those of fields with a default."""
     none = dataclasses.MISSING
     return {
-        camel(field.name)
+        key_of(field)
         for field in dataclasses.fields(kind)
         if field.default is not none or field.default_factory is not none
     }

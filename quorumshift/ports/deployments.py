@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Protocol
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.progress import Alarm, Deployment, HookResult, TrafficStep
 from quorumshift.domain.messages.execution import Execution, Position
-from quorumshift.domain.recovery.rollback import HandBack
+from quorumshift.domain.recovery.rollback import ReverseHandovers
 
 if TYPE_CHECKING:
     from quorumshift.domain.deployment.serving import Deployed
@@ -184,7 +184,7 @@ class Handovers(Protocol):
     def hand_back(self, deployment: str) -> None:
         """Move the votes back to blue, unless an execution already does."""
 
-    def state(self, deployment: str) -> HandBack:
+    def state(self, deployment: str) -> ReverseHandovers:
         """How far the votes are on their way back."""
 
     def succeeded(self, deployment: str, by: float) -> bool | None:

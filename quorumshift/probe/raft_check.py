@@ -13,8 +13,8 @@ from quorumshift.domain.cluster.observation import (
     Colour,
     Membership,
     RaftMember,
+    RaftRole,
     RaftView,
-    Standing,
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
@@ -71,7 +71,7 @@ class RaftCheck:
         checks = Checklist("what the nodes tell")
         silent = self._silent()
         view = self._raft.observe(self._addresses)
-        known = " ".join(view.unworkable)
+        known = " ".join(view.unsupported)
         here = [_HERE[key] for key in _HERE if re.search(rf"raft\.{key}\b", known)]
         if silent or here:
             fix = known or f"{self._fields} has every field"
@@ -107,7 +107,7 @@ class RaftCheck:
         admitted and removed; empty: there is none."""
         checks = Checklist("what the nodes do")
         view = self._raft.observe(self._addresses)
-        usable = view.membership is Membership.CONFIRMED and not view.unworkable
+        usable = view.membership is Membership.CONFIRMED and not view.unsupported
         if self._silent() or not usable or _odd_members(view, self._addresses):
             why = because("the cluster is not well, and may not stand a change")
             why = because("no change through this API is safe") if self._gaps else why
@@ -132,7 +132,7 @@ class RaftCheck:
         fix = "wait for the election to end; if it does not, read the nodes' logs"
         agreed = len(named) == 1 and "nobody" not in named
         checks.require(agreed, "leader", f"the nodes name {listed(named)}", fix)
-        voters = listed(one.address for one in view.members if one.standing is Standing.VOTER)
+        voters = listed(one.address for one in view.members if one.role is RaftRole.VOTER)
         seen = f"{voters}, which no quorum can confirm" if voters else " ".join(view.unknown)
         checks.require(bool(voters), "voters", seen, "name the voters of one cluster")
         checks.skip(because("this API tells too little"), "member list", "health")
@@ -147,7 +147,7 @@ class RaftCheck:
         """Ask each voter, so that those that do not lead are asked for a change, too. A learner
         can make none, and its list does not count to find the leader."""
         wrong = {}
-        for address in (one.address for one in view.members if one.standing is Standing.VOTER):
+        for address in (one.address for one in view.members if one.role is RaftRole.VOTER):
             try:
                 self._raft.remove(NOBODY, [address])
             except QuorumshiftError as error:
@@ -172,7 +172,7 @@ class RaftCheck:
             checks.skip(because("it cannot be moved: a handover ends the leader's task"), _LEADER)
             return
         leader = _leader(view)
-        others = [one for one in view.members if one.standing is Standing.VOTER]
+        others = [one for one in view.members if one.role is RaftRole.VOTER]
         other = next((one for one in others if one.raft_id != leader), None)
         first = next((one for one in others if one.raft_id == leader), None)
         if first is None or other is None:
@@ -201,15 +201,15 @@ class RaftCheck:
             self._raft.promote(self._id_of(spare), self._via())
 
         steps = (
-            (_ADMIT, admit, Standing.LEARNER),
-            (_AGAIN, admit, Standing.LEARNER),
-            (_PROMOTE, promote, Standing.VOTER),
+            (_ADMIT, admit, RaftRole.LEARNER),
+            (_AGAIN, admit, RaftRole.LEARNER),
+            (_PROMOTE, promote, RaftRole.VOTER),
         )
         if not self._raft.dialect.learners_at_a_time:
-            steps = ((_ADMIT, admit, Standing.VOTER), (_AGAIN, admit, Standing.VOTER))
+            steps = ((_ADMIT, admit, RaftRole.VOTER), (_AGAIN, admit, RaftRole.VOTER))
         for at, (name, step, standing) in enumerate(steps):
             why = self._until(step, _stands(spare, standing), spare, at_once=True)
-            if not why and standing is Standing.VOTER:
+            if not why and standing is RaftRole.VOTER:
                 why = self._until(lambda: None, lambda now: not self._amiss(now, spare), spare)
                 why = why and self._amiss(self._raft.observe([*self._addresses, spare]), spare)
             if why:
@@ -253,7 +253,7 @@ class RaftCheck:
         def remove() -> None:
             view = self._raft.observe([*self._addresses, spare])
             member = _at(view, spare)
-            voters = [one.raft_id for one in view.members if one.standing is Standing.VOTER]
+            voters = [one.raft_id for one in view.members if one.role is RaftRole.VOTER]
             if member and _leader(view) == member.raft_id:
                 if not self._raft.dialect.leadership_transfer:
                     raise ChangeRefused(f"{spare} has been elected; end its process first")
@@ -261,7 +261,7 @@ class RaftCheck:
                 self._raft.transfer(other, [spare, *self._addresses])
             self._raft.remove(self._id_of(spare), self._via())
 
-        return self._until(remove, _stands(spare, Standing.OUTSIDE), at_once=True, always=True)
+        return self._until(remove, _stands(spare, RaftRole.NON_MEMBER), at_once=True, always=True)
 
     def _id_of(self, address: str) -> str:
         """As the leader lists it, or of nobody. Raises ``Transient`` while no list counts."""
@@ -333,10 +333,10 @@ def _at(view: RaftView, address: str) -> RaftMember | None:
     return next((one for one in view.members if one.address == address), None)
 
 
-def _stands(address: str, standing: Standing) -> Callable[[RaftView], bool]:
+def _stands(address: str, standing: RaftRole) -> Callable[[RaftView], bool]:
     def stands(view: RaftView) -> bool:
         member = _at(view, address)
-        return (member.standing if member else Standing.OUTSIDE) is standing
+        return (member.role if member else RaftRole.NON_MEMBER) is standing
 
     return stands
 

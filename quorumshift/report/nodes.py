@@ -7,8 +7,8 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from quorumshift.domain.cluster.health import read
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
+from quorumshift.domain.cluster.health import health_of
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.locks import is_locked, is_ours, unlocked_votes
 from quorumshift.domain.text import and_list, comma_list, one_line
@@ -98,7 +98,7 @@ class NodeRow:
     """The ARN of its task; ``None``: the task has ended, or was told to stop."""
     zone: str
     """Its task's availability zone; empty: not known."""
-    standing: Standing
+    standing: RaftRole
     """Its place in the Raft cluster."""
     leads: bool
     """Whether a majority follows it."""
@@ -117,7 +117,7 @@ class NodeRow:
 def node_rows(seen: ClusterObservation, policy: Policy, *, deploying: bool) -> tuple[NodeRow, ...]:
     """All nodes, in the order of their short names. ``deploying``: see ``unlocked_votes``."""
     names = Nodes(seen)
-    leader = read(seen, policy).leader
+    leader = health_of(seen, policy).leader
     reasons = unlocked_votes(seen, policy, deploying=deploying)
     nodes = {node.address: node for node in seen.nodes}
     return tuple(
@@ -126,7 +126,7 @@ def node_rows(seen: ClusterObservation, policy: Policy, *, deploying: bool) -> t
             address=address,
             task=node.task,
             zone=node.zone,
-            standing=node.standing,
+            standing=node.role,
             leads=node is leader,
             ready=node.ready,
             stopping=node.stopping,
@@ -145,7 +145,7 @@ def count_line(seen: ClusterObservation, assumed: Collection[str] = ()) -> str:
     running = [node for node in seen.nodes if node.task and node.address not in assumed]
     serving = [node for node in running if node.colour is Colour.BLUE]
     wanted = f", {seen.desired} are wanted" if len(serving) != seen.desired else ""
-    line = f"{_tasks(running)}{wanted}; {seen.seats} should vote, {len(seen.voters)} do"
+    line = f"{_tasks(running)}{wanted}; {seen.desired_voters} should vote, {len(seen.voters)} do"
     if seen.read_replicas:
         learn, stay = ("learns", "stays") if len(seen.read_replicas) == 1 else ("learn", "stay")
         line += f"; outside the service {and_list(seen.read_replicas)} {learn}, and {stay}"
@@ -186,7 +186,7 @@ def _tasks(running: Sequence[Node]) -> str:
 
 
 def _cells(row: NodeRow, assumed: bool) -> tuple[str, ...]:
-    raft = "-" if row.standing is Standing.OUTSIDE else row.standing.value
+    raft = "-" if row.standing is RaftRole.NON_MEMBER else row.standing.value
     return (
         row.name,
         row.address,

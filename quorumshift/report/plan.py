@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from quorumshift.domain import text as shown
-from quorumshift.domain.cluster.observation import Colour, Standing
+from quorumshift.domain.cluster.observation import Colour, RaftRole
 from quorumshift.domain.cluster.policy import limited_nodes
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.strategy import risk_of_baking
-from quorumshift.domain.handover.forecast import Outlook, TaskLoss, TaskLosses
-from quorumshift.domain.handover.prospect import Prospect
+from quorumshift.domain.handover.forecast import PredictedOutcome, TaskLoss, TaskLosses
+from quorumshift.domain.handover.prospect import PlanPreview
 from quorumshift.domain.handover.steps import LockCover, PathRow, PlanDecision, Step, StepKind
 from quorumshift.report.nodes import NodeRow, Nodes, count_line, lock_remarks, node_rows, node_table
 
@@ -96,11 +96,11 @@ def _cells(at: int, row: PathRow, nodes: Nodes) -> tuple[str, ...]:
 
 TITLE = "If one node died at that moment: how many more might fail, and what the handover would do"
 WORDS = {
-    Outlook.GOES_ON: "on",
-    Outlook.WAITS: "wait",
-    Outlook.TURNS_BACK: "back",
-    Outlook.STUCK: "stuck",
-    Outlook.QUORUM_LOST: "LOST",
+    PredictedOutcome.GOES_ON: "on",
+    PredictedOutcome.WAITS: "wait",
+    PredictedOutcome.TURNS_BACK: "back",
+    PredictedOutcome.STUCK: "stuck",
+    PredictedOutcome.QUORUM_LOST: "LOST",
 }
 MEANINGS = {
     "on": "goes on",
@@ -135,10 +135,10 @@ def grid(
 
 def cell(death: TaskLoss) -> str:
     """One cell: ``1 on``, ``0 wait~``, ``LOST``."""
-    if death.standing is Standing.OUTSIDE and death.outlook is Outlook.GOES_ON:
+    if death.role is RaftRole.NON_MEMBER and death.outlook is PredictedOutcome.GOES_ON:
         return "."
     election = "~" if death.election else ""
-    if death.outlook is Outlook.QUORUM_LOST:
+    if death.outlook is PredictedOutcome.QUORUM_LOST:
         return f"{WORDS[death.outlook]}{election}"
     return f"{death.tolerance} {WORDS[death.outlook]}{election}"
 
@@ -193,12 +193,12 @@ _COVERS = {
 }
 
 
-def as_json(prospect: Prospect) -> str:
+def as_json(prospect: PlanPreview) -> str:
     """The same as one JSON object."""
     return shown.as_json(to_json(prospect))
 
 
-def as_text(prospect: Prospect, width: int = WIDTH) -> str:
+def as_text(prospect: PlanPreview, width: int = WIDTH) -> str:
     """The page, folded to ``width`` columns. Tables keep the width that they need."""
     nodes = Nodes(prospect.observation)
     parts = [
@@ -214,7 +214,7 @@ def as_text(prospect: Prospect, width: int = WIDTH) -> str:
     return "\n\n".join("\n".join(lines) for lines in parts if lines)
 
 
-def _head(prospect: Prospect, nodes: Nodes) -> list[str]:
+def _head(prospect: PlanPreview, nodes: Nodes) -> list[str]:
     """First what to do next, then what people must know about it."""
     found = prospect.plan
     lines = []
@@ -240,7 +240,7 @@ def _head(prospect: Prospect, nodes: Nodes) -> list[str]:
     return lines
 
 
-def _no_way_back(prospect: Prospect) -> str:
+def _no_way_back(prospect: PlanPreview) -> str:
     """From which step on an irreversible deployment cannot be undone."""
     blue = {node.address for node in prospect.observation.nodes if node.colour is Colour.BLUE}
     rows = enumerate(prospect.plan.path)
@@ -251,13 +251,13 @@ def _no_way_back(prospect: Prospect) -> str:
     return f"This deployment cannot be undone once {when}."
 
 
-def _why_imagined(prospect: Prospect) -> str:
+def _why_imagined(prospect: PlanPreview) -> str:
     if prospect.deployment:
         return "Green has no task yet"
     return _busy(prospect) if prospect.busy else "No deployment is under way"
 
 
-def _busy(prospect: Prospect) -> str:
+def _busy(prospect: PlanPreview) -> str:
     """Without a deployment's id, the look takes every task for one of the live tasks."""
     return (
         f"Deployment {prospect.busy} is under way and this look was not for it (plan for it with "
@@ -265,8 +265,8 @@ def _busy(prospect: Prospect) -> str:
     )
 
 
-def _unsafe(prospect: Prospect) -> str:
-    home = prospect.outlook is Outlook.TURNS_BACK
+def _unsafe(prospect: PlanPreview) -> str:
+    home = prospect.outlook is PredictedOutcome.TURNS_BACK
     if prospect.plan.decision is PlanDecision.BLOCKED:
         then = "turn back to blue" if home else "stop here, until a person acts"
         return f"Nothing is safe to do. A handover that is under way would {then}."
@@ -278,14 +278,14 @@ def _unsafe(prospect: Prospect) -> str:
     )
 
 
-def _nodes(prospect: Prospect) -> tuple[NodeRow, ...]:
+def _nodes(prospect: PlanPreview) -> tuple[NodeRow, ...]:
     seen = prospect.observation
     green = not prospect.imagined and any(node.colour is Colour.GREEN for node in seen.nodes)
     deploying = green or bool(prospect.deployment or prospect.busy)
     return node_rows(seen, prospect.policy, deploying=deploying)
 
 
-def _facts(prospect: Prospect, nodes: Nodes) -> list[tuple[str, str]]:
+def _facts(prospect: PlanPreview, nodes: Nodes) -> list[tuple[str, str]]:
     found, policy = prospect.plan, prospect.policy
     return [
         ("nodes", count_line(prospect.observation, prospect.imagined)),
@@ -303,12 +303,12 @@ def _facts(prospect: Prospect, nodes: Nodes) -> list[tuple[str, str]]:
     ]
 
 
-def goal_of(prospect: Prospect) -> str:
+def goal_of(prospect: PlanPreview) -> str:
     """The handover in one sentence: who gets the votes, in how many steps, and how safe that is."""
     return _goal(prospect, Nodes(prospect.observation))
 
 
-def _limited(prospect: Prospect, nodes: Nodes) -> str:
+def _limited(prospect: PlanPreview, nodes: Nodes) -> str:
     """The nodes that can do less than the others."""
     some = limited_nodes(prospect.observation)
     if not some:
@@ -319,7 +319,7 @@ def _limited(prospect: Prospect, nodes: Nodes) -> str:
     )
 
 
-def _goal(prospect: Prospect, nodes: Nodes) -> str:
+def _goal(prospect: PlanPreview, nodes: Nodes) -> str:
     rows = prospect.plan.path
     text = f"{prospect.goal} votes"
     if len(rows) < 2:
@@ -341,7 +341,7 @@ def _goal(prospect: Prospect, nodes: Nodes) -> str:
     return f"{text}, in {_count(len(rows) - 1, 'step')}; tolerance never below {lowest}; {leader}"
 
 
-def _changes(prospect: Prospect, width: int) -> list[str]:
+def _changes(prospect: PlanPreview, width: int) -> list[str]:
     lines = ["What the deployment changes, and with which calls"] if prospect.changes else []
     for change in prospect.changes:
         lines.append(f"  {change.does}{change.only_if and f', if {change.only_if}'}")
@@ -349,13 +349,13 @@ def _changes(prospect: Prospect, width: int) -> list[str]:
     return lines
 
 
-def _wrapped(prospect: Prospect, width: int) -> list[str]:
+def _wrapped(prospect: PlanPreview, width: int) -> list[str]:
     """The last lines: whether the loss of one node can cost the quorum, and whether the other
     colour may end."""
     lost = [
         at
         for at, deaths in enumerate(prospect.forecast)
-        if any(death.outlook is Outlook.QUORUM_LOST for death in deaths)
+        if any(death.outlook is PredictedOutcome.QUORUM_LOST for death in deaths)
     ]
     if lost:
         text = f"One death loses the quorum at {_steps(lost)}."

@@ -11,16 +11,16 @@ from quorumshift.adapters.nodes.calls import LONGEST_TEXT, LOOK_AGAIN, has_port
 from quorumshift.domain.cluster.observation import (
     Membership,
     RaftMember,
+    RaftRole,
     RaftView,
     Report,
-    Standing,
 )
 from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
 
 
 def voters_of(members: Iterable[RaftMember]) -> frozenset[str]:
     """The Raft ids of the voters."""
-    return frozenset(member.raft_id for member in members if member.standing is Standing.VOTER)
+    return frozenset(member.raft_id for member in members if member.role is RaftRole.VOTER)
 
 
 def leader_of(view: RaftView) -> str | None:

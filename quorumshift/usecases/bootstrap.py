@@ -53,7 +53,7 @@ class Bootstrapper:
             running = record is not None and record.state is BootstrapState.RUNNING
             return "" if running else self._run(record)
         except Transient as error:
-            if not self.observer.look(None).voters:
+            if not self.observer.observe(None).voters:
                 raise
             print(one_line(f"the cluster exists, so going on without the bootstrap: {error}"))
             return ""
@@ -77,14 +77,14 @@ class Bootstrapper:
         """
         record = self.store.read()
         if record is None or record.version < agreed.record_version:
-            seen = self.observer.look(None)
+            seen = self.observer.observe(None)
             tasks = self._statuses(seen)
             now = plan_bootstrap(plan_recovery(seen, None), record, seen, tasks, has_snapshot=False)
             if now.way != agreed.way:
                 raise ChangeRefused(f"No new cluster was bootstrapped. {now.reason}")
             record = self._write(name_nodes(agreed.record_version, seen, tasks))
         step, _ = self._advance(record)
-        if step.reason or not self.observer.look(None).voters:
+        if step.reason or not self.observer.observe(None).voters:
             raise Transient(step.reason or "the new cluster does not answer; read the tasks' logs")
 
     def _statuses(self, seen: ClusterObservation) -> Statuses:
@@ -95,7 +95,7 @@ class Bootstrapper:
         time is up. Returns the last step, and the record's version."""
         deadline, pause = self.clock.now() + _POLL_SECONDS, PAUSE
         while True:
-            seen = self.observer.look(None)
+            seen = self.observer.observe(None)
             step = decide(record, seen, self._statuses(seen))
             if step.write is not None:
                 record, pause = self._write(step.write), PAUSE

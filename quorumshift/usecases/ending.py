@@ -20,7 +20,7 @@ from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import AutoScaling, Builds, TaskRevisions
 from quorumshift.ports.traffic import ProductionRoute
-from quorumshift.usecases.observer import Observer, Seen, require_healthy
+from quorumshift.usecases.observer import HealthCheck, Observer, require_healthy
 from quorumshift.usecases.retries import describe_owner, other_deployment
 from quorumshift.usecases.vote_locks import VoteLocks
 
@@ -88,7 +88,7 @@ class Verified:
     """The cluster after a deployment. ``another``: the deployment that is under way now, to which
     the cluster belongs; empty: none."""
 
-    seen: Seen
+    seen: HealthCheck
     another: str = ""
 
 
@@ -170,7 +170,7 @@ class Finalizer:
         and while it is not known who votes. The returned sentence says so; empty: they were given
         back. The keeper tries again.
         """
-        seen = self.observer.look(deployment)  # first, so that the rest is newer than this
+        seen = self.observer.observe(deployment)  # first, so that the rest is newer than this
         if deployment is None:
             return "" if self.deployments.active() is not None else self._give_back(seen)
         rollout, over = describe_owner(self.deployments, deployment)
@@ -179,7 +179,7 @@ class Finalizer:
         return self._give_back(seen)
 
     def _give_back(self, seen: ClusterObservation) -> str:
-        if seen.blind:
+        if seen.membership_unknown:
             return "no node told who votes, so the locks are kept until one does"
         if votes := members_to_remove(seen):
             return (
@@ -200,7 +200,7 @@ class Finalizer:
         rollout, over = describe_owner(self.deployments, deployment)
         if over or self._is_final(rollout):
             return False
-        return was is Progress.RUNNING or bool(members_to_remove(self.observer.look(deployment)))
+        return was is Progress.RUNNING or bool(members_to_remove(self.observer.observe(deployment)))
 
     def left_behind(self, deployment: str | None) -> bool:
         """Whether a failed execution left a running deployment, votes, locks or suspended scaling
@@ -213,10 +213,10 @@ class Finalizer:
         if other_deployment(self.deployments, deployment, rollout.undone_by):
             return False
         if rollout.progress is not Progress.SUCCEEDED:
-            return left_behind(self.observer.look(deployment), self.policy)
+            return left_behind(self.observer.observe(deployment), self.policy)
         if self.scaling.suspended_for() == deployment:
             return True
-        seen = self.observer.look(None)
+        seen = self.observer.observe(None)
         return bool(unneeded_locks(seen, self.policy)) and not members_to_remove(seen)
 
     def after_failure(self, execution: str, since: str, known: str = "") -> CleanupResult:
@@ -241,11 +241,13 @@ class Finalizer:
 
     def _is_final(self, rollout: Deployment) -> bool:
         if may_be_final(rollout):
-            return must_go_on(rollout, self.observer.look(rollout.id))
+            return must_go_on(rollout, self.observer.observe(rollout.id))
         # Blue may be ending. A cluster that cannot be seen does not hold up the stop.
         running = rollout.progress is Progress.RUNNING
         handed_over = running and rollout.stage(HANDOVER_STAGE) is StageStatus.DONE
-        return handed_over and must_go_on(rollout, _try([], lambda: self.observer.look(rollout.id)))
+        return handed_over and must_go_on(
+            rollout, _try([], lambda: self.observer.observe(rollout.id))
+        )
 
     def _stop_if_running(self, deployment: str) -> str:
         rollout = self.deployments.describe(deployment)

@@ -6,22 +6,22 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.health import Decision
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult, Progress
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.guard import termination_guard
-from quorumshift.domain.handover.planned import Planned, StepResult
+from quorumshift.domain.handover.planned import Iteration, StepResult
 from quorumshift.domain.handover.steps import OF_ECS, Step, StepKind
 from quorumshift.domain.text import comma_list
 from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.ports.raft import RaftControl
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.retries import look_overtaken
+from quorumshift.usecases.retries import why_superseded
 from quorumshift.usecases.vote_locks import VoteLocks
 
 PATIENCE_SECONDS = 10.0
@@ -40,7 +40,7 @@ FRESH_SECONDS = 1.0
 
 
 @dataclass(frozen=True, slots=True)
-class LastLook:
+class FinalCheck:
     """Whether blue may end.
 
     ``found``: the answer, with its evidence.
@@ -75,21 +75,21 @@ class Handover:
         self._clock = clock
         self._policy = policy
 
-    def look(self, deployment: str | None) -> Look:
+    def observe(self, deployment: str | None) -> ClusterState:
         """Nodes, votes and locks, and how the deployment stands. ``None``: no deployment is meant;
         then the look says whether one is under way."""
         if deployment is None:
-            return Look(self._observer.look(None), False, self.busy())
+            return ClusterState(self._observer.observe(None), False, self.busy())
         rollout = self._deployments.brief(deployment)
-        over = look_overtaken(self._deployments, rollout)
+        over = why_superseded(self._deployments, rollout)
         stopped = rollout.progress is not Progress.RUNNING
-        return Look(self._observer.look(deployment), stopped, overtaken=over)
+        return ClusterState(self._observer.observe(deployment), stopped, overtaken=over)
 
     def busy(self) -> str:
         """The deployment that is under way; empty: none is."""
         return self._deployments.active() or ""
 
-    def act(self, planned: Planned, look: Look, deployment: str | None) -> StepResult:
+    def act(self, planned: Iteration, look: ClusterState, deployment: str | None) -> StepResult:
         """Do the planned step, unless the deployment or a voter has changed since the look: no
         function may have been able to run for minutes.
 
@@ -130,7 +130,7 @@ class Handover:
         while address not in self._raft.observe(asked).reports and self._clock.now() < deadline:
             self._clock.sleep(TRY_EVERY_SECONDS)
 
-    def _changed(self, look: Look, deployment: str | None) -> str | None:
+    def _changed(self, look: ClusterState, deployment: str | None) -> str | None:
         """What has changed about the deployment since the look; ``None``: nothing."""
         if deployment is None:
             busy = self.busy()
@@ -138,7 +138,7 @@ class Handover:
                 return None
             return f"{busy or look.busy} has {'begun' if busy else 'ended'} since the look"
         rollout = self._deployments.brief(deployment)
-        over = look_overtaken(self._deployments, rollout)
+        over = why_superseded(self._deployments, rollout)
         if over != look.overtaken:
             return over or f"{deployment} has the votes again"
         if (rollout.progress is not Progress.RUNNING) != look.stopped:
@@ -175,14 +175,14 @@ class Handover:
         answer = self._raft.observe(others).reports
         return [address for address in others if address not in answer]
 
-    def refreshed(self, last: LastLook, deployment: str) -> LastLook:
+    def refreshed(self, last: FinalCheck, deployment: str) -> FinalCheck:
         """``last``, or a new look if it is no longer fresh."""
         fresh = self._clock.now() - last.at <= FRESH_SECONDS
-        return last if fresh else self.last_look(deployment)
+        return last if fresh else self.final_check(deployment)
 
-    def last_look(self, deployment: str) -> LastLook:
+    def final_check(self, deployment: str) -> FinalCheck:
         """Whether every blue task may end now."""
-        look = self.look(deployment)
+        look = self.observe(deployment)
         guard = termination_guard(look.cluster, Colour.BLUE, self._policy)
         found = HookResult(
             HANDOVER_STAGE,
@@ -190,7 +190,7 @@ class Handover:
             WAS_STOPPED if look.stopped else guard.sentence,
             dict(to_json(guard.evidence)),
         )
-        return LastLook(found, look.cluster, self._clock.now())
+        return FinalCheck(found, look.cluster, self._clock.now())
 
     def _do(self, step: Step, via: list[str]) -> None:
         if step.kind in (StepKind.LOCK, StepKind.RELEASE):
@@ -217,7 +217,7 @@ def _via(seen: ClusterObservation, asked_before: int) -> list[str]:
     time. A node that the others cannot reach may reach all of them, and admit a node where they do
     not.
     """
-    members = [node for node in seen.nodes if node.report and node.standing is not Standing.OUTSIDE]
+    members = [node for node in seen.nodes if node.report and node.role is not RaftRole.NON_MEMBER]
     via = [
         node.address
         for node in sorted(

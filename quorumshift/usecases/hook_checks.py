@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from quorumshift.domain.cluster.health import Decision, assess
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.checks import is_due
@@ -18,7 +18,7 @@ from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import GreenTasks, ImageResolver, TaskDefinitions, TaskDiscovery
 from quorumshift.ports.traffic import Probe, TrialRoute
-from quorumshift.usecases.observer import PAUSE, Observer, Seen
+from quorumshift.usecases.observer import PAUSE, HealthCheck, Observer
 from quorumshift.usecases.own_checks import OwnChecks
 from quorumshift.usecases.vote_locks import VoteLocks
 
@@ -95,9 +95,9 @@ class HookChecks:
         """Every green task runs, is steady and answers its health check, and none of them votes."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         while True:
-            seen = self.observer.look(deployment)
+            seen = self.observer.observe(deployment)
             trouble = self._trouble_of_green(deployment, seen)
-            voting = [node.address for node in _green(seen) if node.standing is Standing.VOTER]
+            voting = [node.address for node in _green(seen) if node.role is RaftRole.VOTER]
             if voting:
                 trouble = f"{', '.join(voting)} took a vote before the handover gave it one"
             if not trouble or voting or self.clock.now() >= deadline:
@@ -108,8 +108,8 @@ class HookChecks:
         green = _green(seen)
         fine = f"{len(green)} green tasks run, are steady and healthy, and none of them votes."
         evidence = {
-            **_evidence(Seen(seen, assess(seen, self.policy))),
-            "green": {node.address: node.standing.value for node in green},
+            **_evidence(HealthCheck(seen, assess(seen, self.policy))),
+            "green": {node.address: node.role.value for node in green},
         }
         return HookResult("AfterInstall", not trouble, trouble or fine, evidence)
 
@@ -119,7 +119,7 @@ class HookChecks:
         return self._own_too(deployment, self._answers(deployment))
 
     def _answers(self, deployment: str) -> HookResult:
-        seen = self.observer.look(deployment)
+        seen = self.observer.observe(deployment)
         green = {node.address for node in _green(seen)}
         targets = self._wait_for_targets(frozenset(green))
         evidence: dict[str, Any] = {"green": sorted(green), "targets": sorted(targets)}
@@ -261,12 +261,12 @@ class HookChecks:
         return "", digests
 
 
-def _of_cluster(name: str, seen: Seen) -> HookResult:
+def _of_cluster(name: str, seen: HealthCheck) -> HookResult:
     passed = seen.verdict.decision is Decision.PROCEED
     return HookResult(name, passed, seen.verdict.sentence, _evidence(seen))
 
 
-def _evidence(seen: Seen) -> dict[str, Any]:
+def _evidence(seen: HealthCheck) -> dict[str, Any]:
     return dict(to_json(seen.verdict.evidence))
 
 

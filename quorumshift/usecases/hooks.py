@@ -13,7 +13,7 @@ from quorumshift.domain.deployment.progress import HookResult, at_step
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.text import as_json, one_line
 from quorumshift.ports.deployments import Evidence, HookAnswers
-from quorumshift.usecases.retries import Patience
+from quorumshift.usecases.retries import RetryBudget
 
 _EVIDENCE_SECONDS = 30.0
 
@@ -47,7 +47,7 @@ def ask(
     answers: HookAnswers,
     evidence: Callable[[], Evidence],
     check: Callable[[str], HookResult | None],
-    patience: Patience,
+    patience: RetryBudget,
 ) -> dict[str, Any]:
     """Run ``check``, log the evidence, and answer CodeDeploy.
 
@@ -60,7 +60,7 @@ def ask(
     that the reason can be read as soon as CodeDeploy acts on the answer.
     """
     try:
-        found = patience.keep(lambda: check(question.deployment))
+        found = patience.call(lambda: check(question.deployment))
     except Transient:
         raise
     except Exception as error:  # noqa: BLE001 # every failure has to become an answer
@@ -78,7 +78,7 @@ def answer(
     found: HookResult,
     answers: HookAnswers,
     evidence: Callable[[], Evidence],
-    patience: Patience,
+    patience: RetryBudget,
 ) -> None:
     """Log the evidence, then answer CodeDeploy. Raises ``Transient``, also if a yes would lose what
     the deployment is for: then no later hook would ask for an approval."""
@@ -87,11 +87,11 @@ def answer(
         raise Transient(f"what {question.deployment} is for could not be logged; ask again")
     if question.execution:
         asked, of = question.execution, question.deployment
-        patience.keep(lambda: answers.answer(of, asked, found.passed))
+        patience.call(lambda: answers.answer(of, asked, found.passed))
 
 
 def log(
-    deployment: str, found: HookResult, evidence: Callable[[], Evidence], patience: Patience
+    deployment: str, found: HookResult, evidence: Callable[[], Evidence], patience: RetryBudget
 ) -> bool:
     """Log the evidence, and return whether that worked. Never raises: the answer matters more, so
     this is only tried for half a minute."""
@@ -100,7 +100,7 @@ def log(
     try:
         soon = min(patience.until, patience.clock.now() + _EVIDENCE_SECONDS)
         kept = replace(patience, until=soon)
-        kept.keep(lambda: evidence().write(deployment, found))
+        kept.call(lambda: evidence().write(deployment, found))
     except Exception as error:  # noqa: BLE001 # the answer must still be given
         print(
             one_line(f"the evidence was not logged: {type(error).__name__}: {error}"),

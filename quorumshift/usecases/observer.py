@@ -21,14 +21,14 @@ PAUSE = 0.5
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class HealthCheck:
     """The last look, and the verdict on it and the looks before."""
 
     observation: ClusterObservation
     verdict: Verdict
 
 
-def patiently(ask: Callable[[], _T], clock: Clock, deadline: float) -> _T:
+def retry_until(ask: Callable[[], _T], clock: Clock, deadline: float) -> _T:
     """Ask again while ``ask`` raises ``Transient``. After ``deadline`` (epoch seconds) this raises
     it too."""
     while True:
@@ -57,16 +57,16 @@ class HealthWait:
         self._clock = clock
         self._policy = policy
 
-    def judge_once(self, deployment: str | None) -> Seen:
+    def judge_once(self, deployment: str | None) -> HealthCheck:
         """Look once, and judge that."""
         seen = self._look(deployment)
-        return Seen(seen, self._assess(seen))
+        return HealthCheck(seen, self._assess(seen))
 
-    def wait_until_healthy(self, deployment: str | None) -> Seen:
+    def wait_until_healthy(self, deployment: str | None) -> HealthCheck:
         """Look until one look shows a healthy cluster. At the deadline the last look counts."""
         return self._until(deployment, lambda _, later: self._assess(later))
 
-    def wait_until_steady(self, deployment: str | None) -> Seen:
+    def wait_until_steady(self, deployment: str | None) -> HealthCheck:
         """Look until two looks, ``stabilisation_seconds`` apart, show the same healthy cluster."""
         return self._until(
             deployment,
@@ -79,7 +79,7 @@ class HealthWait:
         deployment: str | None,
         judge: Callable[[ClusterObservation, ClusterObservation], Verdict],
         apart: float = 0.0,
-    ) -> Seen:
+    ) -> HealthCheck:
         deadline = self._clock.now() + apart + self._policy.settle_deadline_seconds
         aborts = 0
         first = self._try(deployment, deadline)
@@ -92,11 +92,11 @@ class HealthWait:
             else:
                 second, verdict = first, early
             if verdict.decision is Decision.PROCEED:
-                return Seen(second, verdict)
+                return HealthCheck(second, verdict)
             # A late reply looks like a dead voter, so a single *abort* does not count.
             aborts = aborts + 1 if verdict.decision is Decision.ABORT else 0
             if aborts > 1 or self._clock.now() >= deadline:
-                return Seen(second, verdict)
+                return HealthCheck(second, verdict)
             self._clock.sleep(PAUSE)
             first = self._try(deployment, deadline)
 
@@ -104,7 +104,7 @@ class HealthWait:
         return assess(seen, self._policy, self._contract)
 
     def _try(self, deployment: str | None, deadline: float) -> ClusterObservation:
-        return patiently(lambda: self._look(deployment), self._clock, deadline)
+        return retry_until(lambda: self._look(deployment), self._clock, deadline)
 
 
 class Observer(HealthWait):
@@ -113,11 +113,11 @@ class Observer(HealthWait):
     def __init__(
         self, discovery: TaskDiscovery, raft: RaftControl, clock: Clock, policy: Policy
     ) -> None:
-        super().__init__(self.look, raft.dialect.limited_contract, clock, policy)
+        super().__init__(self.observe, raft.dialect.limited_contract, clock, policy)
         self._discovery = discovery
         self._raft = raft
 
-    def look(self, deployment: str | None) -> ClusterObservation:
+    def observe(self, deployment: str | None) -> ClusterObservation:
         """Observe the cluster now. ``deployment``: the one whose green tasks are meant. Raises
         ``Transient``."""
         roster = self._discovery.roster(deployment)
@@ -146,7 +146,7 @@ class Observer(HealthWait):
         return self._raft.observe([*addresses, *sorted(others)]) if others else view
 
 
-def require_healthy(seen: Seen, what: str) -> Seen:
+def require_healthy(seen: HealthCheck, what: str) -> HealthCheck:
     """Return ``seen`` if its verdict is *proceed*.
 
     Else raise ``ClusterUnsafe`` or ``ClusterUnsettled``, with a message that begins with ``what``.

@@ -16,16 +16,11 @@ from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import HookResult, Progress
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.messages.notice import not_guarded, quorum_lost, unreconciled
-from quorumshift.domain.recovery.gaps import (
-    MEMBERSHIP_UNKNOWN,
-    QUORUM_LOST,
-    Gap,
-    needs_hooks,
-)
+from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, Gap, needs_hooks
 from quorumshift.domain.recovery.periodic import (
     GRACE_SECONDS,
-    KeeperAction,
-    KeeperObservation,
+    PeriodicAction,
+    PeriodicObservation,
     action_failed,
     decide,
     failure_code,
@@ -47,8 +42,8 @@ from quorumshift.usecases.bootstrap import Bootstrapper
 from quorumshift.usecases.ending import Finalizer
 from quorumshift.usecases.hooks import HookInvocation, answer
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.reconciling import Reconciling, Replacing
-from quorumshift.usecases.retries import Patience, other_deployment
+from quorumshift.usecases.reconciling import NodeReplacer, Reconciler
+from quorumshift.usecases.retries import RetryBudget, other_deployment
 from quorumshift.usecases.vote_locks import VoteLocks
 
 LONGEST_SECONDS = 9 * 86_400.0
@@ -58,7 +53,7 @@ _LONGEST_PAUSE = 30.0
 
 
 @dataclass(frozen=True, slots=True)
-class Kept:
+class PeriodicResult:
     """What one look of the keeper led to."""
 
     deeds: tuple[str, ...]
@@ -72,7 +67,7 @@ class Kept:
 
 
 @dataclass(frozen=True, slots=True)
-class Keeping:
+class PeriodicReconciler:
     """The ports are described in ``ports``. ``bootstrapper``: runs first, if there is one."""
 
     observer: Observer
@@ -85,15 +80,15 @@ class Keeping:
     evidence: Callable[[], Evidence]
     finalizer: Finalizer
     scaling: AutoScaling
-    reconciling: Reconciling
-    replacing: Replacing
+    reconciler: Reconciler
+    replacer: NodeReplacer
     sent: SentMessages
-    telling: Telling
+    alerter: Alerter
     clock: Clock
     policy: Policy
     bootstrapper: Bootstrapper | None = None
 
-    def keep(self) -> Kept:
+    def run(self) -> PeriodicResult:
         """Observe, act, and notify the operator of the gaps that are left.
 
         A gap counts if a second observation still shows it, and a failed action if a second try
@@ -102,26 +97,26 @@ class Keeping:
         """
         missing = self.bootstrapper.ensure() if self.bootstrapper else ""
         try:
-            facts = self.look()
+            facts = self.observe()
         except Exception:
             self._renew()
             raise
         actions = decide(facts, self.policy)
         if missing:  # it would report a lost quorum
-            actions = tuple(one for one in actions if one is not KeeperAction.RECONCILE)
+            actions = tuple(one for one in actions if one is not PeriodicAction.RECONCILE)
         kept = self._act(actions, facts)
         if kept.gaps:
             kept, facts = self._confirm(kept, facts)
         why = self.bootstrapper and (missing or self.bootstrapper.report_loss(facts.cluster))
         # The bootstrap reports a cluster without members, and a handover a lost quorum.
         told = (QUORUM_LOST, MEMBERSHIP_UNKNOWN) if why else (QUORUM_LOST,)
-        self.telling.report_gaps((g for g in kept.gaps if g.code not in told), self.clock.now())
-        handed_on = why or facts.moving or KeeperAction.RECONCILE in kept.deeds
+        self.alerter.report_gaps((g for g in kept.gaps if g.code not in told), self.clock.now())
+        handed_on = why or facts.moving or PeriodicAction.RECONCILE in kept.deeds
         if not handed_on and any(gap.code == QUORUM_LOST for gap in kept.gaps):
-            self.telling.tell(facts.cluster, "")
+            self.alerter.report_unreconciled(facts.cluster, "")
         return replace(kept, failed=(*kept.failed, f"bootstrap: {why}")) if why else kept
 
-    def look(self) -> KeeperObservation:
+    def observe(self) -> PeriodicObservation:
         """Observe everything that the keeper decides from. Raises ``Transient``."""
         since = datetime.fromtimestamp(self.clock.now() - LONGEST_SECONDS, UTC).isoformat()
         ours = self.history.newest_of_ours(since)
@@ -129,9 +124,11 @@ class Keeping:
         suspended = self.scaling.suspended_for()
         if ours is None:
             other = self.deployments.active() or ""
-            look = self.observer.look(None)
+            look = self.observer.observe(None)
             return self._with_foreign(
-                KeeperObservation(look, None, False, other, False, moving, suspended_for=suspended)
+                PeriodicObservation(
+                    look, None, False, other, False, moving, suspended_for=suspended
+                )
             )
         rollout = self.deployments.describe(ours.id)
         running = rollout.progress is Progress.RUNNING
@@ -142,8 +139,8 @@ class Keeping:
         undoing = active is not None and not other
         over = self.followers.seconds_since_end(ours.execution)
         by = self.clock.now() - GRACE_SECONDS
-        facts = KeeperObservation(
-            cluster=self.observer.look(ours.id if running or undoing else None),
+        facts = PeriodicObservation(
+            cluster=self.observer.observe(ours.id if running or undoing else None),
             rollout=rollout,
             undoing=undoing,
             other=other,
@@ -155,7 +152,7 @@ class Keeping:
         )
         return self._with_foreign(facts)
 
-    def _with_foreign(self, facts: KeeperObservation) -> KeeperObservation:
+    def _with_foreign(self, facts: PeriodicObservation) -> PeriodicObservation:
         """Add the other rollout, unless it has our mark, and only was not listed yet."""
         if not facts.other:
             return facts
@@ -164,7 +161,7 @@ class Keeping:
             rollout = self.deployments.brief(rollout.undoes)
         if rollout.revision is not None or rollout.founds:
             return facts
-        seen = self.observer.look(rollout.id)
+        seen = self.observer.observe(rollout.id)
         unguarded = needs_hooks(rollout, seen) and not self.evidence().read(rollout.id)
         return replace(
             facts,
@@ -174,7 +171,7 @@ class Keeping:
             unguarded=rollout.id if unguarded else "",
         )
 
-    def _act(self, actions: Iterable[KeeperAction], facts: KeeperObservation) -> Kept:
+    def _act(self, actions: Iterable[PeriodicAction], facts: PeriodicObservation) -> PeriodicResult:
         done, failed, news = [], [], []
         gaps = list(gaps_of(facts, self.policy))
         for deed in actions:
@@ -187,13 +184,15 @@ class Keeping:
             done.append(deed.value)
             if said and self._is_new(f"{self._about(facts)}-{deed.value}"):
                 news.append(said)
-        return Kept(tuple(done), tuple(failed), tuple(news), tuple(gaps))
+        return PeriodicResult(tuple(done), tuple(failed), tuple(news), tuple(gaps))
 
-    def _confirm(self, first: Kept, facts: KeeperObservation) -> tuple[Kept, KeeperObservation]:
+    def _confirm(
+        self, first: PeriodicResult, facts: PeriodicObservation
+    ) -> tuple[PeriodicResult, PeriodicObservation]:
         """Observe again, repeat what has failed, and keep the gaps that last."""
         self.clock.sleep(min(self.policy.stabilisation_seconds, _LONGEST_PAUSE))
         try:
-            facts = self.look()
+            facts = self.observe()
         except Transient:
             return first, facts
         codes = {gap.code for gap in first.gaps}
@@ -201,7 +200,7 @@ class Keeping:
         second = self._act(again, facts)
         lasting = tuple(gap for gap in second.gaps if gap.code in codes)
         done, news = first.deeds + second.deeds, first.news + second.news
-        return Kept(done, first.failed + second.failed, news, lasting), facts
+        return PeriodicResult(done, first.failed + second.failed, news, lasting), facts
 
     def _is_new(self, cause: str) -> bool:
         try:
@@ -210,55 +209,55 @@ class Keeping:
             return True
 
     def _renew(self) -> None:
-        seen = self.observer.look(None)
+        seen = self.observer.observe(None)
         if needs_renewal(seen, self.policy):
             with contextlib.suppress(ChangeRefused):
                 self.locks.renew(seen)
 
-    def _do(self, deed: KeeperAction, facts: KeeperObservation) -> str:
+    def _do(self, deed: PeriodicAction, facts: PeriodicObservation) -> str:
         """Do one action. Returns what people should know about it; empty: nothing."""
         rollout = facts.deployment
-        if deed is KeeperAction.HOLD:
+        if deed is PeriodicAction.HOLD:
             self.locks.step_towards_quorum(facts.cluster)
-        elif deed is KeeperAction.RENEW:
+        elif deed is PeriodicAction.RENEW:
             self.locks.renew(facts.cluster)
-        elif deed is KeeperAction.ANSWER:
+        elif deed is PeriodicAction.ANSWER:
             reason = "the handover ended without an answer, and nobody else gave one"
             check = HookResult(HANDOVER_STAGE, False, reason)
-            once = Patience(self.clock, self.clock.now())
+            once = RetryBudget(self.clock, self.clock.now())
             answer(
                 HookInvocation(rollout, facts.question), check, self.answers, self.evidence, once
             )
             return f"{HANDOVER_STAGE} of deployment {rollout} is answered with Failed: {reason}."
-        elif deed is KeeperAction.STOP:
+        elif deed is PeriodicAction.STOP:
             self.deployments.stop(rollout)
             return (
                 f"Deployment {rollout} ran without its execution, which has ended. It is being "
                 "stopped and rolled back, and votes that moved go back to blue."
             )
-        elif deed is KeeperAction.STOP_UNGUARDED:
+        elif deed is PeriodicAction.STOP_UNGUARDED:
             self.deployments.stop(rollout)
             return (
                 f"Somebody started deployment {rollout} without quorumshift's hooks, so it would "
                 "never move the votes. It is being stopped and rolled back. Deploy with "
                 "`quorumshift deploy`."
             )
-        elif deed is KeeperAction.HAND_BACK:
+        elif deed is PeriodicAction.REVERSE_HANDOVER:
             self.handovers.hand_back(rollout)
             return f"Votes that deployment {rollout} had moved go back to blue."
-        elif deed is KeeperAction.RECONCILE:
-            found = self.reconciling.look()
+        elif deed is PeriodicAction.RECONCILE:
+            found = self.reconciler.reconcile()
             if found.blocked:
                 raise ChangeRefused(found.reason)
-        elif deed is KeeperAction.LET_GO:
+        elif deed is PeriodicAction.LET_GO:
             self._let_go(facts)
-        elif deed is KeeperAction.FINISH_REPLACEMENT:
+        elif deed is PeriodicAction.FINISH_REPLACEMENT:
             return self._finish_replacement(facts.cluster)
-        elif deed is KeeperAction.CLEAN_UP:
+        elif deed is PeriodicAction.CLEAN_UP:
             return self._clean_up(facts.suspended_for or rollout)
         return ""
 
-    def _let_go(self, facts: KeeperObservation) -> None:
+    def _let_go(self, facts: PeriodicObservation) -> None:
         """Give back locks that protect no vote, unless votes are being moved or a deployment has
         begun since the look."""
         if self.handovers.running() or (not facts.under_way and self.deployments.active()):
@@ -267,7 +266,7 @@ class Keeping:
 
     def _finish_replacement(self, seen: ClusterObservation) -> str:
         """End a replacement whose command has ended before. People are told if the node stays."""
-        if self.replacing.finish_if_over(seen, self.policy) is not ReplacementProgress.LATE:
+        if self.replacer.finish_if_over(seen, self.policy) is not ReplacementProgress.LATE:
             return ""
         task = seen.replacement.task if seen.replacement else ""
         return (
@@ -281,7 +280,7 @@ class Keeping:
         said = f"Deployment {deployment} has ended, and automatic scaling was still suspended for "
         return f"{said}it. It goes on as before." + (f" {kept}." if kept else "")
 
-    def _about(self, facts: KeeperObservation) -> str:
+    def _about(self, facts: PeriodicObservation) -> str:
         """What a message is about, and the day, so that people are told once a day while it
         lasts."""
         about = facts.deployment or "votes"
@@ -292,14 +291,14 @@ class Keeping:
 
 
 @dataclass(frozen=True, slots=True)
-class Telling:
+class Alerter:
     """The ports are described in ``ports``."""
 
     service: str
     notifier: Notifier
     sent: SentMessages
 
-    def tell(self, seen: ClusterObservation | None, reason: str) -> None:
+    def report_unreconciled(self, seen: ClusterObservation | None, reason: str) -> None:
         """Tell what is wrong. Of the same lost quorum people are told once a day.
 
         ``seen``: the last look, if there was one. ``reason``: why nothing more can be done.

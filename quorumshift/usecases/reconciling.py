@@ -23,9 +23,9 @@ from quorumshift.domain.cluster.state import (
     fingerprint,
 )
 from quorumshift.domain.handover.between_deployments import votes_belong_to
-from quorumshift.domain.handover.planned import TurnDecision
+from quorumshift.domain.handover.planned import IterationDecision
 from quorumshift.domain.handover.steps import PlanDecision
-from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_turn
+from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_iteration
 from quorumshift.domain.recovery.rollback import EndedHandover, Recovery, recovery_of
 from quorumshift.domain.text import one_line
 from quorumshift.ports.deployments import DeploymentReader, Handovers
@@ -52,7 +52,7 @@ class Reconciled:
 
 
 @dataclass(frozen=True, slots=True)
-class Reconciling:
+class Reconciler:
     """The ports are described in ``ports``. ``bootstrapper``: runs first, if there is one."""
 
     handover: Handover
@@ -61,7 +61,7 @@ class Reconciling:
     policy: Policy
     bootstrapper: Bootstrapper | None = None
 
-    def look(self) -> Reconciled:
+    def reconcile(self) -> Reconciled:
         """Start an execution of ``handover`` if a vote is not where a task is. Without a quorum the
         execution waits whether it comes back, and else tells people."""
         if self.bootstrapper:
@@ -71,16 +71,16 @@ class Reconciling:
                 return Reconciled("", "raft.reconcile is off, and the cluster is bootstrapped")
         if busy := self.handover.busy():
             return Reconciled("", votes_belong_to(busy))
-        look = self.handover.look(None)
+        look = self.handover.observe(None)
         if self.bootstrapper and (lost := self.bootstrapper.report_loss(look.cluster)):
             return Reconciled("", lost)
-        found = next_turn(
+        found = next_iteration(
             look, Colour.BLUE, None, None, self.dialect, self.policy, between_deployments=True
         )
-        if found.decision is TurnDecision.DONE:
+        if found.decision is IterationDecision.DONE:
             return Reconciled("", found.reason)
         if found.plan.decision is PlanDecision.BLOCKED and not find_lost_quorum(look.cluster):
-            alarming = bool(voters_without_task(look.cluster) or look.cluster.unworkable)
+            alarming = bool(voters_without_task(look.cluster) or look.cluster.unsupported)
             return Reconciled("", found.reason, alarming=alarming, blocked=True)
         if self.handovers.running():
             return Reconciled("", "an execution that moves votes is running, and takes care of it")
@@ -98,7 +98,7 @@ def voters_without_task(cluster: ClusterObservation) -> tuple[str, ...]:
 
 
 @dataclass(frozen=True, slots=True)
-class Resuming:
+class HandoverResumer:
     """The ports are described in ``ports``."""
 
     deployments: DeploymentReader
@@ -137,7 +137,7 @@ class Resuming:
 
 
 @dataclass(frozen=True, slots=True)
-class Replacing:
+class NodeReplacer:
     """The ports are described in ``ports``."""
 
     size: ServiceSize

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.cluster.health import read
+from quorumshift.domain.cluster.health import health_of
 from quorumshift.domain.cluster.observation import ClusterObservation, Membership
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import Transient
@@ -18,15 +18,15 @@ from quorumshift.domain.recovery.lone_restart import (
 from quorumshift.ports.raft import MemberRestart, SnapshotSource, SnapshotStore
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.bootstrap import Bootstrapper
-from quorumshift.usecases.observer import PAUSE, Observer, patiently
-from quorumshift.usecases.reconciling import Reconciling
+from quorumshift.usecases.observer import PAUSE, Observer, retry_until
+from quorumshift.usecases.reconciling import Reconciler
 
 _TO_FINISH = 30.0
 """Seconds that are kept after a restore, to see the member lead and have the others join."""
 
 
 @dataclass(frozen=True, slots=True)
-class Recovering:
+class QuorumRecovery:
     """The ports are described in ``ports``. ``restart``: ``None`` if the service does not offer
     it. ``snapshots``: ``None`` if none are saved. ``bootstrapper``: ``None`` if the service
     bootstraps itself."""
@@ -34,7 +34,7 @@ class Recovering:
     observer: Observer
     restart: MemberRestart | None
     snapshots: SnapshotStore | None
-    reconciling: Reconciling
+    reconciler: Reconciler
     clock: Clock
     policy: Policy
     bootstrapper: Bootstrapper | None = None
@@ -53,7 +53,7 @@ class Recovering:
             self.clock.sleep(PAUSE)
 
     def _look(self) -> RecoveryPlan:
-        seen = self.observer.look(None)
+        seen = self.observer.observe(None)
         found = self._keeping_data(seen)
         if self.bootstrapper is None or not found.all_lost:
             return found
@@ -96,7 +96,7 @@ class Recovering:
         elif self.restart:
             self._start_alone(self.restart, second, restored_by)
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
-        joining = patiently(self.reconciling.look, self.clock, deadline)
+        joining = retry_until(self.reconciler.reconcile, self.clock, deadline)
         return Recovered(second, done=True, next=joining.reason)
 
     def _start_alone(self, restart: MemberRestart, plan: RecoveryPlan, restored_by: float) -> None:
@@ -112,7 +112,7 @@ class Recovering:
     def _wait_until_alone(self, plan: RecoveryPlan) -> None:
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         while not _is_alone(
-            patiently(lambda: self.observer.look(None), self.clock, deadline), plan.address
+            retry_until(lambda: self.observer.observe(None), self.clock, deadline), plan.address
         ):
             if self.clock.now() >= deadline:
                 raise Transient(
@@ -146,12 +146,12 @@ class Snapshots:
         Returns where it is, and its size in bytes. Raises ``SnapshotFailed`` and ``Transient``;
         then nothing is saved.
         """
-        seen = self.observer.look(None)
+        seen = self.observer.observe(None)
         if address:
             whose = next((node for node in seen.voters if node.address == address), None)
             missing = f"{address} is no voter of the Raft cluster"
         else:
-            whose, missing = read(seen, self.policy).leader, "nobody leads the Raft cluster"
+            whose, missing = health_of(seen, self.policy).leader, "nobody leads the Raft cluster"
         if whose is None:
             raise Transient(f"no snapshot was saved, because {missing}")
         return self.store.save(name, self.source.snapshot(whose.address, seconds))

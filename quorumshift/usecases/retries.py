@@ -21,26 +21,26 @@ AWS."""
 
 
 @dataclass(frozen=True, slots=True)
-class Patience:
+class RetryBudget:
     """``until``: no try begins after this time, in epoch seconds."""
 
     clock: Clock
     until: float
 
     @classmethod
-    def of(cls, context: object, clock: Clock) -> Patience:
+    def of(cls, context: object, clock: Clock) -> RetryBudget:
         """Retries until shortly before the invocation of ``context`` must end. A call without a
         context of Lambda, by a test or a person, gets one try."""
         told = getattr(context, "get_remaining_time_in_millis", None)
         left = told() / 1000 - RESERVE_SECONDS if told else 0.0
         return cls(clock, clock.now() + left)
 
-    def keep(self, deed: Callable[[], T]) -> T:
-        """Call ``deed`` until it does not raise ``Transient``, and return its result. When the time
+    def call(self, action: Callable[[], T]) -> T:
+        """Call ``action`` until it does not raise ``Transient``; return its result. When the time
         is up, this raises the last ``Transient``."""
         while True:
             try:
-                return deed()
+                return action()
             except Transient as error:
                 if self.clock.now() + PAUSE_SECONDS >= self.until:
                     raise
@@ -105,10 +105,10 @@ def other_deployment(
 def describe_owner(deployments: DeploymentReader, deployment: str) -> tuple[Deployment, str]:
     """The deployment, and why votes and locks no longer belong to it; empty: they do."""
     rollout = deployments.describe(deployment)
-    return rollout, look_overtaken(deployments, rollout)
+    return rollout, why_superseded(deployments, rollout)
 
 
-def look_overtaken(deployments: DeploymentReader, rollout: Deployment) -> str:
+def why_superseded(deployments: DeploymentReader, rollout: Deployment) -> str:
     """Why votes and locks no longer belong to this deployment; empty: they do (``overtaken``)."""
     if rollout.progress is Progress.RUNNING:  # CodeDeploy runs one at a time
         return ""

@@ -133,7 +133,7 @@ class Preemptor:
         rollout = self.monitor.deployments.describe(other)
         if rollout.progress is not Progress.RUNNING:
             return self._follow(known, poll_seconds)
-        cluster = self.monitor.observer.look(other)
+        cluster = self.monitor.observer.observe(other)
         if must_go_on(rollout, cluster):
             reason = f"deployment {other} cannot be undone any more, so it goes on to its end"
             return replace(known, reason=reason)
@@ -161,7 +161,9 @@ class Preemptor:
         rollout = self.monitor.deployments.describe(last)
         if rollout.progress is Progress.SUCCEEDED or rollout.undone_by or rollout.replaced_by:
             return False
-        return any(node.colour is Colour.GREEN for node in self.monitor.observer.look(last).nodes)
+        return any(
+            node.colour is Colour.GREEN for node in self.monitor.observer.observe(last).nodes
+        )
 
     def _follow(self, known: Preemption, poll_seconds: int) -> Preemption:
         other = known.deployment

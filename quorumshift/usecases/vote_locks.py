@@ -41,13 +41,13 @@ class VoteLocks:
         Raises ``ChangeRefused`` if ECS does not protect so many tasks, unless the policy allows
         that, and ``Transient`` if no node tells who votes.
         """
-        seen = self._observer.look(deployment)
+        seen = self._observer.observe(deployment)
         for _ in range(_MOST_STEPS):
             step = quorum_lock_step(seen, self._policy)
             if step is None:
                 break
             self.apply(step)
-            seen = self._observer.look(deployment)
+            seen = self._observer.observe(deployment)
         if not seen.voters:
             raise Transient(f"no node told who votes: {'; '.join(seen.unknown) or 'no reply'}")
         held = [node for node in seen.voters if is_locked(node, seen.at)]
@@ -89,8 +89,8 @@ class VoteLocks:
         A handover may have taken a task's vote and then its lock since the look. A handover that
         takes a vote later sees the lock and gives it back itself.
         """
-        seen = self._observer.look(None)
-        if seen.blind:
+        seen = self._observer.observe(None)
+        if seen.membership_unknown:
             return
         lost = set(tasks) - {node.task for node in seen.voters}
         nodes = [node for node in our_locks(seen) if node.task in lost]

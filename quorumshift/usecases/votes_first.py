@@ -39,7 +39,7 @@ _WATCH_SECONDS = 60
 
 
 @dataclass(frozen=True, slots=True)
-class VotesFirst:
+class HandoverGate:
     """The ports are described in ``ports``. ``watch_minutes``: how long green serves all users
     before the votes move, in AWS's time. ``votes_may_move``: whether its metrics were good.
     ``approved``: what a person says after that; ``None``: nothing yet."""
@@ -128,8 +128,8 @@ class VotesFirst:
         their way to them."""
         if self.handovers.state(call.deployment).running:
             return None
-        seen = self.observer.look(call.deployment)
-        if seen.blind:
+        seen = self.observer.observe(call.deployment)
+        if seen.membership_unknown:
             return None
         if not members_to_remove(seen):
             return True

@@ -143,7 +143,7 @@ class DeploymentMonitor:
         """
         failures = self.green.failures(deployment)
         rollout = self.deployments.describe(deployment)
-        cluster = self.observer.look(deployment)
+        cluster = self.observer.observe(deployment)
         return replace(
             counted,
             at=self.clock.now(),
@@ -213,13 +213,13 @@ class DeploymentMonitor:
             deadline=pace.deadline_seconds,
             rollout=rollout,
             undo=undo,
-            cluster=self.observer.look(deployment),
+            cluster=self.observer.observe(deployment),
             hand_back=self.handovers.state(deployment),
             minimum_voters=self.policy.minimum_voters,
             overtaken=over,
         )
         meaning: RollbackAssessment = assess_rollback(seen)
-        if meaning.decision is RollbackDecision.HAND_BACK:
+        if meaning.decision is RollbackDecision.REVERSE_HANDOVER:
             self.handovers.hand_back(deployment)
         if meaning.decision is RollbackDecision.FAILED:
             if rollout.unstoppable:

@@ -18,7 +18,7 @@ import pytest
 
 from quorumshift.cli.main import main, parser
 from quorumshift.domain.cluster.policy import Capabilities
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.servers.etcd.control import EtcdRaft
 from tests.domain import cases
@@ -115,7 +115,7 @@ def test_what_the_state_observe_writes_may_be_pasted(
 def test_a_look_for_no_deployment_while_one_runs_is_told(
     green: int, says: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    seen = Look(fleet(3, green), stopped=False, busy="d-1")
+    seen = ClusterState(fleet(3, green), stopped=False, busy="d-1")
     monkeypatch.setattr(sys, "stdin", io.StringIO(json.dumps(to_json(seen))))
     _, page, _ = run(capsys, "--observation", "-")
     head = " ".join(page.split("\n\n")[0].split("\n"))
@@ -128,7 +128,7 @@ def test_a_look_for_no_deployment_while_one_runs_is_told(
 def test_the_hint_works_for_an_id_that_begins_with_a_hyphen(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    seen = Look(fleet(3, 0), stopped=False, busy="-x_Y")
+    seen = ClusterState(fleet(3, 0), stopped=False, busy="-x_Y")
     monkeypatch.setattr(sys, "stdin", io.StringIO(json.dumps(to_json(seen))))
     page = " ".join(run(capsys, "--observation", "-")[1].split())
     words = page.partition("plan for it with ")[2].partition(")")[0].split()

@@ -14,7 +14,7 @@ from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
 from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.cluster.replacement import LONGEST_SECONDS, ReplacementProgress
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.releases import unnumbered
 from quorumshift.usecases.observer import Observer
 from tests.cli.test_recover import on_a_terminal
@@ -36,13 +36,13 @@ class Scene:
         self.stale = 0
         self.busy = ""
 
-    def look(self, deployment: str | None) -> Look:
+    def look(self, deployment: str | None) -> ClusterState:
         service = self.service
-        seen = Observer(service, service.raft, service.clock, POLICY).look(deployment)
+        seen = Observer(service, service.raft, service.clock, POLICY).observe(deployment)
         if seen.replacement and self.stale:
             self.stale -= 1
             seen = replace(seen, replacement=None)
-        return Look(seen, stopped=False, busy=self.busy)
+        return ClusterState(seen, stopped=False, busy=self.busy)
 
     def sleep(self, seconds: float) -> None:
         self.service.clock.sleep(seconds)

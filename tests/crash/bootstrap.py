@@ -28,7 +28,7 @@ import botocore.exceptions
 from quorumshift.adapters.nodes.calls import NoReply, NotSent
 from quorumshift.adapters.nodes.http import JsonResponse
 from quorumshift.config.keys import CODEDEPLOY
-from quorumshift.domain.cluster.observation import Standing
+from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.data import from_json
 from quorumshift.domain.recovery.lone_restart import Recovered
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
@@ -145,7 +145,7 @@ class BootstrapWorld(World):
         node, process = self.cluster.at(address), self._at(address)
         if node is None or node.up or node.applied:
             return
-        if self.cluster.config()[node.raft_id] is not Standing.LEARNER:
+        if self.cluster.config()[node.raft_id] is not RaftRole.LEARNER:
             return
         if process is not None:
             process.token, process.fresh = self.tokens[-1], False
@@ -191,7 +191,7 @@ class BootstrapWorld(World):
         self._forget_cluster()
         ids = [str(len(cluster.nodes) + number) for number in range(1, len(addresses) + 1)]
         cluster.nodes |= {one: MemoryNode(at, one) for one, at in zip(ids, addresses, strict=True)}
-        cluster.log.append(dict.fromkeys(ids, Standing.VOTER))
+        cluster.log.append(dict.fromkeys(ids, RaftRole.VOTER))
         self._first_entry = len(cluster.log)
 
     def _post(self, address, port, path, body, seconds):

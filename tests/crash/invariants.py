@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorumshift.domain.cluster.observation import Standing, quorum
+from quorumshift.domain.cluster.observation import RaftRole, quorum
 from quorumshift.domain.handover.lock_record import SLACK_SECONDS
 from tests.adapters.raft.memory_cluster import MemoryNode
 from tests.crash.service import LOST, MEASURED_SECONDS
@@ -153,7 +153,7 @@ class Watcher:
         serve = {task.address for task in world.service.primary.tasks}
         config = world.cluster.config()
         votes = {world.cluster.nodes[one].address for one in config}
-        learners = [one for one in config if config[one] is Standing.LEARNER]
+        learners = [one for one in config if config[one] is RaftRole.LEARNER]
         if (votes != serve and not self.held_up()) or learners:
             return f"the members are {sorted(votes)}, the serving tasks {sorted(serve)}"
         dead = sorted(one.address for one in world.cluster.voters() if not one.up)

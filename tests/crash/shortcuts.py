@@ -35,7 +35,7 @@ def _known_path(situation: Situation, cover: LockCover) -> Rows | None:
         situation.fully_capable,
         *situation.reading.complaints.items(),
         *(
-            (n.address, n.task, n.raft_id, n.colour, n.standing, n.ready, n.zone, is_pinned(n, at))
+            (n.address, n.task, n.raft_id, n.colour, n.role, n.ready, n.zone, is_pinned(n, at))
             for n in situation.nodes.values()
         ),
     )

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from quorumshift.usecases.votes_first import VotesFirst
+from quorumshift.usecases.votes_first import HandoverGate
 from tests.crash.by_ecs import BY_ECS
 from tests.crash.campaign import again, plain, run, tally_of_seeds
 from tests.crash.faults import read
@@ -36,7 +36,7 @@ def test_schedules_of_several_end_safely(
 
 
 def test_a_yes_before_the_votes_have_moved_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(VotesFirst, "_handed_over", lambda self, deployment: True)
+    monkeypatch.setattr(HandoverGate, "_handed_over", lambda self, deployment: True)
     assert run((), engine="ecs").wrong
 
 

@@ -39,7 +39,7 @@ from quorumshift.domain.recovery.rollback import RollbackAssessment, RollbackDec
 from quorumshift.engines.codedeploy.groups import AlarmConfiguration
 from quorumshift.engines.codedeploy.starter import CodeDeployStarter
 from quorumshift.usecases.ending import Finalizer, TrafficMeter
-from quorumshift.usecases.periodic import Keeping
+from quorumshift.usecases.periodic import PeriodicReconciler
 from quorumshift.usecases.vote_locks import VoteLocks
 from tests.crash import machines
 from tests.crash.campaign import known_run, plain, run
@@ -110,7 +110,7 @@ def nothing_asks_how_it_ended(patch: Patch) -> None:
 
     def judge(seen: Any) -> RollbackAssessment:
         if seen.rollout.progress is Progress.SUCCEEDED:
-            return RollbackAssessment(RollbackDecision.HAND_BACK, "its votes are astray")
+            return RollbackAssessment(RollbackDecision.REVERSE_HANDOVER, "its votes are astray")
         return rule(seen)
 
     patch.setattr("quorumshift.usecases.watching.assess_rollback", judge)
@@ -157,7 +157,7 @@ def nobody_keeps(patch: Patch) -> None:
 
 def the_keeper_needs_codedeploy(patch: Patch) -> None:
     """2.2: locks are not renewed while deployments cannot be asked about."""
-    patch.setattr(Keeping, "_renew", lambda self: None)
+    patch.setattr(PeriodicReconciler, "_renew", lambda self: None)
 
 
 def locks_last_two_hours(patch: Patch) -> None:
@@ -182,7 +182,7 @@ def green_votes_unlocked(patch: Patch) -> None:
 
 def the_way_back_shrinks(patch: Patch) -> None:
     """2.3: with less than the minimum of voters it is content."""
-    rule: Any = quorumshift.domain.handover.turns.next_turn
+    rule: Any = quorumshift.domain.handover.turns.next_iteration
 
     def turns(look: Any, *given: Any, **more: Any) -> Any:
         *known, policy = given
@@ -190,7 +190,7 @@ def the_way_back_shrinks(patch: Patch) -> None:
             policy = replace(policy, minimum_voters=1, tolerance=0)
         return rule(look, *known, policy, **more)
 
-    patch.setattr("quorumshift.domain.handover.turns.next_turn", turns)
+    patch.setattr("quorumshift.domain.handover.turns.next_iteration", turns)
     patch.setattr(
         "quorumshift.domain.handover.planner.missing_voters", lambda scene: 0, raising=False
     )
@@ -308,7 +308,7 @@ def an_end_unlocks_what_runs(patch: Patch) -> None:
     """2.1: without a look at who is under way, and whose the votes are."""
 
     def clean_up(self: Finalizer, deployment: str) -> str:
-        seen = self.observer.look(None)
+        seen = self.observer.observe(None)
         self.locks.release(quorumshift.domain.handover.locks.our_locks(seen))
         return ""
 

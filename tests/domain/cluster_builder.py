@@ -10,9 +10,9 @@ from quorumshift.domain.cluster.observation import (
     Colour,
     Membership,
     RaftMember,
+    RaftRole,
     RaftView,
     Report,
-    Standing,
     Task,
 )
 
@@ -33,7 +33,7 @@ def cluster(
     colours = {**dict.fromkeys(blue, Colour.BLUE), **dict.fromkeys(green, Colour.GREEN)}
     tasks = [Task(f"arn:task/{one}", one, colour, True) for one, colour in colours.items()]
     view = RaftView(
-        members=tuple(RaftMember(f"id-{one}", one, Standing.VOTER) for one in members),
+        members=tuple(RaftMember(f"id-{one}", one, RaftRole.VOTER) for one in members),
         membership=membership,
         reports={
             one: Report(f"id-{one}", 7, f"id-{leading}", 100, 100)

@@ -12,8 +12,8 @@ from quorumshift.domain.cluster.observation import (
     Membership,
     Node,
     NodeCapabilities,
+    RaftRole,
     Report,
-    Standing,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 
@@ -29,7 +29,7 @@ TERM, LAST = 7, 1000
 
 def node(
     address: str,
-    standing: Standing,
+    standing: RaftRole,
     *,
     leader: str | None = None,
     term: int = TERM,
@@ -43,12 +43,12 @@ def node(
     learns: bool = False,
 ) -> Node:
     """One node. Addresses with b are blue, with g green; the Raft id is ``id-<address>``."""
-    member = standing is not Standing.OUTSIDE
+    member = standing is not RaftRole.NON_MEMBER
     colour = Colour.BLUE if address.startswith("b") else Colour.GREEN
     return Node(
         address=address,
         colour=Colour.NONE if gone else colour,
-        standing=standing,
+        role=standing,
         task=None if gone else f"task/{address}",
         ready=ready and not gone,
         locked_until=None if gone else locked_until,
@@ -94,11 +94,11 @@ def fleet(
     nodes = tuple(
         node(
             address,
-            Standing.VOTER
+            RaftRole.VOTER
             if address in voting
-            else Standing.LEARNER
+            else RaftRole.LEARNER
             if address in learners.split()
-            else Standing.OUTSIDE,
+            else RaftRole.NON_MEMBER,
             leader=leader,
             index=0 if address in behind.split() else LAST,
             silent=address in silent.split(),
@@ -127,7 +127,7 @@ def observations(draw: st.DrawFn, members: int = 7) -> ClusterObservation:
     nodes = [
         node(
             address,
-            draw(st.sampled_from([Standing.VOTER, Standing.VOTER, *Standing])),
+            draw(st.sampled_from([RaftRole.VOTER, RaftRole.VOTER, *RaftRole])),
             leader=draw(st.sampled_from([most, most, most, most, *leaders])),
             term=draw(st.sampled_from([TERM, TERM, TERM, TERM, TERM - 1])),
             index=draw(st.sampled_from([LAST, LAST, LAST, LAST - 250, LAST - 251, 0])),

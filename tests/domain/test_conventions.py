@@ -29,8 +29,14 @@ CLASSES = list(_classes())
 ENUMS = [each for each in CLASSES if issubclass(each, Enum)]
 VALUES: list[Any] = [each for each in CLASSES if dataclasses.is_dataclass(each)]
 
-OTHER_CODES = {"EndedBy.NOTHING": ""}
-"""A code that is not its name, because the API says nothing there."""
+OTHER_CODES = {
+    "EndedBy.NOTHING": "",
+    "RaftRole.NON_MEMBER": "outside",
+    "IterationDecision.SUPERSEDED": "overtaken",
+    "PeriodicAction.REVERSE_HANDOVER": "handBack",
+    "RollbackDecision.REVERSE_HANDOVER": "handBack",
+}
+"""A code that is not its name, because the API says nothing there, or a release stored it."""
 
 
 def test_a_code_is_its_name_in_camel_case() -> None:
@@ -55,7 +61,7 @@ SAYS_SOMETHING: dict[str, Any] = {
     "Report.capabilities": "full",
     "Request.when_busy": "fail",
     # The keeper looks after a deployment unless it was seen that somebody else does, or need not.
-    "KeeperObservation.followed": True,
+    "PeriodicObservation.followed": True,
 }
 
 

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Standing
+from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift_rehearsal.membership_events import changes
 from quorumshift_rehearsal.observer import MemberSeen, ObserverSnapshot
 from quorumshift_rehearsal.samples import ETCD
@@ -49,7 +49,7 @@ def test_a_cluster_that_was_just_founded_has_found_no_quorum_again() -> None:
 
 def seen(answering: int, lost: float) -> ObserverSnapshot:
     members = tuple(
-        MemberSeen(f"127.0.0.{at}", Standing.VOTER, is_leader=False, answering=at < answering)
+        MemberSeen(f"127.0.0.{at}", RaftRole.VOTER, is_leader=False, answering=at < answering)
         for at in range(6)
     )
     return ObserverSnapshot(

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Standing
+from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.observer.record import GONE_SECONDS, LeaderView, Outages, Record, Sample
 from tests.rehearsal.fleet import Fleet, change, running, sees_leader, until
@@ -157,19 +157,19 @@ def test_it_sees_the_nodes_as_they_come_and_change(tmp_path: Path) -> None:
         second = fleet.start()
         until(lambda: sees_leader(second))
 
-        def seen(address: str) -> tuple[Standing, bool] | None:
+        def seen(address: str) -> tuple[RaftRole, bool] | None:
             found = {m.address: m for m in observer.snapshot().members}.get(address)
             return None if found is None else (found.standing, found.answering)
 
-        until(lambda: seen(second) == (Standing.OUTSIDE, False))
+        until(lambda: seen(second) == (RaftRole.NON_MEMBER, False))
         added = change(first, "add", peerURLs=[f"http://{second}:2380"], isLearner=True)
-        until(lambda: seen(second) == (Standing.LEARNER, True))
+        until(lambda: seen(second) == (RaftRole.LEARNER, True))
         change(first, "remove", ID=added["member"]["ID"])
-        until(lambda: seen(second) == (Standing.OUTSIDE, False))
+        until(lambda: seen(second) == (RaftRole.NON_MEMBER, False))
         fleet.terminate(second)
         until(lambda: seen(second) is None)
         whole = observer.finish()
-        assert seen(first) == (Standing.VOTER, True)
+        assert seen(first) == (RaftRole.VOTER, True)
         assert [at.voters for at in whole.voters] == [(first,)]
         assert (whole.quorum_lost_seconds, whole.leader_changes) == (0, 0)
         assert [led.leader for led in whole.leaders] == [first]

@@ -15,8 +15,8 @@ from quorumshift.adapters.clock import SystemClock
 from quorumshift.config import load
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.planned import TurnDecision
-from quorumshift.domain.handover.turns import next_turn
+from quorumshift.domain.handover.planned import IterationDecision
+from quorumshift.domain.handover.turns import next_iteration
 from quorumshift.servers.dialects import dialect
 from quorumshift.servers.http.control import HttpRaft
 from quorumshift.usecases.handover import Handover
@@ -67,11 +67,11 @@ def test_four_votes_move_and_what_blue_acknowledged_outlives_it(fleet: Fleet) ->
     until(lambda: http("PUT", blue[0], "/kv/before", "kept")[0] == 200)
 
     def turn() -> bool:
-        look = handover.look(DEPLOYMENT)
-        planned = next_turn(look, Colour.GREEN, None, None, raft.dialect, PATIENT)
-        if planned.decision is TurnDecision.STEP:
+        look = handover.observe(DEPLOYMENT)
+        planned = next_iteration(look, Colour.GREEN, None, None, raft.dialect, PATIENT)
+        if planned.decision is IterationDecision.STEP:
             handover.act(planned, look, DEPLOYMENT)
-        return planned.decision is TurnDecision.DONE and planned.goal is Colour.GREEN
+        return planned.decision is IterationDecision.DONE and planned.goal is Colour.GREEN
 
     until(turn, 300)
     assert len(fleet.tasks) >= 2 * SIZE - 1

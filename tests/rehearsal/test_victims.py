@@ -12,13 +12,13 @@ import pytest
 
 from awsstage.core.world import World
 from awsstage.ecs.engine import EcsEngine
-from quorumshift.domain.cluster.observation import Standing
+from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift_rehearsal.faults.victims import Victims
 from quorumshift_rehearsal.observer import MemberSeen, Observer, ObserverSnapshot
 from quorumshift_rehearsal.waiting import NotSeen, wait_for
 
-VOTER, LEARNER, OUTSIDE = Standing.VOTER, Standing.LEARNER, Standing.OUTSIDE
+VOTER, LEARNER, OUTSIDE = RaftRole.VOTER, RaftRole.LEARNER, RaftRole.NON_MEMBER
 
 
 @dataclass
@@ -28,7 +28,7 @@ class Service:
     records: list[Any] = field(default_factory=list)
     members: list[MemberSeen] = field(default_factory=list)
 
-    def run(self, address: str, task_set: str, standing: Standing, *, leads: bool = False) -> None:
+    def run(self, address: str, task_set: str, standing: RaftRole, *, leads: bool = False) -> None:
         arn = f"arn:{address}"
         self.records.append(
             SimpleNamespace(address=address, task_set=task_set, arn=arn, pid=1, wanted=True)

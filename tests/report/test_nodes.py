@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.report.nodes import count_line, lock_remarks, node_rows, node_table
 from tests.domain.strategies import fleet
@@ -38,9 +38,7 @@ def test_each_node_has_a_line_with_zone_vote_and_lock() -> None:
 
 def test_the_longest_usual_names_fit_into_80_columns() -> None:
     first = fleet(1, 0, locked="b1").nodes[0]
-    long = replace(
-        first, address="100.100.100.100", zone="ap-southeast-1a", standing=Standing.VOTER
-    )
+    long = replace(first, address="100.100.100.100", zone="ap-southeast-1a", role=RaftRole.VOTER)
     seen = replace(fleet(1, 0, locked="b1"), nodes=(long,))
     assert max(map(len, table(seen))) <= 80
 
@@ -82,4 +80,4 @@ def test_it_is_said_why_new_tasks_do_not_vote_yet() -> None:
 
 
 def _assumed() -> Node:
-    return Node("green-1", Colour.GREEN, Standing.OUTSIDE, "green-1", ready=True)
+    return Node("green-1", Colour.GREEN, RaftRole.NON_MEMBER, "green-1", ready=True)

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.data import from_json
-from quorumshift.domain.handover.forecast import Outlook, TaskLoss
-from quorumshift.domain.handover.prospect import Prospect, look_ahead
+from quorumshift.domain.handover.forecast import PredictedOutcome, TaskLoss
+from quorumshift.domain.handover.prospect import PlanPreview, preview_handover
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.report.nodes import Nodes
 from quorumshift.report.plan import MEANINGS, WORDS, as_json, as_text, cell
@@ -24,10 +24,12 @@ from tests.domain.strategies import ETCD, NEITHER, fleet
 PAGES = Path(__file__).parent.parent / "testdata" / "plan"
 
 
-def prospect(name: str) -> Prospect:
+def prospect(name: str) -> PlanPreview:
     asked = cases.question("handover", name)
     dialect, policy = from_json(Capabilities, asked["dialect"]), from_json(Policy, asked["policy"])
-    return look_ahead(cases.observation("handover", name), Colour(asked["goal"]), dialect, policy)
+    return preview_handover(
+        cases.observation("handover", name), Colour(asked["goal"]), dialect, policy
+    )
 
 
 @pytest.mark.parametrize(
@@ -52,12 +54,12 @@ def test_page(name: str, width: int) -> None:
 
 @pytest.mark.parametrize("width", [80, 100, 120])
 def test_three_nodes_fit(width: int) -> None:
-    page = as_text(look_ahead(fleet(3, 0), Colour.GREEN, ETCD, Policy()), width)
+    page = as_text(preview_handover(fleet(3, 0), Colour.GREEN, ETCD, Policy()), width)
     assert max(len(line) for line in page.splitlines()) <= width
 
 
 def test_many_nodes_are_split_into_several_grids() -> None:
-    page = as_text(look_ahead(fleet(9, 9), Colour.GREEN, ETCD, Policy()), 100)
+    page = as_text(preview_handover(fleet(9, 9), Colour.GREEN, ETCD, Policy()), 100)
     grid = page[page.index("If one node died") :]
     assert max(len(line) for line in grid.splitlines()) <= 100
     assert grid.count("step") >= 2
@@ -93,12 +95,12 @@ def test_nodes_have_short_names_in_the_order_of_their_addresses() -> None:
 @pytest.mark.parametrize(
     ("death", "says"),
     [
-        (TaskLoss("a", Standing.VOTER, 1, False, Outlook.GOES_ON), "1 on"),
-        (TaskLoss("a", Standing.VOTER, 0, True, Outlook.TURNS_BACK), "0 back~"),
-        (TaskLoss("a", Standing.VOTER, -1, True, Outlook.QUORUM_LOST), "LOST~"),
-        (TaskLoss("a", Standing.LEARNER, 1, False, Outlook.GOES_ON), "1 on"),
-        (TaskLoss("a", Standing.OUTSIDE, 1, False, Outlook.GOES_ON), "."),
-        (TaskLoss("a", Standing.OUTSIDE, 1, False, Outlook.WAITS), "1 wait"),
+        (TaskLoss("a", RaftRole.VOTER, 1, False, PredictedOutcome.GOES_ON), "1 on"),
+        (TaskLoss("a", RaftRole.VOTER, 0, True, PredictedOutcome.TURNS_BACK), "0 back~"),
+        (TaskLoss("a", RaftRole.VOTER, -1, True, PredictedOutcome.QUORUM_LOST), "LOST~"),
+        (TaskLoss("a", RaftRole.LEARNER, 1, False, PredictedOutcome.GOES_ON), "1 on"),
+        (TaskLoss("a", RaftRole.NON_MEMBER, 1, False, PredictedOutcome.GOES_ON), "."),
+        (TaskLoss("a", RaftRole.NON_MEMBER, 1, False, PredictedOutcome.WAITS), "1 wait"),
     ],
 )
 def test_a_cell(death: TaskLoss, says: str) -> None:
@@ -106,7 +108,7 @@ def test_a_cell(death: TaskLoss, says: str) -> None:
 
 
 def test_every_word_of_the_grid_is_explained() -> None:
-    assert set(WORDS) == set(Outlook)
+    assert set(WORDS) == set(PredictedOutcome)
     assert set(WORDS.values()) <= set(MEANINGS)
 
 
@@ -146,7 +148,7 @@ def test_the_keys_of_the_json_do_not_change() -> None:
 
 def test_the_page_in_the_docs_is_what_the_command_says() -> None:
     seen = from_json(ClusterObservation, json.loads((PAGES / "nobody-deploys.json").read_text()))
-    page = as_text(look_ahead(seen, Colour.GREEN, EtcdRaft.dialect, Policy()), 80) + "\n"
+    page = as_text(preview_handover(seen, Colour.GREEN, EtcdRaft.dialect, Policy()), 80) + "\n"
     shown, docs = (
         PAGES / "nobody-deploys.80.txt",
         Path(__file__).parents[2] / "docs" / "handover.md",
@@ -161,7 +163,7 @@ def test_the_page_in_the_docs_is_what_the_command_says() -> None:
 
 
 def test_the_page_names_the_step_after_which_a_deployment_cannot_be_undone() -> None:
-    found = replace(look_ahead(fleet(3, 3), Colour.GREEN, ETCD, Policy()), irreversible=True)
+    found = replace(preview_handover(fleet(3, 3), Colour.GREEN, ETCD, Policy()), irreversible=True)
     page = " ".join(as_text(found).split())
     removals = [
         row.step is not None and row.step.kind is StepKind.REMOVE for row in found.plan.path
@@ -175,7 +177,7 @@ def test_the_page_names_the_step_after_which_a_deployment_cannot_be_undone() -> 
 
 
 def test_the_page_says_what_it_costs_that_a_raft_lacks_calls() -> None:
-    found = look_ahead(fleet(4, 4), Colour.GREEN, NEITHER, Policy())
+    found = preview_handover(fleet(4, 4), Colour.GREEN, NEITHER, Policy())
     page, ends = " ".join(as_text(found).split()), len(found.plan.path) - 2
     assert f"step {ends} ends the leader's task, and writes wait for one election" in page
     assert "a new voter counts as failed until it has caught up" in page

@@ -9,7 +9,7 @@ import pytest
 
 from benchmarks.handover import executions
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.cluster.state import look_from
+from quorumshift.domain.cluster.state import parse_cluster_state
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.progress import WAS_STOPPED
 from quorumshift.domain.errors import Transient
@@ -34,7 +34,7 @@ def started(world, **changed):
 def test_the_commands_read_what_observe_returns(world, between):
     asked = started(world)
     result = world.call("Observe", {} if between else asked)
-    look = look_from(result | {"ofANewerFunction": [1]})
+    look = parse_cluster_state(result | {"ofANewerFunction": [1]})
     assert (to_json(look), look.busy) == (result, DEPLOYMENT if between else "")
 
 

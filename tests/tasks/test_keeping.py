@@ -14,7 +14,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.cli import service as cluster
 from quorumshift.cli.commands import status
-from quorumshift.domain.cluster.state import look_from
+from quorumshift.domain.cluster.state import parse_cluster_state
 from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS, GRACE_SECONDS
 from quorumshift.report.pages import status_page
@@ -231,7 +231,7 @@ def test_status_shows_the_gaps(world, monkeypatch):
     def made(self, _):
         self.policy, self.dialect = w.policy, w.dialect
         self._function = SimpleNamespace(
-            look=lambda one: look_from(world.call("Observe", {"deploymentId": one}))
+            look=lambda one: parse_cluster_state(world.call("Observe", {"deploymentId": one}))
         )
 
     monkeypatch.setattr(cluster.Cluster, "__init__", made)

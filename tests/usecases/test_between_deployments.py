@@ -9,13 +9,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorumshift.domain.cluster.observation import Colour, Standing, Task, quorum
+from quorumshift.domain.cluster.observation import Colour, RaftRole, Task, quorum
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.progress import Progress
-from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
+from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.domain.handover.turns import next_turn
+from quorumshift.domain.handover.turns import next_iteration
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
 from tests.adapters.raft.memory_cluster import MemoryNode
@@ -27,20 +27,20 @@ def reconcile(
     service: MemoryService,
     policy: Policy = POLICY,
     meddle: Callable[[], None] = lambda: None,
-) -> Planned:
+) -> Iteration:
     """The state machine's loop until it ends; ``meddle`` is called before each look and step."""
     handover = machine(service, policy)
-    planned: Planned | None = None
+    planned: Iteration | None = None
     act: StepResult | None = None
     for _ in range(200):
         meddle()
-        look = Look(handover.look(None).cluster, stopped=False)
-        planned = next_turn(
+        look = ClusterState(handover.observe(None).cluster, stopped=False)
+        planned = next_iteration(
             look, Colour.BLUE, planned, act, service.raft.dialect, policy, between_deployments=True
         )
-        if planned.decision in (TurnDecision.DONE, TurnDecision.BLOCKED):
+        if planned.decision in (IterationDecision.DONE, IterationDecision.BLOCKED):
             return planned
-        if planned.decision is TurnDecision.STEP:
+        if planned.decision is IterationDecision.STEP:
             meddle()
             act = handover.act(planned, look, None)
         service.clock.sleep(planned.settle_seconds)
@@ -64,7 +64,7 @@ def test_losses_that_the_cluster_tolerates_never_add_up(size: int, losses: list[
             address = f"n{started}-{which}"
             service.tasks[address] = Task(f"arn:{address}", address, Colour.BLUE, ready=True)
         service.clock.sleep(POLICY.stabilisation_seconds)
-        assert reconcile(service).decision is TurnDecision.DONE
+        assert reconcile(service).decision is IterationDecision.DONE
         voters = service.cluster.voters()
         assert {node.address for node in voters} == set(service.tasks)
         assert sum(node.up for node in voters) - quorum(size) == (size - 1) // 2
@@ -78,7 +78,7 @@ def test_the_other_votes_are_locked_before_people_are_told_of_a_silent_one() -> 
     assert node is not None
     node.up = False
     planned = reconcile(service)
-    assert (planned.decision, "b3" in planned.reason) == (TurnDecision.BLOCKED, True)
+    assert (planned.decision, "b3" in planned.reason) == (IterationDecision.BLOCKED, True)
     assert service.locked == {"b1", "b2"}
 
 
@@ -90,8 +90,8 @@ def test_there_is_no_last_resort() -> None:
     node.up = False
     handover, planned = machine(service), None
     for _ in range(100):
-        look = Look(handover.look(None).cluster, stopped=False)
-        planned = next_turn(
+        look = ClusterState(handover.observe(None).cluster, stopped=False)
+        planned = next_iteration(
             look, Colour.BLUE, planned, None, service.raft.dialect, POLICY, between_deployments=True
         )
         step = planned.plan.step
@@ -116,7 +116,7 @@ def has_quorum(service: MemoryService) -> bool:
 @pytest.mark.parametrize(("before", "wanted"), [(7, 3), (9, 3), (5, 3), (5, 4), (9, 5)])
 def test_fewer_tasks_are_wanted_and_ecs_ends_none_that_votes(before: int, wanted: int) -> None:
     service = quiet(before)
-    assert reconcile(service).decision is TurnDecision.DONE
+    assert reconcile(service).decision is IterationDecision.DONE
     assert service.locked == service.voters() == set(service.tasks)
     service.size = wanted
 
@@ -127,12 +127,12 @@ def test_fewer_tasks_are_wanted_and_ecs_ends_none_that_votes(before: int, wanted
 
     planned = reconcile(service, meddle=scale_in)
     scale_in()
-    assert planned.decision is TurnDecision.DONE
+    assert planned.decision is IterationDecision.DONE
     assert len(service.tasks) == wanted
     assert service.locked == service.voters() == set(service.tasks)
 
 
-def add_elsewhere(service: MemoryService, standing: Standing) -> None:
+def add_elsewhere(service: MemoryService, standing: RaftRole) -> None:
     """A member that a team runs outside the service."""
     cluster = service.cluster
     cluster.nodes["9"] = MemoryNode("e1", "9", up=True, applied=len(cluster.log))
@@ -141,31 +141,31 @@ def add_elsewhere(service: MemoryService, standing: Standing) -> None:
 
 def test_a_read_replica_outside_the_service_stays() -> None:
     service = quiet(3)
-    add_elsewhere(service, Standing.LEARNER)
+    add_elsewhere(service, RaftRole.LEARNER)
     service.kill("b3")
     service.add("b4")
     service.raft.learners = 2
     planned = reconcile(service)
-    assert planned.decision is TurnDecision.DONE, planned
+    assert planned.decision is IterationDecision.DONE, planned
     assert service.voters() == {"b1", "b2", "b4"}
-    assert service.cluster.config()["9"] is Standing.LEARNER
+    assert service.cluster.config()["9"] is RaftRole.LEARNER
 
 
 def test_a_read_replica_in_the_place_of_the_next_voter_is_told_before_a_vote_is_lost() -> None:
     service = quiet(3)
-    add_elsewhere(service, Standing.LEARNER)
+    add_elsewhere(service, RaftRole.LEARNER)
     service.raft.dialect = replace(service.raft.dialect, learners_in_all=1)
     planned = reconcile(service)
-    assert planned.decision is TurnDecision.BLOCKED
+    assert planned.decision is IterationDecision.BLOCKED
     assert "no task can get the vote of a lost one: remove it from the Raft" in planned.reason
-    assert service.cluster.config()["9"] is Standing.LEARNER
+    assert service.cluster.config()["9"] is RaftRole.LEARNER
 
 
 def test_a_voter_outside_the_service_stays_and_people_are_told() -> None:
     service = quiet(3)
-    add_elsewhere(service, Standing.VOTER)
+    add_elsewhere(service, RaftRole.VOTER)
     planned = reconcile(service)
-    assert planned.decision is TurnDecision.BLOCKED
+    assert planned.decision is IterationDecision.BLOCKED
     assert "e1 votes and answers, but is no task of the service" in planned.reason
     assert service.voters() == {"b1", "b2", "b3", "e1"}
 
@@ -174,7 +174,7 @@ def test_a_leader_that_keeps_its_task_keeps_the_lead() -> None:
     service = quiet(5)
     service.cluster.leader = "4"
     service.size = 3
-    assert reconcile(service).decision is TurnDecision.DONE
+    assert reconcile(service).decision is IterationDecision.DONE
     assert service.cluster.leader == "4"
 
 
@@ -187,7 +187,7 @@ def test_more_tasks_are_locked_before_they_vote() -> None:
     def locked() -> None:
         assert service.voters() - {"b1", "b2", "b3"} <= service.locked
 
-    assert reconcile(service, meddle=locked).decision is TurnDecision.DONE
+    assert reconcile(service, meddle=locked).decision is IterationDecision.DONE
     assert service.locked == service.voters() == set(service.tasks)
 
 
@@ -197,7 +197,7 @@ def test_not_every_task_has_to_vote(rule: str, voters: int) -> None:
     service.size = 6
     for number in range(4, 7):
         service.add(f"b{number}")
-    assert reconcile(service, replace(POLICY, voters=rule)).decision is TurnDecision.DONE
+    assert reconcile(service, replace(POLICY, voters=rule)).decision is IterationDecision.DONE
     assert len(service.voters()) == voters
     assert service.locked == service.voters()
 
@@ -219,7 +219,7 @@ def test_who_is_told_to_stop_takes_part_in_its_own_departure(leads: bool) -> Non
             service.kill("b1")
         assert has_quorum(service)
 
-    assert reconcile(service, meddle=watch).decision is TurnDecision.DONE
+    assert reconcile(service, meddle=watch).decision is IterationDecision.DONE
     assert removed[0] < 10
     assert service.locked == service.voters() == {"b2", "b3", "b4"}
 
@@ -232,7 +232,7 @@ def test_voters_are_spread_over_the_zones() -> None:
     service.size = 5
     service.add("b4", "b")
     service.add("b5", "c")
-    assert reconcile(service, replace(POLICY, voters="3")).decision is TurnDecision.DONE
+    assert reconcile(service, replace(POLICY, voters="3")).decision is IterationDecision.DONE
     assert {service.tasks[address].zone for address in service.voters()} == {"a", "b", "c"}
 
 
@@ -242,5 +242,5 @@ def test_without_reconcile_nothing_stays_locked() -> None:
     observer = Observer(service, service.raft, service.clock, policy)
     locks = VoteLocks(observer, service, policy)
     service.lock(["arn:b1", "arn:b2"], 60)
-    locks.keep_needed(observer.look(None))
+    locks.keep_needed(observer.observe(None))
     assert not service.locked

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover.draining import (
     LATEST_SECONDS,
@@ -19,9 +19,9 @@ from quorumshift.domain.handover.draining import (
     drain_wait,
     users_of_blue,
 )
-from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
+from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_turn
+from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_iteration
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
@@ -46,19 +46,19 @@ def with_users(seen: ClusterObservation, **users: int | None) -> ClusterObservat
 
 def turn(
     seen: ClusterObservation,
-    last: Planned | None = None,
+    last: Iteration | None = None,
     policy: Policy = POLICY,
     *,
     stopped: bool = False,
-) -> Planned:
-    planned = next_turn(Look(seen, stopped), Colour.GREEN, last, None, ETCD, policy)
-    return from_json(Planned, to_json(planned))
+) -> Iteration:
+    planned = next_iteration(ClusterState(seen, stopped), Colour.GREEN, last, None, ETCD, policy)
+    return from_json(Iteration, to_json(planned))
 
 
 def test_it_waits_for_blues_users_and_counts_its_pauses() -> None:
     seen = with_users(HANDED_OVER, b1=7, b2=5, g1=400)
     planned, handed_out = turn(seen), 0
-    while planned.decision is TurnDecision.WAIT:
+    while planned.decision is IterationDecision.WAIT:
         assert planned.reason == (
             f"12 users are still connected to blue (limit 10); waited {handed_out / 60:.1f} of "
             "2 min."
@@ -69,7 +69,7 @@ def test_it_waits_for_blues_users_and_counts_its_pauses() -> None:
         assert planned.drained_seconds == handed_out
         planned = turn(seen, planned)
     assert handed_out == 120, "by the pauses: to the observation no time has passed"
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.GREEN)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
     assert "12 users are still connected to blue (limit 10); waited 2.0 of 2 min." in planned.reason
 
 
@@ -82,23 +82,23 @@ def test_the_last_pause_is_only_as_long_as_the_time_left() -> None:
 @pytest.mark.parametrize(
     ("users", "decision"),
     [
-        ({"b1": 10}, TurnDecision.DONE),
-        ({"b1": 11}, TurnDecision.WAIT),
-        ({"b1": 4, "b2": 4, "b3": 4}, TurnDecision.WAIT),
-        ({"b1": 4, "b2": 4, "b3": None}, TurnDecision.DONE),
-        ({"b1": None, "b2": None}, TurnDecision.DONE),
-        ({"g1": 400, "g2": 400}, TurnDecision.DONE),
-        ({}, TurnDecision.DONE),
+        ({"b1": 10}, IterationDecision.DONE),
+        ({"b1": 11}, IterationDecision.WAIT),
+        ({"b1": 4, "b2": 4, "b3": 4}, IterationDecision.WAIT),
+        ({"b1": 4, "b2": 4, "b3": None}, IterationDecision.DONE),
+        ({"b1": None, "b2": None}, IterationDecision.DONE),
+        ({"g1": 400, "g2": 400}, IterationDecision.DONE),
+        ({}, IterationDecision.DONE),
     ],
 )
 def test_the_users_that_blue_reports_are_counted(
-    users: dict[str, int | None], decision: TurnDecision
+    users: dict[str, int | None], decision: IterationDecision
 ) -> None:
     assert turn(with_users(HANDED_OVER, **users)).decision is decision
 
 
 def test_users_of_an_ended_task_do_not_count() -> None:
-    lost = replace(node("b1", Standing.VOTER, leader="g1", gone=True), connections=99)
+    lost = replace(node("b1", RaftRole.VOTER, leader="g1", gone=True), connections=99)
     seen = replace(HANDED_OVER, nodes=(lost, *HANDED_OVER.nodes[1:]))
     assert users_of_blue(seen) is None
 
@@ -122,13 +122,13 @@ def test_that_time_is_up_is_said_only_if_users_are_left() -> None:
 def test_the_wait_ends_when_few_users_are_left() -> None:
     first = turn(with_users(HANDED_OVER, b1=30))
     done = turn(with_users(HANDED_OVER, b1=9), first)
-    assert (first.decision, done.decision) == (TurnDecision.WAIT, TurnDecision.DONE)
+    assert (first.decision, done.decision) == (IterationDecision.WAIT, IterationDecision.DONE)
     assert "9 users are still connected to blue (limit 10)" in done.reason
 
 
 def test_without_drain_minutes_there_is_no_wait() -> None:
     planned = turn(with_users(HANDED_OVER, b1=400), policy=replace(POLICY, drain_minutes=0))
-    assert planned.decision is TurnDecision.DONE
+    assert planned.decision is IterationDecision.DONE
     assert "user" not in planned.reason
 
 
@@ -142,11 +142,11 @@ def test_the_answer_is_in_time_even_with_many_drain_minutes() -> None:
     policy = replace(POLICY, drain_minutes=30)
     planned = turn(with_users(HANDED_OVER, b1=99), policy=policy)
     passed = 0.0
-    while planned.decision is TurnDecision.WAIT:
+    while planned.decision is IterationDecision.WAIT:
         passed += planned.settle_seconds + 60
         seen = replace(with_users(HANDED_OVER, b1=99), at=HANDED_OVER.at + passed)
         planned = turn(seen, planned, policy)
-    assert planned.decision is TurnDecision.DONE
+    assert planned.decision is IterationDecision.DONE
     assert LATEST_SECONDS <= passed < LATEST_SECONDS + 60 + PAUSE_SECONDS < LONGEST_SECONDS
     assert "the deployment must have its answer now" in planned.reason
 
@@ -154,13 +154,13 @@ def test_the_answer_is_in_time_even_with_many_drain_minutes() -> None:
 def test_locks_are_renewed_during_the_wait() -> None:
     seen = with_users(HANDED_OVER, b1=99)
     waiting = turn(seen)
-    assert waiting.decision is TurnDecision.WAIT
+    assert waiting.decision is IterationDecision.WAIT
     ending = tuple(
         replace(n, locked_until=seen.at + 60 if n.locked_until else None) for n in seen.nodes
     )
     renewing = turn(replace(seen, nodes=ending), waiting)
     assert renewing.plan.step is not None
-    assert (renewing.decision, renewing.plan.step.kind) == (TurnDecision.STEP, StepKind.LOCK)
+    assert (renewing.decision, renewing.plan.step.kind) == (IterationDecision.STEP, StepKind.LOCK)
     assert (renewing.settle_seconds, renewing.drained_seconds) == (0, waiting.drained_seconds)
     again = turn(seen, renewing)
     assert again.drained_seconds == waiting.drained_seconds + PAUSE_SECONDS
@@ -169,7 +169,7 @@ def test_locks_are_renewed_during_the_wait() -> None:
 def test_after_a_stop_the_reason_names_the_wait() -> None:
     seen = with_users(HANDED_OVER, b1=99)
     back = turn(seen, turn(seen), stopped=True)
-    assert (back.decision, back.goal) == (TurnDecision.STEP, Colour.BLUE)
+    assert (back.decision, back.goal) == (IterationDecision.STEP, Colour.BLUE)
     assert back.turned.startswith(
         "the rollout was stopped while the handover waited: 99 users are still connected to blue"
     )
@@ -199,17 +199,17 @@ def test_the_wait_for_users_only_delays_the_answer(
     """No step, no way back, no stop and no giving up comes a turn later because of the wait."""
     told = zip(seen.nodes, users, strict=False)
     crowded = replace(seen, nodes=tuple(replace(n, connections=count) for n, count in told))
-    before = Look(replace(last_seen, at=seen.at - earlier), stopped=False)
-    last = next_turn(before, Colour.GREEN, None, None, dialect, policy)
+    before = ClusterState(replace(last_seen, at=seen.at - earlier), stopped=False)
+    last = next_iteration(before, Colour.GREEN, None, None, dialect, policy)
     waiting = replace(last, drained_seconds=drained)
     draining = replace(policy, drain_connections=5, drain_minutes=2)
-    look = Look(crowded, stopped)
-    without = next_turn(look, Colour.GREEN, last, None, dialect, policy)
-    planned = next_turn(look, Colour.GREEN, waiting, None, dialect, draining)
+    look = ClusterState(crowded, stopped)
+    without = next_iteration(look, Colour.GREEN, last, None, dialect, policy)
+    planned = next_iteration(look, Colour.GREEN, waiting, None, dialect, draining)
     held = planned.drained_seconds - drained
     same = replace(planned, drained_seconds=0)
-    if without.decision is TurnDecision.DONE and without.goal is Colour.GREEN:
-        assert planned.decision is (TurnDecision.WAIT if held else TurnDecision.DONE)
+    if without.decision is IterationDecision.DONE and without.goal is Colour.GREEN:
+        assert planned.decision is (IterationDecision.WAIT if held else IterationDecision.DONE)
         same = replace(
             same,
             decision=without.decision,
@@ -231,21 +231,28 @@ def handover(service: MemoryService) -> Handover:
 
 def run(
     service: MemoryService, users: int, stop_after: int | None
-) -> tuple[Planned, list[TurnDecision]]:
+) -> tuple[Iteration, list[IterationDecision]]:
     """The state machine's loop. ``stop_after``: stop the deployment after so many turns that waited
     for users."""
     machine = handover(service)
-    planned: Planned | None = None
+    planned: Iteration | None = None
     act: StepResult | None = None
-    turns: list[TurnDecision] = []
-    while planned is None or planned.decision not in (TurnDecision.DONE, TurnDecision.BLOCKED):
-        if turns.count(TurnDecision.WAIT) == stop_after and planned and planned.drained_seconds:
+    turns: list[IterationDecision] = []
+    while planned is None or planned.decision not in (
+        IterationDecision.DONE,
+        IterationDecision.BLOCKED,
+    ):
+        if (
+            turns.count(IterationDecision.WAIT) == stop_after
+            and planned
+            and planned.drained_seconds
+        ):
             service.stop(DEPLOYMENT)
-        look = machine.look(DEPLOYMENT)
+        look = machine.observe(DEPLOYMENT)
         look = replace(look, cluster=with_users(look.cluster, b1=users))
-        planned = next_turn(look, Colour.GREEN, planned, act, service.raft.dialect, POLICY)
+        planned = next_iteration(look, Colour.GREEN, planned, act, service.raft.dialect, POLICY)
         turns.append(planned.decision)
-        if planned.decision is TurnDecision.STEP:
+        if planned.decision is IterationDecision.STEP:
             act = machine.act(planned, look, DEPLOYMENT)
         service.clock.sleep(planned.settle_seconds)
         assert len(turns) < 200
@@ -255,8 +262,8 @@ def run(
 def test_a_handover_waits_after_the_votes_have_moved() -> None:
     service = MemoryService()
     planned, turns = run(service, users=50, stop_after=None)
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.GREEN)
-    assert turns[-9:] == [TurnDecision.WAIT] * 8 + [TurnDecision.DONE]
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
+    assert turns[-9:] == [IterationDecision.WAIT] * 8 + [IterationDecision.DONE]
     assert service.voters() == {"g1", "g2", "g3"}
     assert planned.drained_seconds == 120
 
@@ -265,7 +272,7 @@ def test_a_handover_waits_after_the_votes_have_moved() -> None:
 def test_a_stop_during_the_wait_brings_the_votes_back_at_once(waits: int) -> None:
     service = MemoryService()
     planned, turns = run(service, users=50, stop_after=waits)
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert service.voters() == {"b1", "b2", "b3"}
-    last_wait = max(at for at, decision in enumerate(turns) if decision is TurnDecision.WAIT)
-    assert turns[last_wait + 1] is TurnDecision.STEP
+    last_wait = max(at for at, decision in enumerate(turns) if decision is IterationDecision.WAIT)
+    assert turns[last_wait + 1] is IterationDecision.STEP

@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.state import Look
-from quorumshift.domain.handover.planned import Planned, TurnDecision
-from quorumshift.domain.handover.turns import next_turn
+from quorumshift.domain.cluster.state import ClusterState
+from quorumshift.domain.handover.planned import Iteration, IterationDecision
+from quorumshift.domain.handover.turns import next_iteration
 from quorumshift.servers.dialects import ETCD
 from tests.domain.cluster_builder import cluster
 
@@ -27,17 +27,17 @@ def with_founders(seen: ClusterObservation, *founders: str) -> ClusterObservatio
     return replace(seen, nodes=tuple(nodes))
 
 
-def after(seconds: float, seen: ClusterObservation) -> Planned:
+def after(seconds: float, seen: ClusterObservation) -> Iteration:
     """The turn ``seconds`` after the first one, if nothing has moved."""
-    first = next_turn(Look(seen, False), Colour.GREEN, None, None, ETCD, POLICY)
+    first = next_iteration(ClusterState(seen, False), Colour.GREEN, None, None, ETCD, POLICY)
     later = replace(seen, at=seen.at + seconds)
-    return next_turn(Look(later, False), Colour.GREEN, first, None, ETCD, POLICY)
+    return next_iteration(ClusterState(later, False), Colour.GREEN, first, None, ETCD, POLICY)
 
 
 def test_the_others_vote_if_they_are_enough() -> None:
     seen = with_founders(cluster(green=("g1", "g2", "g3", "g4")), "g1")
-    planned = next_turn(Look(seen, False), Colour.GREEN, None, None, ETCD, POLICY)
-    assert planned.decision is TurnDecision.STEP
+    planned = next_iteration(ClusterState(seen, False), Colour.GREEN, None, None, ETCD, POLICY)
+    assert planned.decision is IterationDecision.STEP
     assert planned.plan.path[-1].voters == ("g2", "g3", "g4")
 
 

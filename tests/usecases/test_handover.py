@@ -7,15 +7,12 @@ from dataclasses import dataclass, replace
 import pytest
 
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.progress import Deployment, Progress
-from quorumshift.domain.errors import (
-    ChangeRefused,
-    Transient,
-)
-from quorumshift.domain.handover.planned import Planned
+from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.domain.handover.planned import Iteration
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.handover.turns import next_turn
+from quorumshift.domain.handover.turns import next_iteration
 from quorumshift.usecases.handover import FRESH_SECONDS, PATIENCE_SECONDS, STARTS_SECONDS, Handover
 from tests.usecases.service import DEPLOYMENT, MemoryService
 from tests.usecases.test_turns import POLICY, machine
@@ -42,36 +39,36 @@ class Service(MemoryService):
         self.rollout = replace(self.rollout, progress=progress)
 
 
-def planned(service: MemoryService, look: Look, step: Step) -> Planned:
+def planned(service: MemoryService, look: ClusterState, step: Step) -> Iteration:
     """A turn that does this step."""
-    turn = next_turn(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
+    turn = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
     return replace(turn, plan=replace(turn.plan, step=step))
 
 
 @pytest.mark.parametrize("progress", [Progress.STOPPED, Progress.FAILED, Progress.SUCCEEDED])
 def test_a_look_tells_whether_the_deployment_has_stopped(progress: Progress) -> None:
     service = Service()
-    assert not machine(service).look(DEPLOYMENT).stopped
+    assert not machine(service).observe(DEPLOYMENT).stopped
     service.ends(progress)
-    assert machine(service).look(DEPLOYMENT).stopped
+    assert machine(service).observe(DEPLOYMENT).stopped
 
 
 def test_a_look_tells_whether_the_votes_belong_to_another_deployment() -> None:
     service = Service()
-    assert machine(service).look(DEPLOYMENT).overtaken == ""
+    assert machine(service).observe(DEPLOYMENT).overtaken == ""
     service.ends(Progress.STOPPED)
-    assert machine(service).look(DEPLOYMENT).overtaken == ""
+    assert machine(service).observe(DEPLOYMENT).overtaken == ""
     service.runs = "d-9"
-    assert "d-9 is under way" in machine(service).look(DEPLOYMENT).overtaken
+    assert "d-9 is under way" in machine(service).observe(DEPLOYMENT).overtaken
 
 
 def test_a_look_between_deployments_tells_which_one_is_under_way() -> None:
     service = Service()
     service.ends(Progress.SUCCEEDED)
-    look = machine(service).look(None)
+    look = machine(service).observe(None)
     assert (look.stopped, look.busy, look.overtaken) == (False, "", "")
     service.runs = "d-9"
-    look = machine(service).look(None)
+    look = machine(service).observe(None)
     assert (look.stopped, look.busy, look.overtaken) == (False, "d-9", "")
 
 
@@ -110,7 +107,7 @@ def test_an_early_step_is_tried_again_and_a_refused_one_is_not(
     kind: StepKind, error: Exception, patience: float
 ) -> None:
     service = Service()
-    look = machine(service).look(DEPLOYMENT)
+    look = machine(service).observe(DEPLOYMENT)
     raft, began = Refusing(error), service.clock.now()
     step = Step(kind, "g1", "1", "arn:g1", "it is its turn")
     act = over(service, raft).act(planned(service, look, step), look, DEPLOYMENT)
@@ -122,7 +119,7 @@ def test_an_early_step_is_tried_again_and_a_refused_one_is_not(
 @pytest.mark.parametrize("kind", [StepKind.PROMOTE, StepKind.TRANSFER, StepKind.REMOVE])
 def test_a_step_on_a_member_needs_its_raft_id(kind: StepKind) -> None:
     service = Service()
-    look = machine(service).look(DEPLOYMENT)
+    look = machine(service).observe(DEPLOYMENT)
     raft = Refusing(RuntimeError("asked"))
     step = Step(kind, "g1", None, "arn:g1", "it is its turn")
     act = over(service, raft).act(planned(service, look, step), look, DEPLOYMENT)
@@ -138,7 +135,7 @@ def test_a_step_goes_to_the_latest_leader_first_and_after_refusals_to_the_next_m
 ) -> None:
     """b2 still thinks that it leads, b1 lags, and b5 is silent."""
     service = Service(5)
-    look = machine(service).look(DEPLOYMENT)
+    look = machine(service).observe(DEPLOYMENT)
     turn = planned(service, look, Step(StepKind.ADMIT, "g1", None, "arn:g1", "it is its turn"))
     says = {"b1": ("2", 1), "b2": ("2", 1), "b3": ("4", 2), "b4": ("4", 2)}
     nodes = []
@@ -165,7 +162,7 @@ def test_only_a_new_silence_keeps_a_lock_even_that_of_its_own_voter(
     service = Service()
     for raft_id in before:
         service.cluster.nodes[raft_id].up = False
-    look = machine(service).look(DEPLOYMENT)
+    look = machine(service).observe(DEPLOYMENT)
     for raft_id in since:
         service.cluster.nodes[raft_id].up = False
     turn = planned(service, look, Step(StepKind.RELEASE, "b2", "2", "arn:b2", "it is its turn"))
@@ -174,7 +171,7 @@ def test_only_a_new_silence_keeps_a_lock_even_that_of_its_own_voter(
 
 def test_the_last_look_is_repeated_only_when_it_is_no_longer_fresh() -> None:
     service = Service()
-    last = machine(service).last_look(DEPLOYMENT)
+    last = machine(service).final_check(DEPLOYMENT)
     service.clock.sleep(FRESH_SECONDS)
     assert machine(service).refreshed(last, DEPLOYMENT) == last
     service.clock.sleep(0.1)
@@ -200,8 +197,8 @@ def test_an_admission_waits_a_little_for_a_learner_that_is_promoted_next(
 
     monkeypatch.setattr(service.raft, "observe", starting)
     while not service.cluster.at("g1"):
-        look = handover.look(DEPLOYMENT)
-        turn = next_turn(look, Colour.GREEN, None, None, dialect, POLICY)
+        look = handover.observe(DEPLOYMENT)
+        turn = next_iteration(look, Colour.GREEN, None, None, dialect, POLICY)
         assert handover.act(turn, look, DEPLOYMENT).refused == ""
     assert service.clock.now() - began == pytest.approx(waits)
     assert (asked[-1] == ["b1", "g1"]) is (learners == 1)

@@ -7,11 +7,11 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.progress import Deployment, Progress
-from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
+from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.handover.turns import next_turn
+from quorumshift.domain.handover.turns import next_iteration
 from tests.adapters.raft.memory_cluster import MemoryNode
 from tests.usecases.service import DEPLOYMENT, MemoryService
 from tests.usecases.test_turns import POLICY, machine
@@ -35,15 +35,15 @@ def ends(service: Engine, progress: Progress) -> None:
     service.rollout = replace(service.rollout, progress=progress)
 
 
-def planned(service: Engine, deployment: str | None) -> tuple[Planned, Look]:
+def planned(service: Engine, deployment: str | None) -> tuple[Iteration, ClusterState]:
     """The first step, and the look that it was planned from."""
-    look = machine(service).look(deployment)
-    found = next_turn(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
-    assert found.decision is TurnDecision.STEP
+    look = machine(service).observe(deployment)
+    found = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
+    assert found.decision is IterationDecision.STEP
     return found, look
 
 
-def act(service: Engine, step: Planned, look: Look, deployment: str | None) -> StepResult:
+def act(service: Engine, step: Iteration, look: ClusterState, deployment: str | None) -> StepResult:
     """Do the step. If it is refused, nothing may have been done."""
     before = (service.locked, service.voters())
     done = machine(service).act(step, look, deployment)
@@ -109,12 +109,12 @@ def test_between_deployments_one_that_began_or_ended_refuses_the_step() -> None:
     assert act(service, step, look, None) == StepResult("")
 
 
-def until(service: Engine, kind: StepKind) -> tuple[Planned, Look, list[MemoryNode]]:
+def until(service: Engine, kind: StepKind) -> tuple[Iteration, ClusterState, list[MemoryNode]]:
     """The turn that does the first step of this kind, and the voters that it does not concern."""
     handover, found, done = machine(service), None, None
     while True:
-        look = handover.look(DEPLOYMENT)
-        found = next_turn(look, Colour.GREEN, found, done, service.raft.dialect, POLICY)
+        look = handover.observe(DEPLOYMENT)
+        found = next_iteration(look, Colour.GREEN, found, done, service.raft.dialect, POLICY)
         step = found.plan.step
         if step is not None and step.kind is kind:
             rest = [one for one in service.cluster.voters() if one.address != step.address]
@@ -184,7 +184,7 @@ def test_a_silent_voter_is_not_given_up_if_it_answers_again(
     voter = service.cluster.at(back)
     assert voter is not None
     voter.up = False
-    look = machine(service).look(DEPLOYMENT)
+    look = machine(service).observe(DEPLOYMENT)
     (node,) = (one for one in look.cluster.voters if one.address == back)
     tasks = () if kind is StepKind.REMOVE else (str(node.task),)
     todo = Step(kind, back, node.raft_id, node.task, "It does not answer.", tasks)

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.health import Decision
-from quorumshift.domain.cluster.observation import ClusterObservation, RaftMember, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, RaftMember, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import (
     ClusterUnsafe,
@@ -184,15 +184,15 @@ def test_a_look_that_always_fails_ends_at_the_deadline() -> None:
 def test_a_voter_that_was_told_to_stop_is_still_ours() -> None:
     service = MemoryService(green=False)
     service.interrupt("b3")
-    seen = observer(service).look(None)
+    seen = observer(service).observe(None)
     assert ([node.stopping for node in seen.voters], seen.unknown) == ([False, False, True], ())
 
 
 def test_a_member_outside_the_service_is_asked_too() -> None:
     service = MemoryService(green=False)
-    add_elsewhere(service, Standing.LEARNER)
+    add_elsewhere(service, RaftRole.LEARNER)
     service.raft.dialect = replace(service.raft.dialect, learners_in_all=1)
-    (doubt,) = observer(service).look(None).unknown
+    (doubt,) = observer(service).observe(None).unknown
     assert doubt.startswith("e1 learns outside the service, and this Raft takes no more than 1")
 
 
@@ -203,13 +203,13 @@ def test_only_between_deployments_more_votes_wait_after_a_scale_in(
     service = MemoryService(green=False)
     roster = replace(service.roster(None), desired=6, scaled_in=0.0)
     service.roster = lambda deployment: roster
-    assert observer(service, replace(POLICY, voters="odd")).look(meant).seats == seats
+    assert observer(service, replace(POLICY, voters="odd")).observe(meant).desired_voters == seats
 
 
 def test_nobody_waits_for_a_labelled_replica(monkeypatch: pytest.MonkeyPatch) -> None:
     service, asked = MemoryService(green=False), []
     view = service.raft.observe(list(service.tasks))
-    view = replace(view, members=(*view.members, RaftMember("9", "e1", Standing.LEARNER, True)))
+    view = replace(view, members=(*view.members, RaftMember("9", "e1", RaftRole.LEARNER, True)))
     monkeypatch.setattr(service.raft, "observe", lambda whom: asked.extend(whom) or view)
-    assert observer(service).look(None).read_replicas == ("e1",)
+    assert observer(service).observe(None).read_replicas == ("e1",)
     assert asked == list(service.tasks)

@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 import pytest
 
 from quorumshift.domain.deployment.progress import Deployment, Progress
-from quorumshift.usecases.retries import look_overtaken, other_deployment
+from quorumshift.usecases.retries import other_deployment, why_superseded
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
 
@@ -50,5 +50,5 @@ def test_a_rollback_is_known_from_either_of_its_ends(
 
 
 def test_the_votes_of_a_stopped_deployment_belong_to_the_next_one() -> None:
-    why = look_overtaken(Engine(runs="d-9"), Deployment(DEPLOYMENT, Progress.STOPPED))
+    why = why_superseded(Engine(runs="d-9"), Deployment(DEPLOYMENT, Progress.STOPPED))
     assert why == "d-9 is under way: votes and locks belong to it."

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 import pytest
 
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.usecases.retries import PAUSE_SECONDS, RESERVE_SECONDS, Patience
+from quorumshift.usecases.retries import PAUSE_SECONDS, RESERVE_SECONDS, RetryBudget
 
 
 @dataclass
@@ -46,13 +46,13 @@ class Silent:
 
 
 def test_it_lasts_as_long_as_the_invocation_but_for_a_reserve() -> None:
-    assert Patience.of(Context(900), Clock()).until == 1000 + 900 - RESERVE_SECONDS
+    assert RetryBudget.of(Context(900), Clock()).until == 1000 + 900 - RESERVE_SECONDS
 
 
 def test_without_an_invocation_there_is_one_try() -> None:
     clock, silent = Clock(), Silent(9)
     with pytest.raises(Transient, match="try 1"):
-        Patience.of(None, clock).keep(silent)
+        RetryBudget.of(None, clock).call(silent)
     assert (silent.asked, clock.time) == (1, 1000)
 
 
@@ -60,7 +60,7 @@ def test_it_is_tried_again_after_a_pause_until_it_is_answered(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     clock, silent = Clock(), Silent(3)
-    assert Patience(clock, until=2000).keep(silent) == "done"
+    assert RetryBudget(clock, until=2000).call(silent) == "done"
     assert clock.time == 1000 + 3 * PAUSE_SECONDS
     assert "no reply to try 3" in capsys.readouterr().out
 
@@ -69,7 +69,7 @@ def test_it_is_tried_again_after_a_pause_until_it_is_answered(
 def test_no_try_begins_when_its_time_is_over(seconds: float, tries: int) -> None:
     clock, silent = Clock(), Silent(99)
     with pytest.raises(Transient, match=f"try {tries}"):
-        Patience(clock, until=1000 + seconds).keep(silent)
+        RetryBudget(clock, until=1000 + seconds).call(silent)
     assert silent.asked == tries
 
 
@@ -81,5 +81,5 @@ def test_what_was_answered_with_no_is_not_tried_again() -> None:
         raise ChangeRefused("never")
 
     with pytest.raises(ChangeRefused):
-        Patience(Clock(), until=2000).keep(refused)
+        RetryBudget(Clock(), until=2000).call(refused)
     assert len(asked) == 1

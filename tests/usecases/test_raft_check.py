@@ -11,7 +11,7 @@ import pytest
 
 from quorumshift.config.tables.admin_api import AdminApi
 from quorumshift.doctor.diagnose import Group
-from quorumshift.domain.cluster.observation import Membership, RaftView, Standing
+from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import Transient
 from quorumshift.probe.raft_check import NOBODY, RaftCheck
@@ -140,7 +140,7 @@ def test_reading_changes_nothing_and_counts_each_node_once() -> None:
 def test_silent_nodes_are_named_with_what_helps(unworkable: tuple[str, ...], fix: str) -> None:
     nodes = Nodes()
     nodes.silent = {"a": "a is mute", "c": "c is mute"}
-    nodes.distort = lambda view: replace(view, unworkable=unworkable)
+    nodes.distort = lambda view: replace(view, unsupported=unworkable)
     found = nodes.check().reads()
     rest = skipped("a node does not answer as agreed", "members", *OF_A_CLUSTER)
     assert (told(found), found.checks[0].fix) == (["ng status: a is mute; c is mute", *rest], fix)
@@ -162,7 +162,7 @@ def test_the_members_must_be_the_nodes_that_were_named(named: str, leader: str, 
 
 def test_nodes_that_tell_their_status_and_want_a_user_are_not_asked_for_a_change() -> None:
     nodes = Nodes()
-    nodes.distort = lambda view: replace(view, unworkable=("Set raft.secret.",))
+    nodes.distort = lambda view: replace(view, unsupported=("Set raft.secret.",))
     assert told(nodes.check().reads())[0] == "ng status: the nodes do not let us in"
     nodes.check().changes("d")
     assert nodes.calls == []
@@ -224,7 +224,7 @@ def test_only_a_node_outside_is_admitted_and_removed(spare: str, why: str) -> No
 
 def test_leadership_moves_only_from_a_leader_to_another_voter() -> None:
     alone, leaderless = Nodes("ab"), Nodes("ab")
-    alone.cluster.commit({"1": Standing.VOTER, "2": Standing.LEARNER})
+    alone.cluster.commit({"1": RaftRole.VOTER, "2": RaftRole.LEARNER})
     leaderless.distort = reporting("a", leader=None)
     for nodes, why in ((alone, "there is one voter only"), (leaderless, "no voter leads")):
         assert told(nodes.check("ab").changes(""))[1:2] == skipped(why, "leadership")
@@ -354,7 +354,7 @@ def test_a_new_voter_must_still_follow_at_the_next_look(looks: int, found: list[
 
 def test_a_spare_that_leads_hands_over_to_a_voter_before_it_is_removed() -> None:
     nodes = Nodes()
-    nodes.cluster.commit({"3": Standing.LEARNER, "1": Standing.VOTER, "2": Standing.VOTER})
+    nodes.cluster.commit({"3": RaftRole.LEARNER, "1": RaftRole.VOTER, "2": RaftRole.VOTER})
     nodes.learners = 2
 
     def elected(view: RaftView) -> RaftView:

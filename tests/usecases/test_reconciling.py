@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.cluster.state import SAME_CAUSE_SECONDS
-from quorumshift.usecases.reconciling import Reconciled, Reconciling
+from quorumshift.usecases.reconciling import Reconciled, Reconciler
 from tests.usecases.service import MemoryService
 from tests.usecases.test_between_deployments import quiet
 from tests.usecases.test_recovering import Executions
@@ -17,7 +17,7 @@ from tests.usecases.test_turns import POLICY, machine
 
 def look(service: MemoryService) -> Reconciled:
     executions: Any = Executions()
-    return Reconciling(machine(service), executions, service.raft.dialect, POLICY).look()
+    return Reconciler(machine(service), executions, service.raft.dialect, POLICY).reconcile()
 
 
 @pytest.mark.parametrize("silent", [False, True])
@@ -49,6 +49,6 @@ def test_too_few_tasks_alarm_if_a_vote_is_lost_and_an_execution_tells_of_a_lost_
 
 def test_a_raft_that_cannot_be_worked_with_is_alarming() -> None:
     service = quiet(3)
-    view = replace(service.raft.observe(list(service.tasks)), unworkable=("It is too old.",))
+    view = replace(service.raft.observe(list(service.tasks)), unsupported=("It is too old.",))
     service.raft.observe = lambda addresses: view
     assert look(service) == Reconciled("", "It is too old.", alarming=True, blocked=True)

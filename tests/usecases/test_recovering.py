@@ -10,17 +10,17 @@ import pytest
 
 from quorumshift.adapters.nodes.http import JsonResponse, Upload
 from quorumshift.adapters.nodes.launcher import RecoveryPort
-from quorumshift.domain.cluster.observation import Membership, Standing
+from quorumshift.domain.cluster.observation import Membership, RaftRole
 from quorumshift.domain.errors import (
     ChangeRefused,
     Transient,
 )
-from quorumshift.domain.handover.planned import TurnDecision
+from quorumshift.domain.handover.planned import IterationDecision
 from quorumshift.domain.recovery.lone_restart import RecoveryDecision, SavedSnapshot
 from quorumshift.ports.tasks import Roster
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.reconciling import Reconciling
-from quorumshift.usecases.recovering import Recovering
+from quorumshift.usecases.reconciling import Reconciler
+from quorumshift.usecases.recovering import QuorumRecovery
 from tasks import recover
 from tests.adapters.raft.memory_cluster import MemoryNode
 from tests.usecases.service import MemoryService
@@ -60,7 +60,7 @@ class MemoryRestart:
         for other in cluster.nodes.values():
             other.up = other is node
         del cluster.log[node.applied :]
-        cluster.log.append({raft_id: Standing.VOTER})
+        cluster.log.append({raft_id: RaftRole.VOTER})
         node.applied = len(cluster.log)
 
     def restore(self, address: str, size: int, pieces: Iterable[bytes], seconds: float) -> None:
@@ -68,7 +68,7 @@ class MemoryRestart:
         self.asked.append(address)
         cluster = self.service.cluster
         raft_id = str(len(cluster.nodes) + 1)
-        cluster.log.append({raft_id: Standing.VOTER})
+        cluster.log.append({raft_id: RaftRole.VOTER})
         cluster.nodes[raft_id] = MemoryNode(address, raft_id, up=True, applied=len(cluster.log))
 
 
@@ -128,12 +128,12 @@ def recovering(
     restart: MemoryRestart | None,
     executions: Executions | None = None,
     snapshots: MemorySnapshots | None = None,
-) -> Recovering:
+) -> QuorumRecovery:
     policy = POLICY
     handover = machine(service, policy)
-    moves = Reconciling(handover, executions or Executions(), service.raft.dialect, policy)
+    moves = Reconciler(handover, executions or Executions(), service.raft.dialect, policy)
     observer = Observer(service, service.raft, service.clock, policy)
-    return Recovering(observer, restart, snapshots, moves, service.clock, policy)
+    return QuorumRecovery(observer, restart, snapshots, moves, service.clock, policy)
 
 
 def test_one_voter_starts_again_and_every_task_joins_it(lost: MemoryService) -> None:
@@ -146,7 +146,7 @@ def test_one_voter_starts_again_and_every_task_joins_it(lost: MemoryService) -> 
     assert found.done
     assert tasks.asked == ["b2"]
     assert len(executions.started) == 1
-    assert reconcile(lost).decision is TurnDecision.DONE
+    assert reconcile(lost).decision is IterationDecision.DONE
     assert lost.voters() == lost.locked == {"b1", "b2", "new-b3", "new-b4", "new-b5"}
     assert has_quorum(lost)
     assert way.plan().decision is RecoveryDecision.NOTHING
@@ -223,7 +223,7 @@ def test_if_all_is_lost_a_task_starts_from_the_last_snapshot(lost: MemoryService
     assert way.recover(plan.way, 900).done
     assert tasks.asked == [plan.address]
     assert len(executions.started) == 1
-    assert reconcile(lost).decision is TurnDecision.DONE
+    assert reconcile(lost).decision is IterationDecision.DONE
     assert lost.voters() == lost.locked == {f"new-b{number}" for number in range(1, 6)}
     assert has_quorum(lost)
 

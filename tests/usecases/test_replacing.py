@@ -10,9 +10,9 @@ from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 from quorumshift.domain.cluster.observation import Replacement, quorum
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import LONGEST_SECONDS, ReplacementProgress
-from quorumshift.domain.handover.planned import TurnDecision
+from quorumshift.domain.handover.planned import IterationDecision
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.reconciling import Replacing
+from quorumshift.usecases.reconciling import NodeReplacer
 from tests.adapters.aws.ecs.one_target import OneTarget
 from tests.usecases.service import MemoryService
 from tests.usecases.test_between_deployments import quiet, reconcile
@@ -52,17 +52,17 @@ class Size:
         self.service.scale_in()
 
 
-def replacing(service: MemoryService) -> tuple[Replacing, Size]:
+def replacing(service: MemoryService) -> tuple[NodeReplacer, Size]:
     size = Size(service)
-    return Replacing(size, service), size
+    return NodeReplacer(size, service), size
 
 
-def finish(service: MemoryService, use: Replacing, policy: Policy) -> ReplacementProgress | None:
-    seen = Observer(service, service.raft, service.clock, policy).look(None)
+def finish(service: MemoryService, use: NodeReplacer, policy: Policy) -> ReplacementProgress | None:
+    seen = Observer(service, service.raft, service.clock, policy).observe(None)
     return use.finish_if_over(seen, policy)
 
 
-def begin(service: MemoryService, use: Replacing, address: str) -> None:
+def begin(service: MemoryService, use: NodeReplacer, address: str) -> None:
     size = service.size
     use.begin(Replacement(f"arn:{address}", size, service.clock.now()))
 
@@ -84,7 +84,7 @@ def test_one_more_task_votes_before_the_node_leaves(size: int, leaves: str) -> N
         assert sum(node.up for node in voters) >= quorum(len(voters))
         assert {node.address for node in voters} >= {leaves} or "n1" in service.voters()
 
-    assert reconcile(service, meddle=watch).decision is TurnDecision.DONE
+    assert reconcile(service, meddle=watch).decision is IterationDecision.DONE
     assert leaves not in service.voters()
     assert fewest == size
     assert finish(service, use, POLICY) is ReplacementProgress.LEFT
@@ -104,7 +104,7 @@ def test_a_node_that_does_not_answer_leaves_too() -> None:
     use, _ = replacing(service)
     begin(service, use, "b3")
     service.clock.sleep(POLICY.stabilisation_seconds)
-    assert reconcile(service).decision is TurnDecision.DONE
+    assert reconcile(service).decision is IterationDecision.DONE
     assert finish(service, use, POLICY) is ReplacementProgress.LEFT
     assert service.voters() == set(service.tasks) == {"b1", "b2", "n1"}
 
@@ -137,7 +137,7 @@ def test_whoever_follows_a_replacement_ends_only_its_own(shown: str) -> None:
     record = {"ours": ours, "none": None, "another": replace(ours, task="arn:gone")}[shown]
 
     def follow() -> ReplacementProgress | None:
-        seen = Observer(service, service.raft, service.clock, POLICY).look(None)
+        seen = Observer(service, service.raft, service.clock, POLICY).observe(None)
         return use.follow(ours, replace(seen, replacement=record), POLICY)
 
     assert follow() is ReplacementProgress.MOVING
@@ -163,7 +163,7 @@ def test_scaling_rests_in_the_name_of_the_task_and_a_task_that_has_ended_is_not_
     service, scaling = quiet(3), ServiceScaling(OneTarget().api, "cluster", "sample")
     ecs = Size(service)
     ecs.stop = lambda task, reason: service.deeds.append(task)
-    use = Replacing(ecs, scaling)
+    use = NodeReplacer(ecs, scaling)
     begin(service, use, "b2")
     assert scaling.suspended_for() == "replace-arn:b2"
     service.kill("b2")

@@ -10,10 +10,10 @@ from hypothesis import strategies as st
 
 from quorumshift.domain.cluster.observation import Colour, quorum
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
-from quorumshift.domain.handover.turns import next_turn
+from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
+from quorumshift.domain.handover.turns import next_iteration
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
@@ -33,11 +33,11 @@ class Driver:
     """The service that it deploys to."""
     asked: Colour = Colour.GREEN
     """The goal in its input."""
-    last: Planned | None = None
+    last: Iteration | None = None
     """The last decision."""
     act: StepResult | None = None
     """What came of the last step."""
-    look: Look | None = None
+    look: ClusterState | None = None
     """The last look."""
 
     def __post_init__(self) -> None:
@@ -56,20 +56,24 @@ class Driver:
     @property
     def ended(self) -> bool:
         return self.last is not None and self.last.decision in (
-            TurnDecision.DONE,
-            TurnDecision.BLOCKED,
+            IterationDecision.DONE,
+            IterationDecision.BLOCKED,
         )
 
     def plan(self) -> None:
         """The states Observe and Plan, with the state through JSON."""
-        self.look = self.handover.look(DEPLOYMENT)
+        self.look = self.handover.observe(DEPLOYMENT)
         dialect = self.service.raft.dialect
-        planned = next_turn(self.look, self.asked, self.last, self.act, dialect, POLICY)
-        self.last = from_json(Planned, to_json(planned))
+        planned = next_iteration(self.look, self.asked, self.last, self.act, dialect, POLICY)
+        self.last = from_json(Iteration, to_json(planned))
 
     def do(self) -> None:
         """The state Act, however old the observation is, and what must hold after it."""
-        if self.last is None or self.look is None or self.last.decision is not TurnDecision.STEP:
+        if (
+            self.last is None
+            or self.look is None
+            or self.last.decision is not IterationDecision.STEP
+        ):
             return
         voters = self.service.voters()
         self.act = self.handover.act(self.last, self.look, DEPLOYMENT)
@@ -83,7 +87,7 @@ class Driver:
         assert self.last is not None
         self.service.clock.sleep(self.last.settle_seconds)
 
-    def finish(self) -> Planned:
+    def finish(self) -> Iteration:
         """All turns to the end."""
         for _ in range(MOST_TURNS):
             self.turn()
@@ -101,10 +105,10 @@ def check(service: MemoryService) -> None:
         assert len(service.locked & addresses) >= quorum(len(voters)), "the quorum is not locked"
 
 
-def check_done(service: MemoryService, last: Planned) -> None:
-    assert (last.decision, last.goal) == (TurnDecision.DONE, Colour.GREEN), last.reason
+def check_done(service: MemoryService, last: Iteration) -> None:
+    assert (last.decision, last.goal) == (IterationDecision.DONE, Colour.GREEN), last.reason
     assert service.voters() == {"g1", "g2", "g3"}
-    assert Driver(service).handover.last_look(DEPLOYMENT).found.passed
+    assert Driver(service).handover.final_check(DEPLOYMENT).found.passed
 
 
 @pytest.mark.parametrize("killed", range(TURNS))
@@ -144,7 +148,7 @@ def test_a_way_back_that_is_killed_is_resumed_as_a_way_back(stopped: int) -> Non
     service.stop(DEPLOYMENT)
     first.turn()
     last = Driver(service).finish()
-    assert (last.decision, last.goal) == (TurnDecision.DONE, Colour.BLUE)
+    assert (last.decision, last.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert service.voters() == {"b1", "b2", "b3"}
 
 

@@ -10,13 +10,13 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Colour, Task, quorum
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.budgets import BRISK_TURNS, least_pause
 from quorumshift.domain.deployment.progress import Progress
-from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
+from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_turn
+from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_iteration
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
@@ -40,19 +40,19 @@ def run(
     goal: Colour = Colour.GREEN,
     meddle: Meddle = lambda turn: None,
     policy: Policy = POLICY,
-) -> Planned:
+) -> Iteration:
     """The state machine's loop until it is done or blocked, with the state through JSON."""
     handover = machine(service, policy)
-    planned: Planned | None = None
+    planned: Iteration | None = None
     act: StepResult | None = None
     for turn in range(1000):
         meddle(turn)
-        look = handover.look(DEPLOYMENT)
-        planned = next_turn(look, goal, planned, act, service.raft.dialect, policy)
-        planned = from_json(Planned, to_json(planned))
-        if planned.decision in (TurnDecision.DONE, TurnDecision.BLOCKED):
+        look = handover.observe(DEPLOYMENT)
+        planned = next_iteration(look, goal, planned, act, service.raft.dialect, policy)
+        planned = from_json(Iteration, to_json(planned))
+        if planned.decision in (IterationDecision.DONE, IterationDecision.BLOCKED):
             return planned
-        if planned.decision is TurnDecision.STEP:
+        if planned.decision is IterationDecision.STEP:
             act = handover.act(planned, look, DEPLOYMENT)
             check_locks(service, policy)
         service.clock.sleep(planned.settle_seconds)
@@ -73,9 +73,9 @@ def check_locks(service: MemoryService, policy: Policy) -> None:
 def test_the_votes_move_from_blue_to_green_and_blue_may_end(size: int) -> None:
     service = MemoryService(size)
     planned = run(service)
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.GREEN)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
     assert service.voters() == {f"g{number}" for number in range(1, size + 1)}
-    assert machine(service).last_look(DEPLOYMENT).found.passed
+    assert machine(service).final_check(DEPLOYMENT).found.passed
 
 
 @pytest.mark.parametrize("turn", range(0, 30, 3))
@@ -90,7 +90,7 @@ def test_a_stop_at_any_turn_brings_the_votes_back(turn: int) -> None:
     if planned.goal is Colour.GREEN:  # it was done before the stop
         service.stop(DEPLOYMENT)
         planned = run(service, Colour.BLUE)
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert service.voters() == {"b1", "b2", "b3"}
     assert not any(address.startswith("g") for address in service.locked)
 
@@ -118,14 +118,14 @@ def test_a_task_that_others_protect_takes_a_place_and_stays_protected(
             service.stop(DEPLOYMENT)
 
     planned = run(service, meddle=meddle)
-    assert planned.decision is TurnDecision.DONE
+    assert planned.decision is IterationDecision.DONE
     room = len(theirs) == 1 and min(theirs).startswith("g")
     assert (planned.goal is Colour.GREEN) is (room and not stopped)
     if not room:
         assert f"somebody else protects {', '.join(sorted(theirs))}" in planned.turned
     policy = replace(POLICY, reconcile=False)
     observer = Observer(service, service.raft, service.clock, policy)
-    VoteLocks(observer, service, policy).keep_needed(observer.look(None))
+    VoteLocks(observer, service, policy).keep_needed(observer.observe(None))
     assert service.locked == theirs
 
 
@@ -133,7 +133,7 @@ def test_a_single_look_at_a_foreign_lock_does_not_turn_it_back() -> None:
     """ECS may tell the record of a lock later than the lock."""
     service = MemoryService()
     dialect = service.raft.dialect
-    look = machine(service).look(DEPLOYMENT)
+    look = machine(service).observe(DEPLOYMENT)
     later = look.cluster.at + 50_000
     nodes = tuple(
         replace(node, locked_until=later, foreign_until=later)
@@ -142,10 +142,13 @@ def test_a_single_look_at_a_foreign_lock_does_not_turn_it_back() -> None:
         for node in look.cluster.nodes
     )
     late = replace(look, cluster=replace(look.cluster, nodes=nodes))
-    first = next_turn(late, Colour.GREEN, None, None, dialect, POLICY)
-    assert (first.decision, first.goal) == (TurnDecision.WAIT, Colour.GREEN)
+    first = next_iteration(late, Colour.GREEN, None, None, dialect, POLICY)
+    assert (first.decision, first.goal) == (IterationDecision.WAIT, Colour.GREEN)
     assert "somebody else protects b1, b2" in first.reason
-    assert next_turn(look, Colour.GREEN, first, None, dialect, POLICY).decision is TurnDecision.STEP
+    assert (
+        next_iteration(look, Colour.GREEN, first, None, dialect, POLICY).decision
+        is IterationDecision.STEP
+    )
 
 
 @pytest.mark.parametrize("goal", [Colour.GREEN, Colour.BLUE])
@@ -160,7 +163,7 @@ def test_a_short_protection_is_waited_for_or_restored(
         service.stop(DEPLOYMENT)
     service.protect(leaving, theirs := service.clock.now() + 900)
     planned = run(service, goal)
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, goal)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, goal)
     # A blue task's slot is needed, so the handover has waited for it.
     assert (service.clock.now() > theirs) is (goal is Colour.GREEN)
     assert service.tasks[leaving].locked_until == theirs
@@ -172,7 +175,7 @@ def test_without_locks_a_handover_needs_no_places_for_them() -> None:
     for address in ("b1", "b2", "b3"):
         service.protect(address, service.clock.now() + 50_000)
     planned = run(service, policy=replace(POLICY, allow_unlocked=True))
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.GREEN)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
     assert service.locked == {"b1", "b2", "b3"}
 
 
@@ -184,7 +187,7 @@ def test_a_green_task_that_vanishes_before_the_point_of_no_return_turns_it_back(
             service.kill("g2")  # and nobody starts another one
 
     planned = run(service, meddle=kill)
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert planned.turned
     assert service.voters() == {"b1", "b2", "b3"}
 
@@ -194,19 +197,19 @@ def test_votes_go_back_only_after_the_deployment_has_stopped() -> None:
     service = MemoryService()
     run(service)
     before, handover = service.voters(), machine(service)
-    planned: Planned | None = None
+    planned: Iteration | None = None
     for turn in range(60):
-        look = handover.look(DEPLOYMENT)
-        planned = next_turn(
+        look = handover.observe(DEPLOYMENT)
+        planned = next_iteration(
             look, Colour.BLUE, planned, None, service.raft.dialect, POLICY, called_home=True
         )
         if turn < 20:
             assert service.voters() == before
         if turn == 20:
-            assert planned.decision is TurnDecision.WAIT
+            assert planned.decision is IterationDecision.WAIT
             assert "has not stopped yet" in planned.reason
             service.stop(DEPLOYMENT)
-        if planned.decision is TurnDecision.STEP:
+        if planned.decision is IterationDecision.STEP:
             handover.act(planned, look, DEPLOYMENT)
         service.clock.sleep(planned.settle_seconds)
     assert service.voters() == {"b1", "b2", "b3"}
@@ -218,10 +221,10 @@ def test_locks_are_renewed_during_the_wait_for_the_stop() -> None:
     for address, task in service.tasks.items():
         if task.locked_until:
             service.tasks[address] = replace(task, locked_until=service.clock.now() + 60)
-    look = machine(service).look(DEPLOYMENT)
+    look = machine(service).observe(DEPLOYMENT)
     dialect = service.raft.dialect
-    found = next_turn(look, Colour.BLUE, None, None, dialect, POLICY, called_home=True)
-    assert found.decision is TurnDecision.STEP
+    found = next_iteration(look, Colour.BLUE, None, None, dialect, POLICY, called_home=True)
+    assert found.decision is IterationDecision.STEP
     assert found.plan.step is not None
     assert found.plan.step.kind is StepKind.LOCK
 
@@ -230,32 +233,32 @@ def test_a_step_that_is_refused_for_too_long_turns_it_back() -> None:
     service = MemoryService()
     service.cluster.nodes["3"].since = 1e9  # never connected for long enough: etcd refuses
     planned = run(service)
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert "too young" in planned.turned
 
 
 def test_a_way_back_that_is_blocked_waits_before_its_last_resort() -> None:
     service = MemoryService()
     while "g1" not in service.voters():
-        look = machine(service).look(DEPLOYMENT)
-        planned = next_turn(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
+        look = machine(service).observe(DEPLOYMENT)
+        planned = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
         machine(service).act(planned, look, DEPLOYMENT)
-    seen = machine(service).look(DEPLOYMENT)
+    seen = machine(service).observe(DEPLOYMENT)
     unable = replace(service.raft.dialect, removal=False)
-    first = next_turn(seen, Colour.BLUE, None, None, unable, POLICY)
-    assert (first.decision, first.last_resort) == (TurnDecision.WAIT, False)
+    first = next_iteration(seen, Colour.BLUE, None, None, unable, POLICY)
+    assert (first.decision, first.last_resort) == (IterationDecision.WAIT, False)
     assert "cannot remove a member" in first.reason
-    later = Look(replace(seen.cluster, at=seen.cluster.at + 21), stopped=False)
-    last = next_turn(later, Colour.BLUE, first, None, unable, POLICY)
-    assert (last.decision, last.last_resort) == (TurnDecision.BLOCKED, True)
+    later = ClusterState(replace(seen.cluster, at=seen.cluster.at + 21), stopped=False)
+    last = next_iteration(later, Colour.BLUE, first, None, unable, POLICY)
+    assert (last.decision, last.last_resort) == (IterationDecision.BLOCKED, True)
 
 
 def test_an_early_step_waits_and_costs_no_turn() -> None:
     service = MemoryService()
     handover = machine(service)
     while True:
-        look = handover.look(DEPLOYMENT)
-        planned = next_turn(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
+        look = handover.observe(DEPLOYMENT)
+        planned = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
         if planned.plan.step is not None and planned.plan.step.kind is StepKind.ADMIT:
             break
         handover.act(planned, look, DEPLOYMENT)
@@ -268,20 +271,20 @@ def test_an_early_step_waits_and_costs_no_turn() -> None:
 def test_no_pause_follows_a_step_that_was_waited_for_unless_it_is_refused() -> None:
     """After a learner that needed a minute, ten seconds were lost."""
     service = MemoryService()
-    look, dialect = machine(service).look(DEPLOYMENT), service.raft.dialect
-    first = next_turn(look, Colour.GREEN, None, None, dialect, POLICY)
-    waited = replace(first, decision=TurnDecision.WAIT, stuck_since=look.cluster.at - 18)
-    step = next_turn(look, Colour.GREEN, waited, None, dialect, POLICY)
-    assert (step.decision, step.settle_seconds) == (TurnDecision.STEP, 0)
-    again = next_turn(look, Colour.GREEN, step, StepResult("no"), dialect, POLICY)
-    assert (again.decision, again.settle_seconds) == (TurnDecision.STEP, 3)
+    look, dialect = machine(service).observe(DEPLOYMENT), service.raft.dialect
+    first = next_iteration(look, Colour.GREEN, None, None, dialect, POLICY)
+    waited = replace(first, decision=IterationDecision.WAIT, stuck_since=look.cluster.at - 18)
+    step = next_iteration(look, Colour.GREEN, waited, None, dialect, POLICY)
+    assert (step.decision, step.settle_seconds) == (IterationDecision.STEP, 0)
+    again = next_iteration(look, Colour.GREEN, step, StepResult("no"), dialect, POLICY)
+    assert (again.decision, again.settle_seconds) == (IterationDecision.STEP, 3)
 
 
 def test_a_task_is_ended_by_its_id(monkeypatch: pytest.MonkeyPatch) -> None:
     service, ended = MemoryService(), []
     monkeypatch.setattr(service, "end_task", lambda task, _: ended.append(task))
-    look = machine(service).look(DEPLOYMENT)
-    planned = next_turn(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
+    look = machine(service).observe(DEPLOYMENT)
+    planned = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
     end = Step(StepKind.END, "b1", "1", "arn:task/cluster/0a1b", "")
     machine(service).act(replace(planned, plan=replace(planned.plan, step=end)), look, DEPLOYMENT)
     assert ended == ["0a1b"]
@@ -299,23 +302,23 @@ def test_a_cluster_that_never_settles_is_given_up_in_time() -> None:
     service = MemoryService()
     service.cluster.leader = None
     service.cluster._election_at = 1e9
-    look = machine(service).look(DEPLOYMENT)
-    first = next_turn(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
-    assert first.decision is TurnDecision.WAIT
-    later = Look(replace(look.cluster, at=look.cluster.at + LONGEST_SECONDS + 1), False)
-    last = next_turn(later, Colour.GREEN, first, None, service.raft.dialect, POLICY)
-    assert last.decision is TurnDecision.BLOCKED
+    look = machine(service).observe(DEPLOYMENT)
+    first = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
+    assert first.decision is IterationDecision.WAIT
+    later = ClusterState(replace(look.cluster, at=look.cluster.at + LONGEST_SECONDS + 1), False)
+    last = next_iteration(later, Colour.GREEN, first, None, service.raft.dialect, POLICY)
+    assert last.decision is IterationDecision.BLOCKED
     assert "not done after 40 min" in last.reason
 
 
 def test_after_many_turns_it_slows_down_to_save_its_history() -> None:
     service = MemoryService()
-    look = machine(service).look(DEPLOYMENT)
-    first = next_turn(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
+    look = machine(service).observe(DEPLOYMENT)
+    first = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
     assert (first.turns, first.settle_seconds) == (1, 0)
     for turns in (BRISK_TURNS - 1, BRISK_TURNS):
         last = replace(first, turns=turns)
-        planned = next_turn(look, Colour.GREEN, last, None, service.raft.dialect, POLICY)
+        planned = next_iteration(look, Colour.GREEN, last, None, service.raft.dialect, POLICY)
         assert planned.turns == turns + 1
         assert planned.settle_seconds == least_pause(turns + 1)
     assert planned.settle_seconds > 0
@@ -333,14 +336,14 @@ def test_a_handover_that_is_started_again_goes_on_from_what_it_sees() -> None:
 
     with pytest.raises(Killed):
         run(service, meddle=kill)
-    assert run(service).decision is TurnDecision.DONE
+    assert run(service).decision is IterationDecision.DONE
     assert service.voters() == {"g1", "g2", "g3"}
 
 
 def test_a_stopped_rollout_is_seen_by_the_look() -> None:
     service = MemoryService()
     service.rollout = replace(service.rollout, progress=Progress.FAILED)
-    assert machine(service).look(DEPLOYMENT).stopped
+    assert machine(service).observe(DEPLOYMENT).stopped
 
 
 def test_a_voter_that_is_silent_for_one_look_keeps_its_vote() -> None:
@@ -386,7 +389,7 @@ def test_a_way_back_replaces_a_blue_voter_that_stays_silent() -> None:
             service.tasks["b4"] = Task("arn:b4", "b4", Colour.BLUE, ready=True)
 
     planned = run(service, meddle=stop)
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert planned.last_resort
     assert service.voters() == {"b1", "b2", "b4"}
 
@@ -399,7 +402,7 @@ def test_after_the_point_of_no_return_another_node_leads_if_one_refuses(
     service = MemoryService()
     service.raft.refusing.add(f"move leadership to {green}")
     planned = run(service)
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.GREEN)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
 
 
 def test_a_leader_that_cannot_hand_over_is_ended_and_waited_for_past_the_deadline() -> None:
@@ -417,9 +420,9 @@ def test_a_leader_that_cannot_hand_over_is_ended_and_waited_for_past_the_deadlin
                 service.kill("b1")
 
     planned = run(service, meddle=ecs)
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.GREEN)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
     assert draining
-    assert machine(service).last_look(DEPLOYMENT).found.passed
+    assert machine(service).final_check(DEPLOYMENT).found.passed
 
 
 @pytest.mark.parametrize(
@@ -431,8 +434,8 @@ def test_no_tolerance_is_spent_that_a_voter_has_used_up_since_the_look(
     service = MemoryService(5)
     handover = machine(service)
     for _ in range(100):
-        look = handover.look(DEPLOYMENT)
-        planned = next_turn(look, Colour.GREEN, None, None, dialect, POLICY)
+        look = handover.observe(DEPLOYMENT)
+        planned = next_iteration(look, Colour.GREEN, None, None, dialect, POLICY)
         if planned.plan.step and planned.plan.step.kind is kind:
             break
         handover.act(planned, look, DEPLOYMENT)

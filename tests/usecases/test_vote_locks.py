@@ -72,7 +72,10 @@ def test_a_task_that_loses_its_vote_meanwhile_does_not_stay_locked(left: float) 
     for address in ("b2", "b3"):
         until = service.clock.now() + left
         service.tasks[address] = replace(service.tasks[address], locked_until=until)
-    ours, seen = locks(service), Observer(service, service.raft, service.clock, POLICY).look(None)
+    ours, seen = (
+        locks(service),
+        Observer(service, service.raft, service.clock, POLICY).observe(None),
+    )
     if left < 3600:
         ours.step_towards_quorum(seen)
     else:
@@ -111,5 +114,5 @@ def test_all_locks_are_given_back() -> None:
     policy = replace(POLICY, reconcile=False)
     observer = Observer(service, service.raft, service.clock, policy)
     for _ in range(2):
-        locks(service, policy).keep_needed(observer.look(None))
+        locks(service, policy).keep_needed(observer.observe(None))
         assert service.locked == set()

@@ -13,9 +13,9 @@ from quorumshift.domain.deployment.hook_call import HookCall, HookReply, HookSta
 from quorumshift.domain.deployment.progress import Alarm, Progress
 from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.domain.recovery.periodic import GRACE_SECONDS
-from quorumshift.domain.recovery.rollback import HandBack
+from quorumshift.domain.recovery.rollback import ReverseHandovers
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.votes_first import VotesFirst, awaits_answer
+from quorumshift.usecases.votes_first import HandoverGate, awaits_answer
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
 LAST = HookCall(DEPLOYMENT, "POST_PRODUCTION_TRAFFIC_SHIFT", waited=300)
@@ -38,8 +38,8 @@ class MemoryHandovers:
     def succeeded(self, deployment: str, by: float) -> bool | None:
         return self.ends
 
-    def state(self, deployment: str) -> HandBack:
-        return HandBack(running=self.running)
+    def state(self, deployment: str) -> ReverseHandovers:
+        return ReverseHandovers(running=self.running)
 
     def hand_back(self, deployment: str) -> None:
         """Of a deployment that was stopped."""
@@ -66,13 +66,13 @@ def handovers() -> MemoryHandovers:
 
 
 @pytest.fixture
-def votes(service: MemoryService, handovers: MemoryHandovers) -> VotesFirst:
+def votes(service: MemoryService, handovers: MemoryHandovers) -> HandoverGate:
     observer = Observer(service, service.raft, service.clock, Policy())
-    return VotesFirst(observer, service, handovers, service.clock, 5, bool, bool, MemoryAlarms())
+    return HandoverGate(observer, service, handovers, service.clock, 5, bool, bool, MemoryAlarms())
 
 
 def test_green_is_watched_before_the_votes_move(
-    votes: VotesFirst, handovers: MemoryHandovers
+    votes: HandoverGate, handovers: MemoryHandovers
 ) -> None:
     call, pauses = replace(LAST, waited=0), []
     while (reply := votes.answer(call)).waited != call.waited:
@@ -85,7 +85,7 @@ def test_green_is_watched_before_the_votes_move(
 
 
 def test_a_day_of_watching_leaves_the_votes_their_hour(
-    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers
+    votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     """ECS gives the hook that hour and no more, and each call takes some seconds by itself."""
     votes = replace(votes, watch_minutes=1380)
@@ -97,7 +97,7 @@ def test_a_day_of_watching_leaves_the_votes_their_hour(
     assert 0 <= service.clock.now() - began - 1380 * 60 <= 120
 
 
-def test_ecs_hears_how_the_handover_ended(votes: VotesFirst, handovers: MemoryHandovers) -> None:
+def test_ecs_hears_how_the_handover_ended(votes: HandoverGate, handovers: MemoryHandovers) -> None:
     reply = votes.answer(LAST)
     assert (reply.status, reply.waited) == (HookStatus.IN_PROGRESS, 300)
     handovers.ends = True
@@ -107,7 +107,7 @@ def test_ecs_hears_how_the_handover_ended(votes: VotesFirst, handovers: MemoryHa
     assert {*handovers.started} == {"green"}
 
 
-def answer_in_alarm(votes: VotesFirst, service: MemoryService, **how: Any) -> HookReply:
+def answer_in_alarm(votes: HandoverGate, service: MemoryService, **how: Any) -> HookReply:
     """Of a deployment of ours, unless ``how`` says otherwise."""
     service.rollout = replace(service.rollout, **{"revision": 2} | how)
     return replace(votes, alarms=MemoryAlarms(ringing=True)).answer(LAST)
@@ -115,7 +115,7 @@ def answer_in_alarm(votes: VotesFirst, service: MemoryService, **how: Any) -> Ho
 
 @pytest.mark.parametrize("irreversible", [False, True])
 def test_no_handover_begins_while_an_alarm_rings(
-    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers, irreversible: bool
+    votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers, irreversible: bool
 ) -> None:
     reply = answer_in_alarm(votes, service, irreversible=irreversible)
     assert (reply.status, reply.waited, reply.again) == (HookStatus.IN_PROGRESS, 300, 15)
@@ -125,7 +125,7 @@ def test_no_handover_begins_while_an_alarm_rings(
 
 
 def test_a_handover_that_runs_is_followed_though_an_alarm_rings(
-    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers
+    votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     handovers.running, began = True, service.clock.now()
     assert answer_in_alarm(votes, service).again == 5
@@ -133,7 +133,7 @@ def test_a_handover_that_runs_is_followed_though_an_alarm_rings(
 
 
 def test_blue_does_not_end_while_an_alarm_rings(
-    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers
+    votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     handovers.ends = True
     reply = answer_in_alarm(votes, service)
@@ -142,7 +142,7 @@ def test_blue_does_not_end_while_an_alarm_rings(
 
 
 def test_an_alarm_holds_back_no_no(
-    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers
+    votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     handovers.ends = False
     assert answer_in_alarm(votes, service) == NO
@@ -152,14 +152,14 @@ def test_an_alarm_holds_back_no_no(
     "how", [{"revision": None}, {"ignores_alarms": True}, {"irreversible": True}]
 )
 def test_no_alarm_holds_a_deployment_that_the_poll_would_not_stop(
-    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers, how: dict[str, Any]
+    votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers, how: dict[str, Any]
 ) -> None:
     handovers.ends = True
     assert answer_in_alarm(votes, service, **how) == YES
 
 
 def test_a_new_service_has_no_votes_to_move(
-    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers
+    votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     service.rollout = replace(service.rollout, founds=True)
     assert votes.answer(replace(LAST, waited=0)) == YES
@@ -167,20 +167,20 @@ def test_a_new_service_has_no_votes_to_move(
 
 
 def test_a_deployment_that_was_stopped_gets_no_handover(
-    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers
+    votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     service.rollout = replace(service.rollout, progress=Progress.STOPPED)
     assert votes.answer(LAST) == NO
     assert not handovers.started
 
 
-def test_on_the_way_forward_the_shift_is_free(votes: VotesFirst) -> None:
+def test_on_the_way_forward_the_shift_is_free(votes: HandoverGate) -> None:
     assert votes.answer(HookCall(DEPLOYMENT, "TEST_TRAFFIC_SHIFT")) == YES
 
 
 @pytest.mark.parametrize("stage", ["TEST_TRAFFIC_SHIFT", "RECONCILE_SERVICE"])
 def test_green_ends_when_its_vote_is_back(
-    votes: VotesFirst, service: MemoryService, handovers: MemoryHandovers, stage: str
+    votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers, stage: str
 ) -> None:
     call = HookCall(DEPLOYMENT, stage, back=True)
     assert votes.answer(call) == YES
@@ -192,7 +192,7 @@ def test_green_ends_when_its_vote_is_back(
 
 @pytest.mark.parametrize("progress", [Progress.RUNNING, Progress.STOPPED])
 def test_if_the_call_does_not_say_which_way_it_goes_the_deployment_does(
-    votes: VotesFirst, service: MemoryService, progress: Progress
+    votes: HandoverGate, service: MemoryService, progress: Progress
 ) -> None:
     service.raft.admit("g1", ["b1"])
     service.rollout = replace(service.rollout, progress=progress)
@@ -200,7 +200,7 @@ def test_if_the_call_does_not_say_which_way_it_goes_the_deployment_does(
     assert (reply == YES) is (progress is Progress.RUNNING)
 
 
-def test_without_a_quorum_nothing_ends(votes: VotesFirst, service: MemoryService) -> None:
+def test_without_a_quorum_nothing_ends(votes: HandoverGate, service: MemoryService) -> None:
     for address in ("b1", "b2"):
         service.kill(address)
     call = HookCall(DEPLOYMENT, "TEST_TRAFFIC_SHIFT", back=True)
@@ -208,7 +208,7 @@ def test_without_a_quorum_nothing_ends(votes: VotesFirst, service: MemoryService
 
 
 def test_the_last_pause_is_what_is_left_of_the_watch(
-    votes: VotesFirst, handovers: MemoryHandovers
+    votes: HandoverGate, handovers: MemoryHandovers
 ) -> None:
     reply = votes.answer(replace(LAST, waited=299))
     assert (reply.again, reply.waited, handovers.started) == (1, 300, [])
@@ -219,7 +219,7 @@ def test_the_last_pause_is_what_is_left_of_the_watch(
     [(0, HookStatus.IN_PROGRESS, 50), (GRACE_SECONDS - 7, HookStatus.FAILED, 7)],
 )
 def test_a_call_waits_a_while_whether_the_watchdog_resumes_a_stopped_handover(
-    votes: VotesFirst, handovers: MemoryHandovers, ago: float, status: HookStatus, took: float
+    votes: HandoverGate, handovers: MemoryHandovers, ago: float, status: HookStatus, took: float
 ) -> None:
     began = votes.clock.now()
     handovers.succeeded = lambda deployment, by: None if began - ago > by else False
@@ -227,7 +227,7 @@ def test_a_call_waits_a_while_whether_the_watchdog_resumes_a_stopped_handover(
 
 
 def test_no_vote_moves_before_the_metrics_were_good(
-    votes: VotesFirst, handovers: MemoryHandovers
+    votes: HandoverGate, handovers: MemoryHandovers
 ) -> None:
     reply = replace(votes, votes_may_move=lambda _: False).answer(LAST)
     assert (reply.status, handovers.started) == (HookStatus.IN_PROGRESS, [])

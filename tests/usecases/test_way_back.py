@@ -11,13 +11,13 @@ import pytest
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover.memory import Memory, UnhealthyMember
-from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
-from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_turn
+from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
+from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_iteration
 from tests.adapters.raft.memory_cluster import MemoryNode
 from tests.usecases.service import DEPLOYMENT, MemoryService
 from tests.usecases.test_turns import POLICY, machine
 
-Meddle = Callable[[Planned | None], None]
+Meddle = Callable[[Iteration | None], None]
 TURNS = 400
 """More turns than the longest wait has, with pauses of up to ten seconds."""
 
@@ -30,11 +30,11 @@ class Back:
 
     def __init__(self, voters: str, *, size: int = 3) -> None:
         self.service = service = MemoryService(size)
-        self.planned: Planned | None = None
+        self.planned: Iteration | None = None
         self.act: StepResult | None = None
         self.told = 0
         while service.voters() != set(voters.split()):
-            assert self.turn(Colour.GREEN).decision is not TurnDecision.DONE, (
+            assert self.turn(Colour.GREEN).decision is not IterationDecision.DONE, (
                 "it never comes to that"
             )
         self.fewest = self.healthy()
@@ -59,18 +59,18 @@ class Back:
         task = Task(f"arn:{address}", address, Colour.BLUE, ready=True)
         self.service.tasks[address] = task
 
-    def turn(self, goal: Colour = Colour.BLUE) -> Planned:
+    def turn(self, goal: Colour = Colour.BLUE) -> Iteration:
         service, handover = self.service, machine(self.service)
-        look = handover.look(DEPLOYMENT)
-        planned = next_turn(look, goal, self.planned, self.act, service.raft.dialect, POLICY)
-        self.planned = planned = from_json(Planned, to_json(planned))
+        look = handover.observe(DEPLOYMENT)
+        planned = next_iteration(look, goal, self.planned, self.act, service.raft.dialect, POLICY)
+        self.planned = planned = from_json(Iteration, to_json(planned))
         self.told += planned.tell
-        if planned.decision is TurnDecision.STEP:
+        if planned.decision is IterationDecision.STEP:
             self.act = handover.act(planned, look, DEPLOYMENT)
         service.clock.sleep(planned.settle_seconds)
         return planned
 
-    def run(self, meddle: Meddle = lambda planned: None) -> Planned:
+    def run(self, meddle: Meddle = lambda planned: None) -> Iteration:
         """All turns to the end. No step may leave fewer healthy voters than the minimum."""
         service = self.service
         self.began = service.clock.now()
@@ -80,7 +80,7 @@ class Back:
             planned = self.turn()
             self.fewest = min(self.fewest, self.healthy())
             assert self.healthy() >= min(POLICY.minimum_voters, before)
-            if planned.decision in (TurnDecision.DONE, TurnDecision.BLOCKED):
+            if planned.decision in (IterationDecision.DONE, IterationDecision.BLOCKED):
                 return planned
         raise AssertionError(f"it goes in circles: {planned}")
 
@@ -96,14 +96,14 @@ def test_missing_tasks_are_waited_for_with_the_minimum_of_voters(missing: str) -
     for address in gone:
         back.service.kill(address)
 
-    def start(planned: Planned | None) -> None:
+    def start(planned: Iteration | None) -> None:
         if back.service.clock.now() - back.began > 300:
             for number in range(len(gone)):
                 if f"n{number}" not in back.service.tasks:
                     back.start(f"n{number}")
 
     planned = back.run(start)
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert back.service.voters() == {a for a in back.service.tasks if a[0] in "bn"}
     assert len(back.service.voters()) == 3
     assert back.fewest == 3
@@ -115,7 +115,7 @@ def test_if_tasks_never_come_it_says_so_and_keeps_all_voters() -> None:
     back = Back("b1 b3 g1 g2")
     back.service.kill("b2")
     planned = back.run()
-    assert planned.decision is TurnDecision.BLOCKED
+    assert planned.decision is IterationDecision.BLOCKED
     assert back.fewest == 3
     assert "not done after 40 min" in planned.reason
     assert "Only 2 of 3 blue tasks exist" in planned.reason
@@ -130,7 +130,7 @@ def test_another_ready_task_takes_the_place_of_a_frozen_voter() -> None:
     planned = back.run(
         lambda _: back.start("b4") if back.took > 200 and "b4" not in back.service.tasks else None
     )
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert back.service.voters() == {"b1", "b2", "b4"}
     assert "admit b3" not in back.service.raft.asked[asked:]
 
@@ -140,7 +140,7 @@ def test_a_removed_voter_without_a_replacement_is_not_admitted_again() -> None:
     back.freeze("b3")
     asked = len(back.service.raft.asked)
     planned = back.run()
-    assert planned.decision is TurnDecision.BLOCKED
+    assert planned.decision is IterationDecision.BLOCKED
     assert back.service.voters() == {"b1", "b2"} | (back.service.voters() & {"g1", "g2"})
     assert back.healthy() == 3
     assert "admit b3" not in back.service.raft.asked[asked:]
@@ -156,7 +156,7 @@ def test_a_voter_that_answers_only_clients_is_replaced_too() -> None:
     planned = back.run(
         lambda _: back.start("b4") if back.took > 100 and "b4" not in back.service.tasks else None
     )
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert back.service.voters() == {"b1", "b2", "b4"}
     assert back.took < 300
 
@@ -176,7 +176,7 @@ def test_an_unreachable_green_node_does_not_block_the_way_back(voters: str, deaf
     back = Back(voters)
     back.node(deaf).deaf = True
     planned = back.run()
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert back.service.voters() == {"b1", "b2", "b3"}
     assert back.took < 240
 
@@ -187,7 +187,7 @@ def test_a_step_that_is_never_done_is_named_and_given_up(how: str) -> None:
     what = f"remove {back.node('g1').raft_id}"
     getattr(back.service.raft, how).add(what)
     planned = back.run()
-    assert planned.decision is TurnDecision.BLOCKED
+    assert planned.decision is IterationDecision.BLOCKED
     assert back.took > LONGEST_SECONDS - 20
     assert "remove g1" in planned.reason
     assert ("answered no" if how == "refusing" else "does not show it") in planned.reason
@@ -201,7 +201,7 @@ def test_another_node_leads_if_the_first_choice_never_does(how: str) -> None:
     *_, first = (one for one in usual.service.raft.asked if one.startswith("move leadership"))
     getattr(back.service.raft, how).add(first)
     planned = back.run()
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert back.took < 60
 
 
@@ -211,11 +211,11 @@ def test_on_the_way_forward_a_step_that_is_never_done_turns_back() -> None:
     back = Back.__new__(Back)
     back.service, back.planned, back.act, back.told = service, None, None, 0
     while (planned := back.turn(Colour.GREEN)).decision not in (
-        TurnDecision.DONE,
-        TurnDecision.BLOCKED,
+        IterationDecision.DONE,
+        IterationDecision.BLOCKED,
     ):
         pass
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert "does not show it" in planned.turned
 
 
@@ -225,7 +225,7 @@ def test_a_voter_that_is_silent_for_a_moment_keeps_its_vote_in_the_last_resort()
     back.service.still.add("b2")  # it learns nothing, for a long time
     blinked = back.node("b3")
 
-    def blink(planned: Planned | None) -> None:
+    def blink(planned: Iteration | None) -> None:
         blinked.up = back.took < 100 or round(back.took) % 45 > 15
         if back.took > 400:
             back.service.still.clear()
@@ -233,7 +233,7 @@ def test_a_voter_that_is_silent_for_a_moment_keeps_its_vote_in_the_last_resort()
 
     planned = back.run(blink)
     assert planned.last_resort
-    assert (planned.decision, back.service.voters()) == (TurnDecision.DONE, {"b1", "b2", "b3"})
+    assert (planned.decision, back.service.voters()) == (IterationDecision.DONE, {"b1", "b2", "b3"})
     assert f"remove {blinked.raft_id}" not in back.service.raft.asked
 
 
@@ -242,7 +242,7 @@ def test_the_memory_can_be_read_from_newer_and_older_payloads() -> None:
     planned = back.turn()
     data = to_json(planned)
     del data["memory"], data["told"], data["tell"], data["askedBefore"]
-    older = from_json(Planned, {**data, "suspicion": None})
+    older = from_json(Iteration, {**data, "suspicion": None})
     assert replace(older, memory=planned.memory) == planned
 
 

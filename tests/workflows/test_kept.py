@@ -92,7 +92,7 @@ def test_a_replacement_whose_command_has_died_comes_to_its_end(world, moves, vot
     """Desired count and scaling are restored. The operator is notified if the node stays."""
     ecs, suspended = Resizing(world), set(world.aws.suspended)
     world.lock(*BLUE, minutes=LOCKS // 60)
-    wiring().replacing.begin(Replacement(f"arn:{B1}", 3, world.hub.now))
+    wiring().replacer.begin(Replacement(f"arn:{B1}", 3, world.hub.now))
     assert (ecs.wanted, len(world.aws.suspended)) == ([4], 3)
     reported = []
     for _ in range(8):

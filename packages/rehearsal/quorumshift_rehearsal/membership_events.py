@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 
 from awsstage.core.world import World
-from quorumshift.domain.cluster.observation import Standing, quorum
+from quorumshift.domain.cluster.observation import RaftRole, quorum
 from quorumshift_rehearsal.observer import Observer, ObserverSnapshot
 from quorumshift_rehearsal.reporting import ReporterFailed
 
@@ -36,12 +36,12 @@ def changes(before: ObserverSnapshot | None, now: ObserverSnapshot) -> list[str]
     new = {member.address: member.standing for member in now.members}
     texts = []
     for address in sorted(old.keys() | new.keys()):
-        was = old.get(address, Standing.OUTSIDE)
-        is_now = new.get(address, Standing.OUTSIDE)
+        was = old.get(address, RaftRole.NON_MEMBER)
+        is_now = new.get(address, RaftRole.NON_MEMBER)
         if was is not is_now:
             texts.append(f"{address}: {was.value} → {is_now.value}")
     if texts:
-        count = sum(standing is Standing.VOTER for standing in new.values())
+        count = sum(standing is RaftRole.VOTER for standing in new.values())
         texts[-1] += f" ({count} voters)"
     if before and before.has_quorum and not now.has_quorum:
         texts.append(f"the quorum is lost: {_voters_answering(now)}")
@@ -53,6 +53,6 @@ def changes(before: ObserverSnapshot | None, now: ObserverSnapshot) -> list[str]
 
 
 def _voters_answering(now: ObserverSnapshot) -> str:
-    voters = [member for member in now.members if member.standing is Standing.VOTER]
+    voters = [member for member in now.members if member.standing is RaftRole.VOTER]
     stand = sum(member.answering for member in voters)
     return f"{stand} of {len(voters)} voters answer, {quorum(len(voters))} must"

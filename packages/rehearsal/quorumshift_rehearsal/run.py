@@ -25,7 +25,7 @@ from awsstage.elb.engine import BalancerEngine
 from awsstage.server import EmbeddedAws, Engine
 from quorumshift.cli.service import default_configuration
 from quorumshift.config import Configuration, load
-from quorumshift.domain.cluster.observation import Standing
+from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.function_specs import PINGED
 from quorumshift_rehearsal import greenfield
 from quorumshift_rehearsal.between.course import Course
@@ -282,7 +282,7 @@ class Rehearsal:
             nodes
         )  # the periodic reconciler may be quick
         seen = self.observer.snapshot()
-        voters = [m for m in seen.members if m.standing is Standing.VOTER and m.answering]
+        voters = [m for m in seen.members if m.standing is RaftRole.VOTER and m.answering]
         up = len(voters) in (nodes, wanted) and any(m.is_leader for m in voters)
         return (up or not self.program.observed) and self._healthy(nodes) and not self._founding()
 

@@ -14,7 +14,7 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters import clock
 from quorumshift.adapters.aws.account import one_line, readable_errors
 from quorumshift.adapters.aws.client import code
-from quorumshift.domain.cluster.state import Look, look_from
+from quorumshift.domain.cluster.state import ClusterState, parse_cluster_state
 from quorumshift.domain.data import from_json
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.execution_input import HandoverInput
@@ -136,7 +136,7 @@ class ObserveFunction:
             active = self._deployments.active()
             return None if active is None else self._deployments.describe(active).undoes or active
 
-    def look(self, deployment: str | None) -> Look:
+    def look(self, deployment: str | None) -> ClusterState:
         """One look at the cluster. Raises ``ObservationFailed``."""
         asked = HandoverInput(deployment or "").text()
         if self._tell is None:
@@ -144,7 +144,7 @@ class ObserveFunction:
         else:
             answer = call_patiently(self._lambdas, self._names, OBSERVE, asked, self._tell)
         try:
-            look = look_from(answer)
+            look = parse_cluster_state(answer)
         except ValueError as error:
             raise other_version(OBSERVE, error) from None
         self.release = look.release or unnumbered(answer)

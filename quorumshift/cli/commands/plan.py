@@ -13,9 +13,9 @@ from quorumshift.domain.errors import InvalidConfiguration, ObservationFailed
 from quorumshift.report.terminal import width
 
 if TYPE_CHECKING:
-    from quorumshift.domain.cluster.state import Look
+    from quorumshift.domain.cluster.state import ClusterState
     from quorumshift.domain.handover.calls import Change
-    from quorumshift.domain.handover.prospect import Prospect
+    from quorumshift.domain.handover.prospect import PlanPreview
 
 SAFE = 0
 """There is something safe to do, or nothing left to do. Other exit codes: ``ExitCode``."""
@@ -78,9 +78,9 @@ class BadObservation(Exception):
     """What was given is no observation."""
 
 
-def _prospect(options: argparse.Namespace, service: Service) -> Prospect:
+def _prospect(options: argparse.Namespace, service: Service) -> PlanPreview:
     from quorumshift.domain.cluster.observation import Colour
-    from quorumshift.domain.handover.prospect import look_ahead
+    from quorumshift.domain.handover.prospect import preview_handover
     from quorumshift.servers.dialects import dialect
 
     raft = service.configuration.raft
@@ -92,7 +92,7 @@ def _prospect(options: argparse.Namespace, service: Service) -> Prospect:
         if deployment:
             irreversible = service.deployments.describe(deployment).irreversible
     goal = Colour(options.goal) if options.goal else look.goal
-    found = look_ahead(look.cluster, goal, dialect(raft.dialect, raft.without), raft.policy)
+    found = preview_handover(look.cluster, goal, dialect(raft.dialect, raft.without), raft.policy)
     is_next = found.imagined and found.safe and not (deployment or look.busy)
     return replace(
         found,
@@ -105,7 +105,7 @@ def _prospect(options: argparse.Namespace, service: Service) -> Prospect:
     )
 
 
-def _changes(prospect: Prospect, service: Service) -> tuple[Change, ...]:
+def _changes(prospect: PlanPreview, service: Service) -> tuple[Change, ...]:
     from quorumshift.domain.handover.calls import changes
 
     described = service.configuration
@@ -118,19 +118,19 @@ def _changes(prospect: Prospect, service: Service) -> tuple[Change, ...]:
     )
 
 
-def _from_file(name: str) -> Look:
-    from quorumshift.domain.cluster.state import look_from
+def _from_file(name: str) -> ClusterState:
+    from quorumshift.domain.cluster.state import parse_cluster_state
     from quorumshift.files import BadFile, read_json
 
     try:
-        return look_from(read_json(name))
+        return parse_cluster_state(read_json(name))
     except (BadFile, ValueError) as error:
         where = "standard input" if name == "-" else name
         what = error.located if isinstance(error, BadFile) else error
         raise BadObservation(f"{where}: this is not an observation: {what}") from None
 
 
-def _live(options: argparse.Namespace, service: Service) -> tuple[str | None, Look]:
+def _live(options: argparse.Namespace, service: Service) -> tuple[str | None, ClusterState]:
     function = service.observe
     deployment = options.deployment or function.under_way()
     look = function.look(deployment)
@@ -139,7 +139,7 @@ def _live(options: argparse.Namespace, service: Service) -> tuple[str | None, Lo
     return deployment, look
 
 
-def _page(prospect: Prospect, form: str) -> str:
+def _page(prospect: PlanPreview, form: str) -> str:
     from quorumshift.report.plan import as_json, as_text
 
     return as_json(prospect) if form == "json" else as_text(prospect, width())

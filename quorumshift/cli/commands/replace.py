@@ -10,20 +10,13 @@ from typing import TYPE_CHECKING, Any
 from quorumshift.cli.commands.deploy import confirmed
 from quorumshift.cli.commands.watch import PATIENCE_SECONDS
 from quorumshift.cli.errors import ExitCode, say
-from quorumshift.cli.service import (
-    Service,
-    add_options,
-    add_wait,
-    explained,
-    put,
-    tell,
-)
+from quorumshift.cli.service import Service, add_options, add_wait, explained, put, tell
 from quorumshift.domain.errors import ChangeRefused, InvalidRequest, ObservationFailed
 
 if TYPE_CHECKING:
     from quorumshift.cli.service import Cluster
     from quorumshift.domain.cluster.observation import ClusterObservation, Node, Replacement
-    from quorumshift.domain.cluster.state import Look
+    from quorumshift.domain.cluster.state import ClusterState
 
 VERB = "replace"
 REPLACED = 0
@@ -110,7 +103,7 @@ def _is_meant(found: Replacement, seen: ClusterObservation, options: argparse.Na
 
 def _begin(service: Service, found: Replacement) -> None:
     try:
-        service.replacing.begin(found)
+        service.replacer.begin(found)
     except ChangeRefused:  # of the first step
         raise
     except BaseException:
@@ -139,7 +132,7 @@ def _find(seen: ClusterObservation, options: argparse.Namespace) -> Node:
     return node
 
 
-def _refusal(look: Look, node: Node, cluster: Cluster) -> str:
+def _refusal(look: ClusterState, node: Node, cluster: Cluster) -> str:
     """Why the node cannot be replaced now; empty: it can."""
     from quorumshift.domain.cluster.observation import Colour
     from quorumshift.domain.handover.planner import goal_for, plan
@@ -166,7 +159,7 @@ def _refusal(look: Look, node: Node, cluster: Cluster) -> str:
     return "" if stands or node.raft_id is None else found.sentence
 
 
-def _asked(look: Look, node: Node, cluster: Cluster) -> str:
+def _asked(look: ClusterState, node: Node, cluster: Cluster) -> str:
     """Ask the person; why nothing may be done, or empty. The answer may take long, so the cluster
     is looked at again."""
     if not confirmed(f"replace {node.address}? [y/N] "):
@@ -184,10 +177,10 @@ def _asked(look: Look, node: Node, cluster: Cluster) -> str:
 
 def _preview(seen: ClusterObservation, node: Node, cluster: Cluster) -> str:
     """What will happen, line by line."""
-    from quorumshift.domain.cluster.health import read
+    from quorumshift.domain.cluster.health import health_of
     from quorumshift.report.terminal import folded
 
-    leads = read(seen, cluster.policy).leader is node
+    leads = health_of(seen, cluster.policy).leader is node
     zone = f" in {node.zone}" if node.zone else ""
     rows = {
         "leaves": f"{node.address}{zone}, task {(node.task or '').rpartition('/')[2]}",
@@ -217,7 +210,7 @@ def _follow(
         if text != told:
             tell(f"{clock(time.time() - found.since):>8}  {text}")
             told = text
-        progress = service.replacing.follow(found, look.cluster, cluster.policy)
+        progress = service.replacer.follow(found, look.cluster, cluster.policy)
         if progress is ReplacementProgress.LATE:
             text = "it could not leave in time and stays; `quorumshift plan` says what is wrong"
             return say(VERB, text, ExitCode.BROKEN)
@@ -229,7 +222,7 @@ def _follow(
     return REPLACED
 
 
-def _look(cluster: Cluster) -> Look:
+def _look(cluster: Cluster) -> ClusterState:
     """A look. Raises ``ObservationFailed`` if none is possible for long."""
     began = time.monotonic()
     while True:

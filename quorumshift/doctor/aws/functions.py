@@ -12,7 +12,7 @@ from quorumshift.doctor.checks import Fact
 from quorumshift.doctor.facts import Function
 from quorumshift.doctor.lookup import Clients, look_up
 from quorumshift.doctor.network_facts import Placement
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import ObservationFailed
 
 _WELL = ("Active", "Inactive")
@@ -54,11 +54,11 @@ def under_way(observe: ObserveFunction) -> Fact[str]:
     return look_up(lambda: observe.under_way() or "", *MISSING)
 
 
-def seen(observe: ObserveFunction, deployment: str) -> tuple[Fact[Look], str]:
+def seen(observe: ObserveFunction, deployment: str) -> tuple[Fact[ClusterState], str]:
     """What the function saw. The text says how it failed, if it was called and failed."""
     failed = ""
 
-    def ask() -> Look | None:
+    def ask() -> ClusterState | None:
         nonlocal failed
         try:
             return observe.look(deployment or None)

@@ -19,7 +19,7 @@ from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Membership,
     Node,
-    Standing,
+    RaftRole,
     quorum,
 )
 from quorumshift.domain.cluster.policy import (
@@ -34,7 +34,7 @@ from quorumshift.domain.text import comma_list
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class ClusterHealth:
     """Who leads, and which voters are healthy."""
 
     term: int | None
@@ -53,12 +53,12 @@ class Reading:
         return len(self.healthy) - quorum(voters)
 
 
-def read(observation: ClusterObservation, policy: Policy) -> Reading:
+def health_of(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
     """Find the leader that a majority follows, and the voters that are healthy under it."""
-    members = [node for node in observation.nodes if node.standing is not Standing.OUTSIDE]
+    members = [node for node in observation.nodes if node.role is not RaftRole.NON_MEMBER]
     terms = [node.report.term for node in members if node.report]
     if not terms:
-        return Reading(None, None, "No member answers.", (), {})
+        return ClusterHealth(None, None, "No member answers.", (), {})
     term = max(terms)
     claims = [node for node in members if _follows(node, node, term)]
     if len(claims) > 1:
@@ -68,30 +68,30 @@ def read(observation: ClusterObservation, policy: Policy) -> Reading:
             "this passes at once. If it stays, one of them belongs to another cluster: find out "
             "which."
         )
-        return Reading(term, None, doubt, (), {})
+        return ClusterHealth(term, None, doubt, (), {})
     if not claims:
-        return Reading(term, None, _no_leader(members, term), (), {})
+        return ClusterHealth(term, None, _no_leader(members, term), (), {})
     leader = claims[0]
     voters = observation.voters
     followers = [node for node in voters if _follows(node, leader, term)]
-    if leader.standing is not Standing.VOTER or len(followers) < quorum(len(voters)):
+    if leader.role is not RaftRole.VOTER or len(followers) < quorum(len(voters)):
         silent = [node.address for node in voters if node.report is None]
         why = f"no answer from {comma_list(silent)}" if silent else "an election may be in progress"
         doubt = (
             f"{leader.address} leads in term {term}, but only {len(followers)} of {len(voters)} "
             f"voters follow it: {why}."
         )
-        return Reading(term, None, doubt, (), {})
+        return ClusterHealth(term, None, doubt, (), {})
     complaints = {
         node.address: text for node in voters if (text := complaint(node, leader, voters, policy))
     }
     healthy = tuple(node for node in voters if node.address not in complaints)
-    return Reading(term, leader, "", healthy, complaints)
+    return ClusterHealth(term, leader, "", healthy, complaints)
 
 
 def claimants(observation: ClusterObservation) -> tuple[Node, ...]:
     """The members that say that they lead, in the highest term seen."""
-    members = [node for node in observation.nodes if node.standing is not Standing.OUTSIDE]
+    members = [node for node in observation.nodes if node.role is not RaftRole.NON_MEMBER]
     term = max((node.report.term for node in members if node.report), default=0)
     return tuple(node for node in members if _follows(node, node, term))
 
@@ -110,7 +110,7 @@ def complaint(node: Node, leader: Node, voters: Sequence[Node], policy: Policy) 
         return f"is in term {report.term}, the leader in {leader.report.term}"
     if report.leader != leader.raft_id:
         return "does not follow the leader"
-    if report.learns and node.standing is Standing.VOTER:
+    if report.learns and node.role is RaftRole.VOTER:
         return "does not know yet that it votes"
     lag = lag_of(node, leader)
     if lag > policy.trailing_entries:
@@ -128,7 +128,7 @@ def lag_of(node: Node, leader: Node) -> int:
     return max(0, leader.report.last_index - node.report.last_index)
 
 
-def membership_doubts(
+def membership_problems(
     observation: ClusterObservation, policy: Policy, contract: LimitedContract = UNNAMED_CONTRACT
 ) -> tuple[str, ...]:
     """Why the member list cannot be trusted, a sentence each; empty: it can.
@@ -160,7 +160,9 @@ def alarms(observation: ClusterObservation) -> tuple[str, ...]:
     )
 
 
-def never_confirmable(observation: ClusterObservation, reading: Reading, policy: Policy) -> bool:
+def never_confirmable(
+    observation: ClusterObservation, reading: ClusterHealth, policy: Policy
+) -> bool:
     """Whether the member list cannot be trusted, however long one waits: the leader cannot tell it,
     and the policy does not allow a list that is pieced together."""
     return (
@@ -265,7 +267,7 @@ def assess(
 
     ``contract``: how to tell people about nodes with limited capabilities.
     """
-    reading = read(observation, policy)
+    reading = health_of(observation, policy)
     evidence = evidence_of(observation, reading)
     decision, reasons = _judge(observation, reading, policy, contract)
     return Verdict(decision, reasons, evidence)
@@ -311,7 +313,7 @@ def steady(
     return later
 
 
-def evidence_of(observation: ClusterObservation, reading: Reading) -> HealthEvidence:
+def evidence_of(observation: ClusterObservation, reading: ClusterHealth) -> HealthEvidence:
     """The evidence in one observation and its reading."""
     voters = observation.voters
     leader = reading.leader
@@ -319,9 +321,7 @@ def evidence_of(observation: ClusterObservation, reading: Reading) -> HealthEvid
         term=reading.term,
         leader=leader.address if leader else None,
         voters=tuple(sorted(node.address for node in voters)),
-        learners=tuple(
-            sorted(n.address for n in observation.nodes if n.standing is Standing.LEARNER)
-        ),
+        learners=tuple(sorted(n.address for n in observation.nodes if n.role is RaftRole.LEARNER)),
         quorum=quorum(len(voters)),
         healthy=tuple(sorted(node.address for node in reading.healthy)),
         unhealthy=tuple(sorted(reading.complaints)),
@@ -335,15 +335,18 @@ def evidence_of(observation: ClusterObservation, reading: Reading) -> HealthEvid
 
 
 def _judge(
-    observation: ClusterObservation, reading: Reading, policy: Policy, contract: LimitedContract
+    observation: ClusterObservation,
+    reading: ClusterHealth,
+    policy: Policy,
+    contract: LimitedContract,
 ) -> tuple[Decision, tuple[str, ...]]:
     if not observation.nodes:
         text = "No node of the service was found. Check that its tasks run, then start again."
         return Decision.ABORT, (text,)
-    if stops := (*observation.unworkable, *alarms(observation)):
+    if stops := (*observation.unsupported, *alarms(observation)):
         return Decision.ABORT, stops
     decision, reasons = _judge_voters(observation, reading, policy)
-    doubts = membership_doubts(observation, policy, contract)
+    doubts = membership_problems(observation, policy, contract)
     if not doubts:
         return decision, reasons
     if decision is Decision.ABORT and observation.membership is Membership.CONFIRMED:
@@ -353,7 +356,7 @@ def _judge(
 
 
 def _judge_voters(
-    observation: ClusterObservation, reading: Reading, policy: Policy
+    observation: ClusterObservation, reading: ClusterHealth, policy: Policy
 ) -> tuple[Decision, tuple[str, ...]]:
     """What follows from the number of healthy voters if the member list is right."""
     voters = observation.voters
@@ -388,7 +391,7 @@ _PIECED_TOGETHER = (
 
 
 def _judge_without_leader(
-    voters: Sequence[Node], reading: Reading
+    voters: Sequence[Node], reading: ClusterHealth
 ) -> tuple[Decision, tuple[str, ...]]:
     silent = [node.address for node in voters if node.report is None]
     if len(voters) - len(silent) >= quorum(len(voters)):
@@ -406,7 +409,9 @@ def _may_recover(voters: Sequence[Node], policy: Policy) -> bool:
     return answering - quorum(len(voters)) >= policy.tolerance
 
 
-def _shortage_text(voters: Sequence[Node], reading: Reading, tolerance: int, policy: Policy) -> str:
+def _shortage_text(
+    voters: Sequence[Node], reading: ClusterHealth, tolerance: int, policy: Policy
+) -> str:
     total = len(voters)
     required = f"the policy requires {policy.tolerance}"
     seen = f"tolerance is {tolerance}" if tolerance >= 0 else "the quorum is lost"
@@ -425,7 +430,9 @@ def _shortage_text(voters: Sequence[Node], reading: Reading, tolerance: int, pol
     return f"{unhealthy} of {total} voters {be} not healthy ({complaints}): {seen}, {required}."
 
 
-def _healthy_text(voters: Sequence[Node], reading: Reading, tolerance: int, policy: Policy) -> str:
+def _healthy_text(
+    voters: Sequence[Node], reading: ClusterHealth, tolerance: int, policy: Policy
+) -> str:
     leader = reading.leader.address if reading.leader else "nobody"
     return (
         f"{len(reading.healthy)} of {len(voters)} voters are healthy under {leader} in term "

@@ -21,10 +21,10 @@ from quorumshift.domain.cluster.observation import (
     Colour,
     Node,
     RaftMember,
+    RaftRole,
     RaftView,
     Replacement,
     Report,
-    Standing,
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
@@ -62,7 +62,7 @@ def combine(
     ours = by_address.keys() | set(stopping)
     labelled = {place for place, member in at_place.items() if member.replica}
     not_ours = sorted((at_place.keys() & view.reports.keys() | labelled) - ours)
-    replicas = [at for at in not_ours if at_place[at].standing is Standing.LEARNER]
+    replicas = [at for at in not_ours if at_place[at].role is RaftRole.LEARNER]
     for address in replicas:
         del at_place[address]
     # While nobody tells who votes, one of these may.
@@ -86,7 +86,7 @@ def combine(
         desired=desired,
         membership=view.membership,
         unknown=(*unknown, *view.unknown, *contradictions),
-        unworkable=view.unworkable,
+        unsupported=view.unsupported,
         wanted_voters=wanted_voters,
         replacement=replacement,
         read_replicas=tuple(replicas),
@@ -122,7 +122,7 @@ def _node(
     return Node(
         address=address,
         colour=task.colour if task else Colour.NONE,
-        standing=member.standing if member else Standing.OUTSIDE,
+        role=member.role if member else RaftRole.NON_MEMBER,
         task=task.arn if task else None,
         ready=task.ready if task else False,
         locked_until=task.locked_until if task else None,
@@ -154,7 +154,7 @@ def _places(
     silent = [member for member in members.values() if member.raft_id not in places]
     for member in silent:
         alone = sum(other.address == member.address for other in silent) == 1
-        gone = member.standing is Standing.VOTER and member.address in successors
+        gone = member.role is RaftRole.VOTER and member.address in successors
         free = alone and not gone and member.address not in told
         label = f"{member.address} (member {member.raft_id})"
         places[member.raft_id] = member.address if free else label
@@ -239,6 +239,6 @@ def wait_after_scale_in(
         return seen
     required = max(policy.minimum_voters, 2 * policy.tolerance + 1)
     seats = max(len(seen.voters), required)
-    if seats >= seen.seats:
+    if seats >= seen.desired_voters:
         return seen
     return replace(seen, wanted_voters=seats, more_votes_at=scaled_in + CALM_SECONDS)

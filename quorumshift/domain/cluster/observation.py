@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from quorumshift.domain.data import once_stored_as
+from quorumshift.domain.data import once_stored_as, stored_as
 
 
 class Colour(StrEnum):
@@ -26,10 +26,10 @@ class Colour(StrEnum):
     NONE = "none"
 
 
-class Standing(StrEnum):
-    """A node's place in the Raft cluster. ``OUTSIDE``: it is no member."""
+class RaftRole(StrEnum):
+    """A node's place in the Raft cluster. ``NON_MEMBER``: it is no member."""
 
-    OUTSIDE = "outside"
+    NON_MEMBER = "outside"
     LEARNER = "learner"
     VOTER = "voter"
 
@@ -98,7 +98,7 @@ class RaftMember:
     """The member's Raft id."""
     address: str
     """Where the other members expect it."""
-    standing: Standing
+    role: RaftRole = field(metadata=stored_as("standing"))
     """Whether it learns or votes."""
     replica: bool = False
     """Whether it is a learner that is labelled as a read replica."""
@@ -117,7 +117,7 @@ class RaftView:
     address is what its report says."""
     unknown: tuple[str, ...] = ()
     """Why the member list is not confirmed, a sentence each."""
-    unworkable: tuple[str, ...] = ()
+    unsupported: tuple[str, ...] = field(default=(), metadata=stored_as("unworkable"))
     """What the adapter cannot work with in this cluster, and what to do, a sentence each."""
     other_cluster: Mapping[str, str] = field(default_factory=dict)
     """The addresses that answer for another cluster, and so have no report here. The value says
@@ -162,7 +162,7 @@ class Node:
     nothing is ever sent there."""
     colour: Colour
     """The task set that its task belongs to."""
-    standing: Standing
+    role: RaftRole = field(metadata=stored_as("standing"))
     """Its place in the Raft cluster."""
     task: str | None = None
     """The ARN of its task; ``None``: the task has ended."""
@@ -219,7 +219,7 @@ class ClusterObservation:
     """How the member list was learnt."""
     unknown: tuple[str, ...] = ()
     """What could not be learnt, or contradicts itself, a sentence each."""
-    unworkable: tuple[str, ...] = ()
+    unsupported: tuple[str, ...] = field(default=(), metadata=stored_as("unworkable"))
     """Why no change can be made or checked, however long one waits, a sentence each."""
     wanted_voters: int | None = None
     """How many of the tasks should vote; ``None``: all that the service wants."""
@@ -235,19 +235,19 @@ class ClusterObservation:
     """The tags of quorumshift whose values cannot be read, each with its place."""
 
     @property
-    def blind(self) -> bool:
+    def membership_unknown(self) -> bool:
         """Whether it is not known who votes now."""
         return self.membership in (Membership.LOCAL, Membership.UNKNOWN)
 
     @property
-    def seats(self) -> int:
+    def desired_voters(self) -> int:
         """How many voters the cluster should have."""
         return self.desired if self.wanted_voters is None else self.wanted_voters
 
     @property
     def voters(self) -> tuple[Node, ...]:
         """The nodes that vote."""
-        return tuple(node for node in self.nodes if node.standing is Standing.VOTER)
+        return tuple(node for node in self.nodes if node.role is RaftRole.VOTER)
 
     def node(self, address: str) -> Node | None:
         """The node at ``address``, if there is one."""

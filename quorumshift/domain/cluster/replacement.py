@@ -11,13 +11,13 @@ from collections.abc import Iterable
 from dataclasses import replace
 from enum import StrEnum
 
-from quorumshift.domain.cluster.health import membership_doubts
+from quorumshift.domain.cluster.health import membership_problems
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
     Node,
+    RaftRole,
     Replacement,
-    Standing,
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
@@ -91,9 +91,9 @@ def progress_of(
     node = leaving_node(seen)
     if node is None:
         return ReplacementProgress.LEFT
-    known = not membership_doubts(seen, policy)
+    known = not membership_problems(seen, policy)
     unlocked = node.locked_until == node.foreign_until
-    if known and node.leaving and node.standing is Standing.OUTSIDE and unlocked:
+    if known and node.leaving and node.role is RaftRole.NON_MEMBER and unlocked:
         return ReplacementProgress.LEFT
     return (
         ReplacementProgress.LATE

@@ -88,7 +88,7 @@ MOST_NODES = 36
 
 
 @dataclass(frozen=True, slots=True)
-class Look:
+class ClusterState:
     """The cluster, and how its deployment stands."""
 
     cluster: ClusterObservation
@@ -111,16 +111,16 @@ class Look:
         return Colour.BLUE if self.stopped and blue else Colour.GREEN
 
 
-def look_from(value: Any) -> Look:
+def parse_cluster_state(value: Any) -> ClusterState:
     """Read a look from a file or a function's answer, and check that it can be planned for.
 
     ``value`` is what the state ``Observe`` writes, or the value of its ``cluster`` alone. Raises
     ``ValueError`` that names the place.
     """
     if isinstance(value, dict) and "cluster" in value:
-        look = from_json(Look, value)
+        look = from_json(ClusterState, value)
     else:
-        look = Look(from_json(ClusterObservation, value), stopped=False)
+        look = ClusterState(from_json(ClusterObservation, value), stopped=False)
     nodes = look.cluster.nodes
     _check_unique("address", (node.address for node in nodes))
     _check_unique("raftId", (node.raft_id for node in nodes if node.raft_id is not None))
@@ -157,7 +157,7 @@ def fingerprint(cluster: ClusterObservation, seconds: int = SAME_CAUSE_SECONDS) 
 
 def _of_nodes(cluster: ClusterObservation) -> object:
     return sorted(
-        (node.address, node.standing, node.raft_id or "", node.task or "", node.report is None)
+        (node.address, node.role, node.raft_id or "", node.task or "", node.report is None)
         for node in cluster.nodes
     )
 

@@ -157,7 +157,7 @@ def is_final(rollout: Deployment, cluster: ClusterObservation | None) -> bool:
     stage = rollout.stage(HANDOVER_STAGE)
     if stage is not StageStatus.RUNNING:
         return stage is StageStatus.DONE
-    if cluster is None or cluster.blind:
+    if cluster is None or cluster.membership_unknown:
         return False
     voters = cluster.voters
     return bool(voters) and not any(node.colour is Colour.BLUE for node in voters)
@@ -173,4 +173,6 @@ def _blue_is_ending(rollout: Deployment, cluster: ClusterObservation | None) -> 
     if rollout.progress is not Progress.RUNNING or cluster is None:
         return False
     blue = sum(node.colour is Colour.BLUE and bool(node.task) for node in cluster.nodes)
-    return rollout.stage(HANDOVER_STAGE) is StageStatus.DONE and blue < quorum(cluster.seats)
+    return rollout.stage(HANDOVER_STAGE) is StageStatus.DONE and blue < quorum(
+        cluster.desired_voters
+    )

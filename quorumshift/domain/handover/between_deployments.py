@@ -10,10 +10,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.health import Decision, assess, read
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
+from quorumshift.domain.cluster.health import Decision, assess, health_of
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.state import Look, find_lost_quorum
+from quorumshift.domain.cluster.state import ClusterState, find_lost_quorum
 from quorumshift.domain.handover.locks import is_locked, lock_all_step, lock_step, locked
 from quorumshift.domain.handover.planner import goal_for
 from quorumshift.domain.handover.steps import Plan, PlanDecision, StepKind
@@ -21,7 +21,7 @@ from quorumshift.domain.text import comma_list
 
 
 def decide_without_deployment(
-    look: Look, found: Plan, policy: Policy, troubled_since: float | None
+    look: ClusterState, found: Plan, policy: Policy, troubled_since: float | None
 ) -> tuple[PlanDecision, str] | None:
     """What to do and why, if there is nothing to move; ``None``: do what the plan ``found`` says.
 
@@ -54,7 +54,7 @@ def _deadline(seen: ClusterObservation, policy: Policy) -> float:
     return policy.settle_deadline_seconds
 
 
-def trouble_text(look: Look, found: Plan, policy: Policy) -> str:
+def trouble_text(look: ClusterState, found: Plan, policy: Policy) -> str:
     """The problem that no step of the plan ``found`` solves; empty: there is none, or a deployment
     is under way and takes care of the votes."""
     seen = look.cluster
@@ -64,9 +64,9 @@ def trouble_text(look: Look, found: Plan, policy: Policy) -> str:
     if votes_in_place(seen):
         if verdict.decision is not Decision.PROCEED:
             return verdict.sentence
-        complaints = read(seen, policy).complaints
+        complaints = health_of(seen, policy).complaints
         return "; ".join(f"{address} {text}" for address, text in complaints.items())
-    doubted = bool(seen.unknown or seen.unworkable) or read(seen, policy).leader is None
+    doubted = bool(seen.unknown or seen.unsupported) or health_of(seen, policy).leader is None
     if found.decision is PlanDecision.WAIT and doubted:
         return verdict.sentence if verdict.decision is Decision.ABORT else found.sentence
     return found.sentence if found.decision is PlanDecision.BLOCKED else ""
@@ -94,8 +94,8 @@ def with_votes_locked(found: Plan, seen: ClusterObservation, policy: Policy) -> 
 
 def votes_in_place(seen: ClusterObservation) -> bool:
     """Whether every serving task votes, and there is no other member."""
-    members = {node.address: node.standing for node in seen.nodes if node.raft_id}
-    return members == dict.fromkeys(goal_for(seen, Colour.BLUE).voters, Standing.VOTER)
+    members = {node.address: node.role for node in seen.nodes if node.raft_id}
+    return members == dict.fromkeys(goal_for(seen, Colour.BLUE).voters, RaftRole.VOTER)
 
 
 def _promotes(found: Plan) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping
 
-from quorumshift.domain.cluster.observation import Node, Standing
+from quorumshift.domain.cluster.observation import Node, RaftRole
 from quorumshift.domain.handover.locks import is_locked
 
 _VOTES, _LEARNS, _READY, _SILENT, _NOT_READY = range(5)
@@ -43,10 +43,10 @@ def _order(
 
 
 def _rank(node: Node) -> int:
-    if node.standing is Standing.OUTSIDE:
+    if node.role is RaftRole.NON_MEMBER:
         return _READY if node.ready else _NOT_READY
-    if node.standing is Standing.LEARNER and node.ready:
+    if node.role is RaftRole.LEARNER and node.ready:
         return _LEARNS  # silent or not: who has just been admitted starts first
     if node.report is None:
         return _SILENT
-    return _VOTES if node.standing is Standing.VOTER else _LEARNS
+    return _VOTES if node.role is RaftRole.VOTER else _LEARNS

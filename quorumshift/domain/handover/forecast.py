@@ -11,24 +11,24 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
-from quorumshift.domain.cluster.health import membership_doubts, read
+from quorumshift.domain.cluster.health import health_of, membership_problems
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
     Node,
     NodeCapabilities,
+    RaftRole,
     Report,
-    Standing,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy, fully_capable
-from quorumshift.domain.data import also_written_as
+from quorumshift.domain.data import also_written_as, stored_as
 from quorumshift.domain.handover.locks import is_locked, is_pinned
 from quorumshift.domain.handover.planner import fallback_goal, goal_for, last_resort_policy, plan
 from quorumshift.domain.handover.situation import awaits_tasks, last_removal_impossible
 from quorumshift.domain.handover.steps import Goal, PathRow, Plan, PlanDecision, StepKind
 
 
-class Outlook(StrEnum):
+class PredictedOutcome(StrEnum):
     """How a handover would go on, the best first.
 
     ``WAITS``: until ECS has replaced a task, or what is missing is there; after the settle deadline
@@ -49,13 +49,13 @@ class TaskLoss:
 
     address: str
     """The task's address."""
-    standing: Standing
+    role: RaftRole = field(metadata=stored_as("standing"))
     """Its node's place in the cluster at that row."""
     tolerance: int
     """How many more voters could fail then; negative: the quorum is lost."""
     election: bool
     """Whether it leads, so that another leader must be elected first."""
-    outlook: Outlook = field(metadata=also_written_as("fate"))
+    outlook: PredictedOutcome = field(metadata=also_written_as("fate"))
     """How the handover would go on."""
 
 
@@ -119,7 +119,7 @@ def reached(
     """What would be observed at ``row``. For the present that is ``observation`` itself."""
     if row.step is None:
         return observation
-    reading = read(observation, objective.policy)
+    reading = health_of(observation, objective.policy)
     if reading.leader is None or reading.leader.report is None:
         raise ValueError("a path needs a leader: " + reading.doubt)
     leader = observation.node(row.leader)
@@ -133,12 +133,12 @@ def reached(
 
     def then(node: Node) -> Node:
         node = replace(node, report=None) if node.address == ended else node
-        standing = _standing(node.address, row)
-        member = standing is not Standing.OUTSIDE
+        role = _standing(node.address, row)
+        member = role is not RaftRole.NON_MEMBER
         unhealthy = node.address in row.unhealthy
         return replace(
             node,
-            standing=standing,
+            role=role,
             ready=node.task is not None and (node.ready or member or node.address in wanted),
             locked_until=until if node.address in row.locked else None,
             raft_id=_raft_id(node) if member else None,
@@ -152,18 +152,21 @@ def reached(
     return replace(observation, nodes=tuple(then(node) for node in observation.nodes))
 
 
-def outlook(seen: ClusterObservation, objective: Objective) -> Outlook:
+def outlook(seen: ClusterObservation, objective: Objective) -> PredictedOutcome:
     """How a handover that sees this would go on."""
     onward = objective.plan(seen)
     if _goes_on(onward):
-        return Outlook.GOES_ON
-    if membership_doubts(seen, objective.policy) or read(seen, objective.policy).leader is None:
-        return Outlook.WAITS
+        return PredictedOutcome.GOES_ON
+    if (
+        membership_problems(seen, objective.policy)
+        or health_of(seen, objective.policy).leader is None
+    ):
+        return PredictedOutcome.WAITS
     if onward.path and onward.path[0].tolerance < 0:
-        return Outlook.QUORUM_LOST
+        return PredictedOutcome.QUORUM_LOST
     waits = onward.decision is PlanDecision.WAIT
     if waits and (len(onward.path) > 1 or lacks_tasks(seen, objective)):
-        return Outlook.WAITS
+        return PredictedOutcome.WAITS
     return _outlook_back(seen, objective)
 
 
@@ -174,7 +177,7 @@ def lacks_tasks(seen: ClusterObservation, objective: Objective) -> bool:
 
 def _losses(seen: ClusterObservation, row: PathRow, objective: Objective) -> TaskLosses:
     wanted = objective.voters(seen).voters
-    known: dict[object, Outlook] = {}
+    known: dict[object, PredictedOutcome] = {}
     found = []
     for node in seen.nodes:
         if node.task is None:
@@ -185,54 +188,62 @@ def _losses(seen: ClusterObservation, row: PathRow, objective: Objective) -> Tas
         alike = (_what_a_plan_sees(node, seen.at), leads, node.address in wanted, left)
         if alike not in known:
             known[alike] = (
-                Outlook.QUORUM_LOST if left < 0 else _outlook_without(seen, node, leads, objective)
+                PredictedOutcome.QUORUM_LOST
+                if left < 0
+                else _outlook_without(seen, node, leads, objective)
             )
-        found.append(TaskLoss(node.address, node.standing, left, leads, known[alike]))
+        found.append(TaskLoss(node.address, node.role, left, leads, known[alike]))
     return tuple(found)
 
 
 def _outlook_without(
     seen: ClusterObservation, node: Node, leads: bool, objective: Objective
-) -> Outlook:
+) -> PredictedOutcome:
     """The outlook once the node's task has ended; if it leads, the worst that any election
     brings."""
     after = _without(seen, node)
     outcomes = list(_elections(after, seen, objective)) if leads else [after]
-    order = list(Outlook)
+    order = list(PredictedOutcome)
     return max((_with_replacement(one, node, objective) for one in outcomes), key=order.index)
 
 
-def _with_replacement(seen: ClusterObservation, node: Node, objective: Objective) -> Outlook:
+def _with_replacement(
+    seen: ClusterObservation, node: Node, objective: Objective
+) -> PredictedOutcome:
     """The outlook without ``node``: *waits* if the handover can go on once ECS has started another
     task in its place."""
     if objective.plan(seen).decision is PlanDecision.WAIT or lacks_tasks(seen, objective):
         replacement = Node(
-            f"{node.address}+", node.colour, Standing.OUTSIDE, f"{node.task}+", ready=True
+            f"{node.address}+", node.colour, RaftRole.NON_MEMBER, f"{node.task}+", ready=True
         )
         replaced = replace(seen, nodes=(*seen.nodes, replacement))
         if _goes_on(objective.plan(replaced)):
-            return Outlook.WAITS
+            return PredictedOutcome.WAITS
         return outlook(replaced, objective)
     return outlook(seen, objective)
 
 
-def _outlook_back(seen: ClusterObservation, objective: Objective) -> Outlook:
+def _outlook_back(seen: ClusterObservation, objective: Objective) -> PredictedOutcome:
     """The outlook if the handover cannot go on: whether the votes can go back to blue, if need be
     by the last resort."""
     home = objective.back()
     goal = objective.voters(seen)
     fallback = fallback_goal(seen, goal, objective.dialect, objective.policy)
     if fallback == goal and objective.goal is not Colour.BLUE:
-        return Outlook.STUCK
+        return PredictedOutcome.STUCK
     if last_removal_impossible(seen, home.voters(seen)):
-        return Outlook.STUCK
+        return PredictedOutcome.STUCK
     least = home.policy.minimum_voters
-    complaints = read(seen, home.policy).complaints
+    complaints = health_of(seen, home.policy).complaints
     silent = any(node.task and node.address in complaints for node in seen.voters)
     last_resort = replace(home, policy=last_resort_policy(home.policy, silent=silent), least=least)
     if any(_goes_on(way.plan(seen)) for way in (home, last_resort)):
-        return Outlook.GOES_ON if objective.goal is Colour.BLUE else Outlook.TURNS_BACK
-    return Outlook.STUCK
+        return (
+            PredictedOutcome.GOES_ON
+            if objective.goal is Colour.BLUE
+            else PredictedOutcome.TURNS_BACK
+        )
+    return PredictedOutcome.STUCK
 
 
 def _goes_on(found: Plan) -> bool:
@@ -247,7 +258,7 @@ def _elections(
     The nodes that were healthy stay healthy, even if the winner's log is shorter: the others adopt
     it.
     """
-    reading = read(before, objective.policy)
+    reading = health_of(before, objective.policy)
     healthy = {node.address for node in reading.healthy}
     kinds = set()
     for node in reading.healthy:
@@ -281,7 +292,7 @@ def _without(seen: ClusterObservation, gone: Node) -> ClusterObservation:
     dead = replace(gone, colour=Colour.NONE, task=None, ready=False, locked_until=None, report=None)
     nodes = tuple(dead if node is gone else node for node in seen.nodes)
     return replace(
-        seen, nodes=tuple(n for n in nodes if n is not dead or n.standing is not Standing.OUTSIDE)
+        seen, nodes=tuple(n for n in nodes if n is not dead or n.role is not RaftRole.NON_MEMBER)
     )
 
 
@@ -295,10 +306,10 @@ def _with_locks(
     return replace(seen, nodes=tuple(nodes))
 
 
-def _standing(address: str, row: PathRow) -> Standing:
+def _standing(address: str, row: PathRow) -> RaftRole:
     if address in row.voters:
-        return Standing.VOTER
-    return Standing.LEARNER if address in row.learners else Standing.OUTSIDE
+        return RaftRole.VOTER
+    return RaftRole.LEARNER if address in row.learners else RaftRole.NON_MEMBER
 
 
 def _raft_id(node: Node) -> str:
@@ -324,7 +335,7 @@ def _what_a_plan_sees(node: Node, at: float) -> object:
     report = node.report
     return (
         node.colour,
-        node.standing,
+        node.role,
         node.ready,
         is_locked(node, at),
         is_pinned(node, at),

@@ -9,8 +9,8 @@ from quorumshift.domain.cluster.health import (
     Verdict,
     alarms,
     evidence_of,
-    membership_doubts,
-    read,
+    health_of,
+    membership_problems,
 )
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, quorum
 from quorumshift.domain.cluster.policy import Policy
@@ -24,12 +24,12 @@ def termination_guard(observation: ClusterObservation, ending: Colour, policy: P
     The member of an ended task stays in the cluster, so the quorum is counted from all voters of
     today. In the evidence only the voters that stay are healthy.
     """
-    reading = read(observation, policy)
+    reading = health_of(observation, policy)
     evidence = evidence_of(observation, reading)
-    doubts = membership_doubts(observation, policy)
+    doubts = membership_problems(observation, policy)
     if not observation.nodes:
         return Verdict(Decision.ABORT, ("No node of the service was found.",), evidence)
-    if stops := (*observation.unworkable, *alarms(observation)):
+    if stops := (*observation.unsupported, *alarms(observation)):
         return Verdict(Decision.ABORT, stops, evidence)
     if doubts or reading.leader is None:
         return Verdict(Decision.WAIT, doubts or (reading.doubt,), evidence)

@@ -13,12 +13,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
-from quorumshift.domain.cluster.health import Reading, read
+from quorumshift.domain.cluster.health import ClusterHealth, health_of
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
     Node,
-    Standing,
+    RaftRole,
     quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
@@ -79,7 +79,7 @@ def renewal_step(
         for node in locked(observation)
         if node.locked_until is not None
         and node.locked_until <= limit
-        and (node.address in wanted or (node.standing is Standing.VOTER and node.report))
+        and (node.address in wanted or (node.role is RaftRole.VOTER and node.report))
     ]
     if not short:
         return None
@@ -97,7 +97,7 @@ def quorum_lock_step(observation: ClusterObservation, policy: Policy) -> Step | 
     too few places for a quorum, the locks go where the end of one colour would do harm.
     """
     voters = observation.voters
-    reading = read(observation, policy)
+    reading = health_of(observation, policy)
     useful = [node for node in _voters_to_lock(observation, reading) if node.task is not None]
     held = [node for node in useful if is_locked(node, observation.at)]
     missing = quorum(len(voters)) - len(held)
@@ -123,7 +123,7 @@ def lock_all_step(observation: ClusterObservation, policy: Policy) -> Step | Non
     If a quorum is locked, it outlives the end of all other tasks. If all voters are locked, the
     tolerance does too.
     """
-    useful = _voters_to_lock(observation, read(observation, policy))
+    useful = _voters_to_lock(observation, health_of(observation, policy))
     unlocked = [n for n in useful if n.task is not None and not is_locked(n, observation.at)]
     free = max(0, observation.desired - len(locked(observation)))
     if not unlocked[:free]:
@@ -138,7 +138,7 @@ def unneeded_locks(observation: ClusterObservation, policy: Policy) -> tuple[Nod
     return tuple(
         node
         for node in our_locks(observation)
-        if not policy.reconcile or node.standing is not Standing.VOTER
+        if not policy.reconcile or node.role is not RaftRole.VOTER
     )
 
 
@@ -149,7 +149,7 @@ def unlocked_votes(
 
     ``deploying``: a deployment is under way, which needs only a quorum of the votes locked.
     """
-    complaints = read(observation, policy).complaints
+    complaints = health_of(observation, policy).complaints
     found = {}
     for node in observation.voters:
         if is_locked(node, observation.at):
@@ -203,15 +203,15 @@ def _locks_in_the_way(
 ) -> list[Node]:
     """Whose locks to give back so that ``places`` become free: all of those that do not vote, and
     only as many silent voters as it takes."""
-    if places <= 0 or observation.blind:
+    if places <= 0 or observation.membership_unknown:
         return []
     others = [
         node
         for node in our_locks(observation)
         if node not in useful and not is_pinned(node, observation.at)
     ]
-    no_voters = [node for node in others if node.standing is not Standing.VOTER]
-    silent = [n for n in others if n.standing is Standing.VOTER and n.colour is not Colour.GREEN]
+    no_voters = [node for node in others if node.role is not RaftRole.VOTER]
+    silent = [n for n in others if n.role is RaftRole.VOTER and n.colour is not Colour.GREEN]
     return no_voters + silent[: max(0, places - len(no_voters))]
 
 
@@ -227,7 +227,7 @@ def _most_needed_first(useful: list[Node], held: list[Node], needed: int) -> lis
     return first + [node for node in useful if node not in held and node not in first]
 
 
-def _voters_to_lock(observation: ClusterObservation, reading: Reading) -> list[Node]:
+def _voters_to_lock(observation: ClusterObservation, reading: ClusterHealth) -> list[Node]:
     """The healthy voters, the leader first; if nobody is known to lead, all voters that answer."""
     if reading.leader is None:
         return [node for node in observation.voters if node.report is not None]

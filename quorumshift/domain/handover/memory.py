@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.cluster.health import Reading, membership_doubts, read
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
+from quorumshift.domain.cluster.health import ClusterHealth, health_of, membership_problems
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.locks import RENEW_BELOW, is_locked, locked, our_locks
 from quorumshift.domain.handover.situation import why_unfit
@@ -140,9 +140,9 @@ def updated_memory(
     dead, because ECS's list of tasks may be a moment old.
     """
     before = last or Memory()
-    reading = read(seen, policy)
+    reading = health_of(seen, policy)
     now = _configuration(seen, reading)
-    known = not membership_doubts(seen, policy)
+    known = not membership_problems(seen, policy)
     refusals = before.refusals if not known or _voters(before.configuration) == _voters(now) else ()
     if step is not None:
         refusals = _with_result(refusals, step, answer, seen, before, policy)
@@ -181,7 +181,7 @@ def excluded_nodes(seen: ClusterObservation, memory: Memory, colour: Colour) -> 
     can take their place.
     """
     of_colour = [node for node in seen.nodes if node.colour is colour]
-    outside = [node for node in of_colour if node.standing is not Standing.VOTER]
+    outside = [node for node in of_colour if node.role is not RaftRole.VOTER]
     gone = {n.address for n in outside if n.task in memory.removed and not _answers(n)}
     if colour is Colour.GREEN:  # the way back is better than a choice among green nodes
         return frozenset(gone)
@@ -198,17 +198,17 @@ def is_done(step: Step, seen: ClusterObservation, policy: Policy) -> bool | None
         return _are_locked(step.tasks, seen, policy)
     if step.kind is StepKind.END:
         return all(node.task != step.task for node in seen.nodes)
-    if membership_doubts(seen, policy):
+    if membership_problems(seen, policy):
         return None
     node = seen.node(step.address)
-    standing = node.standing if node else Standing.OUTSIDE
+    role = node.role if node else RaftRole.NON_MEMBER
     if step.kind is StepKind.ADMIT:
-        return node is None or standing is not Standing.OUTSIDE
+        return node is None or role is not RaftRole.NON_MEMBER
     if step.kind is StepKind.PROMOTE:
-        return node is None or standing is Standing.VOTER
+        return node is None or role is RaftRole.VOTER
     if step.kind is StepKind.REMOVE:
-        return node is None or standing is Standing.OUTSIDE or node.raft_id != step.raft_id
-    leader = read(seen, policy).leader
+        return node is None or role is RaftRole.NON_MEMBER or node.raft_id != step.raft_id
+    leader = health_of(seen, policy).leader
     return None if leader is None else leader.address == step.address
 
 
@@ -249,7 +249,7 @@ def _with_result(
 
 def _unhealthy(
     seen: ClusterObservation,
-    reading: Reading,
+    reading: ClusterHealth,
     leader: Node,
     before: Memory,
     policy: Policy,
@@ -261,12 +261,12 @@ def _unhealthy(
     since = {(one.address, one.votes): one.since for one in before.unhealthy}
     found = []
     for node in seen.nodes:
-        votes = node.standing is Standing.VOTER
+        votes = node.role is RaftRole.VOTER
         if votes:
             unhealthy = node.address in reading.complaints or node.task is None
             counts = node.task is not None or (gone_tasks and not node.stopping)
         else:
-            learns = node.standing is Standing.LEARNER
+            learns = node.role is RaftRole.LEARNER
             unhealthy = learns and bool(why_unfit(node, leader, policy))
             counts = node.task is not None
         if unhealthy and counts:
@@ -280,7 +280,7 @@ def _removed(seen: ClusterObservation, before: Memory, step: Step | None) -> set
     if step is None or step.kind is not StepKind.REMOVE or step.task is None:
         return set()
     node = seen.node(step.address)
-    if node is None or node.standing is not Standing.OUTSIDE:
+    if node is None or node.role is not RaftRole.NON_MEMBER:
         return set()
     return {step.task} & {one.task for one in before.unhealthy if one.votes}
 
@@ -292,8 +292,8 @@ def _learners(
     known = {one.address: one.task for one in before}
     if step and step.kind is StepKind.ADMIT:
         known[step.address] = step.task
-    if not seen.blind:
-        learn = (node for node in seen.nodes if node.standing is Standing.LEARNER)
+    if not seen.membership_unknown:
+        learn = (node for node in seen.nodes if node.role is RaftRole.LEARNER)
         known = {node.address: known.get(node.address, node.task) for node in learn}
     return tuple(Learner(address, task) for address, task in known.items())
 
@@ -313,15 +313,13 @@ def _answers(node: Node) -> bool:
     return node.report is not None or node.connections is not None
 
 
-def _configuration(seen: ClusterObservation, reading: Reading) -> tuple[str, ...]:
+def _configuration(seen: ClusterObservation, reading: ClusterHealth) -> tuple[str, ...]:
     """Who votes, learns, leads and is locked, as words that are only compared."""
-    words = [
-        f"{n.standing.value} {n.address}" for n in seen.nodes if n.standing is not Standing.OUTSIDE
-    ]
+    words = [f"{n.role.value} {n.address}" for n in seen.nodes if n.role is not RaftRole.NON_MEMBER]
     words += [f"locked {n.address}" for n in seen.nodes if is_locked(n, seen.at)]
     words += [f"leader {reading.leader.address}"] if reading.leader else []
     return tuple(sorted(words))
 
 
 def _voters(configuration: tuple[str, ...]) -> list[str]:
-    return [word for word in configuration if word.startswith(Standing.VOTER.value)]
+    return [word for word in configuration if word.startswith(RaftRole.VOTER.value)]

@@ -5,7 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from quorumshift.domain.cluster.health import Reading, alarms, foreign_nodes_text, never_confirmable
+from quorumshift.domain.cluster.health import (
+    ClusterHealth,
+    alarms,
+    foreign_nodes_text,
+    never_confirmable,
+)
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, quorum
 from quorumshift.domain.cluster.policy import (
     Capabilities,
@@ -31,7 +36,7 @@ Obstacle = tuple[str, str]
 
 def goal_obstacle(
     observation: ClusterObservation,
-    reading: Reading,
+    reading: ClusterHealth,
     goal: Goal,
     dialect: Capabilities,
     policy: Policy,
@@ -49,8 +54,8 @@ def goal_obstacle(
             f"The Raft of {dialect.name} does not tell its members, so no change can be checked.",
             "Deploy a version of the service that tells them first.",
         )
-    if observation.unworkable:
-        return " ".join(observation.unworkable), "Then start again."
+    if observation.unsupported:
+        return " ".join(observation.unsupported), "Then start again."
     ringing = alarms(observation)
     if ringing and any(
         n.colour is Colour.GREEN for n in observation.nodes if n.address in goal.voters
@@ -247,7 +252,7 @@ def _only_capabilities_lack(situation: Situation) -> bool:
 
 def missing_tasks_text(situation: Situation) -> str:
     """Which tasks are still missing, and why."""
-    have, want = len(situation.goal.voters), situation.observation.seats
+    have, want = len(situation.goal.voters), situation.observation.desired_voters
     colour = Colour.GREEN if is_forward(situation) else Colour.BLUE
     tried = [
         node.address

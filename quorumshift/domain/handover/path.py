@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from itertools import groupby
 
-from quorumshift.domain.cluster.observation import Colour, Node, Standing, quorum
+from quorumshift.domain.cluster.observation import Colour, Node, RaftRole, quorum
 from quorumshift.domain.handover.locks import lock_step
 from quorumshift.domain.handover.search.problem import Move, Operation
 from quorumshift.domain.handover.search.search import search
@@ -35,8 +35,8 @@ class _PathWriter:
         self.situation = situation
         self.cover = cover
         nodes = situation.observation.nodes
-        self.voters = {node.address for node in nodes if node.standing is Standing.VOTER}
-        self.learners = {node.address for node in nodes if node.standing is Standing.LEARNER}
+        self.voters = {node.address for node in nodes if node.role is RaftRole.VOTER}
+        self.learners = {node.address for node in nodes if node.role is RaftRole.LEARNER}
         self.locked = set(situation.locked)
         self.leader = situation.leader.address
         self.healthy = situation.healthy
@@ -137,7 +137,7 @@ class _PathWriter:
                 slots -= 1
 
     def _pick(self, group: int, *, voting: bool, locked: bool) -> Node:
-        """A node of the group with this standing. Members come first, then those that are ready,
+        """A node of the group with this role. Members come first, then those that are ready,
         and among them the one that leaves the voters spread best over the zones: the loss of a zone
         in the middle of a handover should cost as few votes as possible."""
         zones = Counter(self.situation.nodes[address].zone for address in self.voters)

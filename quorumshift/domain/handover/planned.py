@@ -20,11 +20,11 @@ class StepResult:
     refused: str
 
 
-class TurnDecision(StrEnum):
+class IterationDecision(StrEnum):
     """What the state machine does next.
 
     ``STEP``: the planned step. ``WAIT``: look again after a pause. ``DONE``: the goal is reached.
-    ``BLOCKED``: give up. ``OVERTAKEN``: end without a change, because the votes no longer belong to
+    ``BLOCKED``: give up. ``SUPERSEDED``: end unchanged, because the votes no longer belong to
     this deployment.
     """
 
@@ -32,14 +32,14 @@ class TurnDecision(StrEnum):
     WAIT = "wait"
     DONE = "done"
     BLOCKED = "blocked"
-    OVERTAKEN = "overtaken"
+    SUPERSEDED = "overtaken"
 
 
 @dataclass(frozen=True, slots=True)
-class Planned:
+class Iteration:
     """One turn's decision, and what later turns need of it."""
 
-    decision: TurnDecision
+    decision: IterationDecision
     """What to do next."""
     goal: Colour
     """The colour that should vote in the end, as of now."""

@@ -10,12 +10,17 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.health import Reading, foreign_nodes_text, membership_doubts, read
+from quorumshift.domain.cluster.health import (
+    ClusterHealth,
+    foreign_nodes_text,
+    health_of,
+    membership_problems,
+)
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
     Node,
-    Standing,
+    RaftRole,
     quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
@@ -80,7 +85,7 @@ def goal_for(
         and not node.leaving
         and node.address not in without
     ]
-    size = max(observation.seats, least) if observation.desired else len(nodes)
+    size = max(observation.desired_voters, least) if observation.desired else len(nodes)
     return Goal(frozenset(choose_voters(nodes, size, observation.at)))
 
 
@@ -95,7 +100,7 @@ def plan(
 
     ``refused``: steps to avoid if there is another path. Else they are tried again.
     """
-    reading = read(observation, policy)
+    reading = health_of(observation, policy)
     crossed = _is_crossed(observation, reading)
     if not goal.voters and observation.desired:
         other_clusters = foreign_nodes_text(observation.nodes)
@@ -111,7 +116,7 @@ def plan(
     renewal = renewal_step(observation, goal.voters, policy)
     if renewal and not any(kind is StepKind.LOCK for kind, _ in refused):
         return Plan(PlanDecision.STEP, renewal, renewal.reason, "", (), crossed)
-    doubts = membership_doubts(observation, policy, dialect.limited_contract)
+    doubts = membership_problems(observation, policy, dialect.limited_contract)
     if not doubts and reading.leader is None:
         doubts = (reading.doubt,)
     if doubts:
@@ -144,8 +149,8 @@ def fallback_goal(
     voters are promoted before green's leave. Once the goal is blue it stays blue, so the votes
     never go back and forth. Nothing changes while too little is known.
     """
-    reading = read(observation, policy)
-    if membership_doubts(observation, policy) or reading.leader is None:
+    reading = health_of(observation, policy)
+    if membership_problems(observation, policy) or reading.leader is None:
         return goal
     situation = Situation(observation, reading, goal, dialect, policy)
     if goal.voters and not is_forward(situation):
@@ -196,7 +201,7 @@ def last_resort_goal(
     least = policy.minimum_voters
     others = goal_for(observation, colour, without=without | silent, least=least)
     green = sum(n.colour is Colour.GREEN and n.address not in unhealthy for n in observation.voters)
-    enough = len(others.voters) + green >= min(observation.seats, least)
+    enough = len(others.voters) + green >= min(observation.desired_voters, least)
     return others if enough else goal_for(observation, colour, without=without, least=least)
 
 
@@ -290,7 +295,7 @@ def _missing_at_goal(situation: Situation, here: PathRow) -> str:
 
 
 def _leaves(node: Node, situation: Situation) -> bool:
-    return node.standing is Standing.OUTSIDE and node.address not in situation.wanted
+    return node.role is RaftRole.NON_MEMBER and node.address not in situation.wanted
 
 
 def _what_to_wait_for(situation: Situation, here: PathRow, step: Step) -> str:
@@ -320,7 +325,7 @@ def _what_to_wait_for(situation: Situation, here: PathRow, step: Step) -> str:
 def _only_cleans_up(here: PathRow, step: Step, node: Node) -> bool:
     """Whether the step removes a learner that is left over, or an unhealthy voter."""
     return step.kind is StepKind.REMOVE and (
-        node.standing is not Standing.VOTER or node.address in here.unhealthy
+        node.role is not RaftRole.VOTER or node.address in here.unhealthy
     )
 
 
@@ -335,7 +340,7 @@ def _must_rest(situation: Situation, path: Rows) -> bool:
     )
 
 
-def _is_crossed(observation: ClusterObservation, reading: Reading) -> bool:
+def _is_crossed(observation: ClusterObservation, reading: ClusterHealth) -> bool:
     """Whether the voters that are not green are no quorum; ``False`` while that is not known."""
     staying = [node for node in reading.healthy if node.colour is not Colour.GREEN and node.task]
     return reading.leader is not None and len(staying) < quorum(len(observation.voters))
@@ -346,4 +351,4 @@ def _voting_tasks(observation: ClusterObservation) -> set[str]:
 
 
 def _is_unready(node: Node) -> bool:
-    return node.standing is Standing.OUTSIDE and not node.ready
+    return node.role is RaftRole.NON_MEMBER and not node.ready

@@ -6,12 +6,12 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.health import Verdict
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.calls import Change
 from quorumshift.domain.handover.forecast import (
     Objective,
-    Outlook,
+    PredictedOutcome,
     TaskLosses,
     caught_up,
     forecast,
@@ -26,7 +26,7 @@ from quorumshift.domain.handover.steps import PathRow, Plan, PlanDecision
 
 
 @dataclass(frozen=True, slots=True)
-class Prospect:
+class PlanPreview:
     """What ``quorumshift plan`` tells."""
 
     goal: Colour
@@ -37,7 +37,7 @@ class Prospect:
     """Addresses of tasks that do not exist yet."""
     plan: Plan
     """The next step and the path. If locks must be renewed first, the path that follows."""
-    outlook: Outlook
+    outlook: PredictedOutcome
     """How a handover that is under way would go on."""
     forecast: tuple[TaskLosses, ...]
     """For each row of the path, what the end of each task would do."""
@@ -64,9 +64,9 @@ class Prospect:
     """What the next deployment will change; empty while one is under way, or if none is safe."""
 
 
-def look_ahead(
+def preview_handover(
     observation: ClusterObservation, colour: Colour, dialect: Capabilities, policy: Policy
-) -> Prospect:
+) -> PlanPreview:
     """Plan the handover to ``colour``. Pure; never raises for what is observed."""
     seen, imagined = imagine_green(observation, colour)
     objective = Objective(colour, dialect, policy)
@@ -76,7 +76,7 @@ def look_ahead(
     rows = found.path
     arrives = len(rows) > 1 or found.decision is PlanDecision.DONE
     other = Colour.BLUE if colour is Colour.GREEN else Colour.GREEN
-    return Prospect(
+    return PlanPreview(
         goal=colour,
         safe=is_safe(found, seen, objective),
         imagined=imagined,
@@ -106,7 +106,7 @@ def imagine_green(
     if goal is not Colour.GREEN or any(node.colour is Colour.GREEN for node in observation.nodes):
         return observation, ()
     names = tuple(f"green-{at}" for at in range(1, observation.desired + 1))
-    new = tuple(Node(name, Colour.GREEN, Standing.OUTSIDE, name, ready=True) for name in names)
+    new = tuple(Node(name, Colour.GREEN, RaftRole.NON_MEMBER, name, ready=True) for name in names)
     return replace(observation, nodes=(*observation.nodes, *new)), names
 
 
@@ -114,7 +114,7 @@ def imagine_replacement(
     seen: ClusterObservation, address: str, policy: Policy
 ) -> ClusterObservation:
     """The observation once the node at ``address`` should leave: with one ready task more."""
-    new = Node("a new task", Colour.BLUE, Standing.OUTSIDE, "a new task", ready=True)
+    new = Node("a new task", Colour.BLUE, RaftRole.NON_MEMBER, "a new task", ready=True)
     nodes = (replace(node, leaving=node.address == address) for node in seen.nodes)
     wanted = seen.desired + 1
     return replace(

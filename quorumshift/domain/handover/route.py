@@ -6,11 +6,11 @@ from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.progress import WAS_STOPPED
 from quorumshift.domain.handover.locks import is_pinned
 from quorumshift.domain.handover.memory import Memory, excluded_nodes, lost_learner_step
-from quorumshift.domain.handover.planned import Planned, TurnDecision
+from quorumshift.domain.handover.planned import Iteration, IterationDecision
 from quorumshift.domain.handover.planner import (
     fallback_goal,
     goal_for,
@@ -106,9 +106,9 @@ class Route:
 
 
 def find_route(
-    look: Look,
+    look: ClusterState,
     asked: Colour,
-    last: Planned | None,
+    last: Iteration | None,
     rules: PlanningRules,
     *,
     between_deployments: bool,
@@ -139,7 +139,7 @@ def _awaits_slots(seen: ClusterObservation, found: Plan, began: float) -> bool:
     return bool(theirs) and soon and no_path and not found.path[0].unhealthy
 
 
-def _current_goal(look: Look, asked: Colour, last: Planned | None) -> tuple[Colour, str]:
+def _current_goal(look: ClusterState, asked: Colour, last: Iteration | None) -> tuple[Colour, str]:
     """The goal, and why it is not the one that was asked for."""
     goal, turned = (last.goal, last.turned) if last else (asked, "")
     if look.stopped and goal is Colour.GREEN:
@@ -148,7 +148,11 @@ def _current_goal(look: Look, asked: Colour, last: Planned | None) -> tuple[Colo
 
 
 def _plan_onward(
-    seen: ClusterObservation, goal: Colour, turned: str, last: Planned | None, rules: PlanningRules
+    seen: ClusterObservation,
+    goal: Colour,
+    turned: str,
+    last: Iteration | None,
+    rules: PlanningRules,
 ) -> Route:
     """The way to the goal, past the rest that the policy may require."""
     found = rules.plan(seen, goal)
@@ -187,21 +191,21 @@ def _why_turned(reason: str, seen: ClusterObservation, stuck_since: float | None
     return f"stuck for {waited:.0f} s: {reason}" if waited >= 1 else reason
 
 
-def _why_stopped(last: Planned | None) -> str:
+def _why_stopped(last: Iteration | None) -> str:
     """That the deployment was stopped, and what the handover was waiting for at that time."""
-    if last is None or (last.stuck_since is None and last.decision is not TurnDecision.WAIT):
+    if last is None or (last.stuck_since is None and last.decision is not IterationDecision.WAIT):
         return WAS_STOPPED
     return f"{WAS_STOPPED} while the handover waited: {last.reason}"
 
 
-def _stuck_for(last: Planned | None, seen: ClusterObservation) -> float:
+def _stuck_for(last: Iteration | None, seen: ClusterObservation) -> float:
     """For how many seconds nothing had moved when the turn before ended."""
     since = last.stuck_since if last else None
     return seen.at - since if since is not None else 0.0
 
 
 def _stuck_since(
-    seen: ClusterObservation, found: Plan, last: Planned | None, rules: PlanningRules
+    seen: ClusterObservation, found: Plan, last: Iteration | None, rules: PlanningRules
 ) -> float | None:
     """Since when nothing has moved; ``None``: the handover gets on.
 

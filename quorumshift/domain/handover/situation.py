@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from quorumshift.domain.cluster.health import Reading, complaint, lag_of
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
+from quorumshift.domain.cluster.health import ClusterHealth, complaint, lag_of
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy, fully_capable
 from quorumshift.domain.handover.locks import is_locked, is_pinned
 from quorumshift.domain.handover.search.problem import Counts, NodeGroup, Problem
@@ -24,7 +24,7 @@ class Situation:
 
     observation: ClusterObservation
     """What is seen."""
-    reading: Reading
+    reading: ClusterHealth
     """Who leads, and which voters are healthy."""
     goal: Goal
     """Who should vote."""
@@ -87,9 +87,7 @@ class Situation:
             for node in self.observation.nodes
             if node.task is not None
             and (
-                node.address in answering
-                or self.assume_recovery
-                or node.standing is not Standing.VOTER
+                node.address in answering or self.assume_recovery or node.role is not RaftRole.VOTER
             )
         )
 
@@ -100,7 +98,7 @@ class Situation:
         groups: dict[Key, list[Node]] = {}
         for node in self.nodes.values():
             wanted = node.address in self.wanted
-            if node.standing is Standing.VOTER or node.address in self.locked or wanted:
+            if node.role is RaftRole.VOTER or node.address in self.locked or wanted:
                 groups.setdefault(self._key(node), []).append(node)
         return tuple((key, tuple(groups[key])) for key in sorted(groups))
 
@@ -114,7 +112,7 @@ class Situation:
             minimum_voters=self.policy.minimum_voters,
             learners=self.dialect.learners_at_a_time,
             leftover=sum(
-                node.standing is Standing.LEARNER and node.address not in self.wanted
+                node.role is RaftRole.LEARNER and node.address not in self.wanted
                 for node in self.observation.nodes
             ),
             transfer=self.dialect.leadership_transfer,
@@ -140,9 +138,9 @@ class Situation:
         """Where the search starts: for each group, how many of it vote and are locked."""
         return [
             Counts(
-                voters=len(voting := [n for n in nodes if n.standing is Standing.VOTER]),
+                voters=len(voting := [n for n in nodes if n.role is RaftRole.VOTER]),
                 locked=self._count_locked(voting),
-                others=self._count_locked(n for n in nodes if n.standing is not Standing.VOTER),
+                others=self._count_locked(n for n in nodes if n.role is not RaftRole.VOTER),
             )
             for _, nodes in self.groups
         ]
@@ -161,7 +159,7 @@ class Situation:
             node.colour,
             node.address in self.healthy,
             # Any other learner is removed first, so it is never in the way.
-            wanted and node.standing is Standing.LEARNER,
+            wanted and node.role is RaftRole.LEARNER,
             node.address == self.leader.address,
             node.address in self.fully_capable,
             self._refused_for(node),
@@ -193,14 +191,14 @@ def awaits_election(situation: Situation) -> bool:
 
 def awaits_tasks(observation: ClusterObservation, goal: Goal) -> bool:
     """Whether the goal has fewer tasks than the service wants, so that ECS will start more."""
-    return len(goal.voters) < observation.seats
+    return len(goal.voters) < observation.desired_voters
 
 
 def why_unfit(node: Node, leader: Node, policy: Policy) -> str:
     """Why a learner must not vote yet, or a voter not lead, as the rest of a sentence that begins
     with its address; empty: it may."""
     if node.report is None:
-        learns = node.standing is Standing.LEARNER
+        learns = node.role is RaftRole.LEARNER
         return "was admitted and does not answer yet" if learns else "does not answer"
     backlog = node.report.last_index - node.report.applied_index
     if backlog > policy.trailing_entries:
@@ -215,7 +213,7 @@ def missing_voters(situation: Situation) -> int:
     all of its tasks yet."""
     policy = situation.policy
     required = max(policy.minimum_voters, 2 * policy.tolerance + 1)
-    return max(0, min(situation.observation.seats, required) - len(situation.goal.voters))
+    return max(0, min(situation.observation.desired_voters, required) - len(situation.goal.voters))
 
 
 def keeper_choices(situation: Situation) -> list[frozenset[str]]:

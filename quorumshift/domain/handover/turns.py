@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.budgets import least_pause
 from quorumshift.domain.handover.between_deployments import (
     decide_without_deployment,
@@ -19,7 +19,7 @@ from quorumshift.domain.handover.between_deployments import (
 )
 from quorumshift.domain.handover.draining import drain_wait
 from quorumshift.domain.handover.memory import Memory, updated_memory
-from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
+from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.route import PlanningRules, Route, find_route
 from quorumshift.domain.handover.steps import Plan, PlanDecision, StepKind
 from quorumshift.domain.text import comma_list
@@ -34,9 +34,9 @@ PAUSES = (1, 10)
 class _Turn:
     """What this turn decides from, besides the route."""
 
-    look: Look
+    look: ClusterState
     """What is seen now."""
-    last: Planned | None
+    last: Iteration | None
     """What the turn before decided."""
     policy: Policy
     """What the team requires."""
@@ -64,7 +64,7 @@ class _Turn:
 class _Ruling:
     """What a phase decides."""
 
-    decision: TurnDecision
+    decision: IterationDecision
     """What to do next."""
     reason: str
     """Why."""
@@ -74,17 +74,17 @@ class _Ruling:
     """The part of the pause that is for blue's users."""
 
 
-def next_turn(
-    look: Look,
+def next_iteration(
+    look: ClusterState,
     asked: Colour,
-    last: Planned | None,
+    last: Iteration | None,
     last_result: StepResult | None,
     dialect: Capabilities,
     policy: Policy,
     *,
     between_deployments: bool = False,
     called_home: bool = False,
-) -> Planned:
+) -> Iteration:
     """Decide one turn. Pure.
 
     ``asked``: the colour that was to vote when the handover began. ``last``, ``last_result``: what
@@ -116,10 +116,10 @@ def next_turn(
     return _planned(turn, route, ruling, drained.draining, troubled_since)
 
 
-def _overtaken(look: Look, asked: Colour, last: Planned | None) -> Planned:
+def _overtaken(look: ClusterState, asked: Colour, last: Iteration | None) -> Iteration:
     """The votes no longer belong to this deployment: nothing is changed."""
-    return Planned(
-        decision=TurnDecision.OVERTAKEN,
+    return Iteration(
+        decision=IterationDecision.SUPERSEDED,
         goal=last.goal if last else asked,
         plan=Plan(PlanDecision.WAIT, None, look.overtaken, "", (), crossed=False),
         reason=look.overtaken,
@@ -138,14 +138,14 @@ def _with_votes_locked(route: Route, turn: _Turn) -> Route:
 
 def _planned(
     turn: _Turn, route: Route, ruling: _Ruling, draining: int, troubled_since: float | None
-) -> Planned:
+) -> Iteration:
     """The decision, with what later turns need."""
     last = turn.last
     turns = last.turns + 1 if last else 1
     told = bool(last and last.told)
     tell = not told and not turn.between_deployments and _is_stuck_on_way_back(turn, route, ruling)
     pause = ruling.pause or _pause(turn.seen, ruling.decision, route)
-    return Planned(
+    return Iteration(
         decision=ruling.decision,
         goal=route.goal,
         plan=route.plan,
@@ -172,27 +172,27 @@ def _planned(
 def _follow_plan(route: Route, turn: _Turn) -> _Ruling:
     """What the planner says, and which steps were refused so far."""
     found, rules = route.plan, route.rules
-    decision, reason = TurnDecision(found.decision.value), found.sentence
+    decision, reason = IterationDecision(found.decision.value), found.sentence
     if rules.looks_doubtful(found):
         who = comma_list(rules.memory.doubtful(rules.policy))
-        decision = TurnDecision.WAIT
+        decision = IterationDecision.WAIT
         reason = f"{who} looks unhealthy. A second look must confirm it before the next step."
     elif found.decision is PlanDecision.BLOCKED and route.goal is Colour.BLUE:
         # It may pass by itself, and else the last resort follows. A desired count that is too low
         # is waited for even then: only three reverse handovers can be started.
         too_few = turn.seen.desired < turn.policy.minimum_voters and not turn.between_deployments
-        decision = TurnDecision.WAIT if too_few or not rules.last_resort else decision
-    refused = rules.memory.refusals_text() if decision is not TurnDecision.DONE else ""
+        decision = IterationDecision.WAIT if too_few or not rules.last_resort else decision
+    refused = rules.memory.refusals_text() if decision is not IterationDecision.DONE else ""
     return _Ruling(decision, f"{reason} {refused}".strip())
 
 
 def _wait_for_users(ruling: _Ruling, turn: _Turn, goal: Colour) -> _Ruling:
     """Before blue may end, its users get some time to leave."""
-    if ruling.decision is not TurnDecision.DONE or goal is not Colour.GREEN:
+    if ruling.decision is not IterationDecision.DONE or goal is not Colour.GREEN:
         return ruling
     wait = drain_wait(turn.seen, turn.policy, turn.drained_seconds, turn.lasted)
     if wait.pause:
-        return _Ruling(TurnDecision.WAIT, wait.text, wait.pause, draining=wait.pause)
+        return _Ruling(IterationDecision.WAIT, wait.text, wait.pause, draining=wait.pause)
     return replace(ruling, reason=f"{ruling.reason} {wait.text}".strip())
 
 
@@ -207,7 +207,7 @@ def _follow_tasks(
     if verdict is None:
         return ruling
     decision, reason = verdict
-    return replace(ruling, decision=TurnDecision(decision.value), reason=reason)
+    return replace(ruling, decision=IterationDecision(decision.value), reason=reason)
 
 
 def _wait_for_stop(ruling: _Ruling, turn: _Turn, found: Plan) -> _Ruling:
@@ -216,15 +216,15 @@ def _wait_for_stop(ruling: _Ruling, turn: _Turn, found: Plan) -> _Ruling:
     if not turn.called_home or turn.look.stopped or _only_locks(ruling, found):
         return ruling
     reason = f"{ruling.reason} The deployment has not stopped yet."
-    return replace(ruling, decision=TurnDecision.WAIT, reason=reason, pause=PAUSES[1])
+    return replace(ruling, decision=IterationDecision.WAIT, reason=reason, pause=PAUSES[1])
 
 
 def _give_up_late(ruling: _Ruling, turn: _Turn) -> _Ruling:
     """A handover must answer before CodeDeploy stops waiting."""
-    if ruling.decision is TurnDecision.DONE or turn.lasted <= LONGEST_SECONDS:
+    if ruling.decision is IterationDecision.DONE or turn.lasted <= LONGEST_SECONDS:
         return ruling
     reason = f"not done after {LONGEST_SECONDS / 60:.0f} min: {ruling.reason}"
-    return replace(ruling, decision=TurnDecision.BLOCKED, reason=reason)
+    return replace(ruling, decision=IterationDecision.BLOCKED, reason=reason)
 
 
 # What the phases ask
@@ -232,7 +232,7 @@ def _give_up_late(ruling: _Ruling, turn: _Turn) -> _Ruling:
 
 def _only_locks(ruling: _Ruling, found: Plan) -> bool:
     """Whether the next step takes a lock, which changes no vote."""
-    step = found.step if ruling.decision is TurnDecision.STEP else None
+    step = found.step if ruling.decision is IterationDecision.STEP else None
     return step is not None and step.kind is StepKind.LOCK
 
 
@@ -241,7 +241,7 @@ def _remember(turn: _Turn, last_result: StepResult | None) -> Memory:
     last, between = turn.last, turn.between_deployments
     if last is None:
         return updated_memory(turn.seen, None, None, "", turn.policy, between_deployments=between)
-    step = last.plan.step if last.decision is TurnDecision.STEP and last_result else None
+    step = last.plan.step if last.decision is IterationDecision.STEP and last_result else None
     answer = last_result.refused if last_result else ""
     return updated_memory(
         turn.seen, last.memory, step, answer, turn.policy, between_deployments=between
@@ -267,17 +267,17 @@ def _is_stuck_on_way_back(turn: _Turn, route: Route, ruling: _Ruling) -> bool:
     """Whether the way back has been stuck for longer than the settle deadline."""
     if route.goal is not Colour.BLUE:
         return False
-    if ruling.decision in (TurnDecision.DONE, TurnDecision.BLOCKED):
+    if ruling.decision in (IterationDecision.DONE, IterationDecision.BLOCKED):
         return False
     return route.is_late(turn.seen.at)
 
 
-def _pause(seen: ClusterObservation, decision: TurnDecision, route: Route) -> int:
+def _pause(seen: ClusterObservation, decision: IterationDecision, route: Route) -> int:
     """Whole seconds until the next look. A step returns only when it is done, so no pause follows
     it, unless steps are refused and nothing moves."""
     shortest, longest = PAUSES
     since = route.stuck_since
-    if decision is TurnDecision.STEP and (since is None or not route.rules.memory.refusals):
+    if decision is IterationDecision.STEP and (since is None or not route.rules.memory.refusals):
         return 0
     if since is None:
         return shortest

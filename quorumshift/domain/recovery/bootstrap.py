@@ -21,7 +21,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Standing, quorum
+from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole, quorum
 from quorumshift.domain.handover.planner import goal_for
 from quorumshift.domain.recovery.lone_restart import PAGE, RecoveryDecision, RecoveryPlan
 from quorumshift.domain.text import and_list
@@ -235,12 +235,12 @@ def _after_naming(
         for one in record.nodes
         if one.address not in gone and one.address not in _with_data(tasks)
     ]
-    if seen.voters and not seen.blind:
+    if seen.voters and not seen.membership_unknown:
         # A quorum has formed the cluster. A voter that missed the record would never start.
         late = tuple(
             node.address
             for node in seen.nodes
-            if node.address in unaware and node.standing is Standing.VOTER and not node.report
+            if node.address in unaware and node.role is RaftRole.VOTER and not node.report
         )
         if late:
             return BootstrapStep(send_to=late, poll=any(tasks[address] for address in late))

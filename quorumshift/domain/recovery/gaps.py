@@ -82,7 +82,7 @@ def _membership(seen: ClusterObservation) -> Gap | None:
     if lost := find_lost_quorum(seen):
         cause = f"The quorum is lost: {len(lost.answering)} of {lost.voters} voters answer"
         return Gap(QUORUM_LOST, cause, "stop no task, and run `quorumshift recover`")
-    if not seen.blind or not any(node.ready for node in seen.nodes):
+    if not seen.membership_unknown or not any(node.ready for node in seen.nodes):
         return None
     why = " ".join(seen.unknown).rstrip(". ") or "no node answers"
     fix = "let the functions reach the nodes; `quorumshift doctor` checks the way"
@@ -141,7 +141,10 @@ def _no_slots(seen: ClusterObservation, policy: Policy) -> Gap | None:
     others = [n.address for n in tasks if n not in seen.voters and is_pinned(n, seen.at)]
     full = len(locked(seen)) >= seen.desired
     resting = all(node.colour is Colour.BLUE for node in tasks)
-    if not (exposed and others and full and resting and policy.reconcile) or seen.blind:
+    if (
+        not (exposed and others and full and resting and policy.reconcile)
+        or seen.membership_unknown
+    ):
         return None
     return Gap(
         "no-slots",

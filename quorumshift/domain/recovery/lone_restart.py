@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.state import LostQuorum, find_lost_quorum, log_end
 from quorumshift.domain.text import and_list
 
@@ -224,7 +224,7 @@ def _unfitness(node: Node) -> tuple[bool, bool, bool, str]:
 def _is_left_learner(node: Node, seen: ClusterObservation) -> bool:
     """Whether the node has learnt in the lost cluster, and is part of no other: it answers, and the
     leader that it names is gone, or does not lead. A learner never forgets a leader by itself."""
-    if node.standing is not Standing.LEARNER or node.report is None:
+    if node.role is not RaftRole.LEARNER or node.report is None:
         return False
     leader = next((each for each in seen.nodes if each.raft_id == node.report.leader), None)
     if node.report.leader is None or leader is None or not (leader.task or leader.stopping):

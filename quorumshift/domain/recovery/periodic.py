@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import ReplacementProgress, progress_of
 from quorumshift.domain.cluster.state import find_lost_quorum
@@ -33,7 +33,7 @@ GRACE_SECONDS = 120.0
 stopped, and can tell people more."""
 
 
-class KeeperAction(StrEnum):
+class PeriodicAction(StrEnum):
     """What the keeper can do.
 
     ``HOLD``: lock a quorum of the votes.
@@ -41,7 +41,7 @@ class KeeperAction(StrEnum):
     ``STOP``: stop a rollout that no execution follows, and have it rolled back.
     ``STOP_UNGUARDED``: the same for one that somebody else started without our hooks.
     ``ANSWER``: tell CodeDeploy no for a handover that has died.
-    ``HAND_BACK``: start a handover that brings the votes back to blue.
+    ``REVERSE_HANDOVER``: start a handover that brings the votes back to blue.
     ``RECONCILE``: move the votes to where the tasks are.
     ``LET_GO``: remove locks that nothing needs.
     ``FINISH_REPLACEMENT``: end the task that a person replaced, and want as many as before.
@@ -53,7 +53,7 @@ class KeeperAction(StrEnum):
     STOP = "stop"
     STOP_UNGUARDED = "stopUnguarded"
     ANSWER = "answer"
-    HAND_BACK = "handBack"
+    REVERSE_HANDOVER = "handBack"
     RECONCILE = "reconcile"
     LET_GO = "letGo"
     FINISH_REPLACEMENT = "finishReplacement"
@@ -61,22 +61,22 @@ class KeeperAction(StrEnum):
 
 
 _PURPOSES = {
-    KeeperAction.HOLD: "lock a quorum",
-    KeeperAction.RENEW: "renew the vote locks",
-    KeeperAction.STOP: "stop a deployment whose execution has ended",
-    KeeperAction.STOP_UNGUARDED: "stop a deployment without hooks",
-    KeeperAction.ANSWER: "answer for a handover that has died",
-    KeeperAction.HAND_BACK: "start a reverse handover",
-    KeeperAction.RECONCILE: "move the votes to the tasks",
-    KeeperAction.LET_GO: "release locks that nothing needs",
-    KeeperAction.FINISH_REPLACEMENT: "finish a replacement",
-    KeeperAction.CLEAN_UP: "resume automatic scaling",
+    PeriodicAction.HOLD: "lock a quorum",
+    PeriodicAction.RENEW: "renew the vote locks",
+    PeriodicAction.STOP: "stop a deployment whose execution has ended",
+    PeriodicAction.STOP_UNGUARDED: "stop a deployment without hooks",
+    PeriodicAction.ANSWER: "answer for a handover that has died",
+    PeriodicAction.REVERSE_HANDOVER: "start a reverse handover",
+    PeriodicAction.RECONCILE: "move the votes to the tasks",
+    PeriodicAction.LET_GO: "release locks that nothing needs",
+    PeriodicAction.FINISH_REPLACEMENT: "finish a replacement",
+    PeriodicAction.CLEAN_UP: "resume automatic scaling",
 }
 """Each action in the words of a message."""
 
 
 @dataclass(frozen=True, slots=True)
-class KeeperObservation:
+class PeriodicObservation:
     """Everything that the keeper knows when it decides.
 
     ``cluster``: the Raft cluster.
@@ -134,40 +134,40 @@ class KeeperObservation:
     @property
     def known(self) -> bool:
         """Whether a quorum confirms who votes."""
-        return not self.cluster.blind
+        return not self.cluster.membership_unknown
 
 
-def decide(facts: KeeperObservation, policy: Policy) -> tuple[KeeperAction, ...]:
+def decide(facts: PeriodicObservation, policy: Policy) -> tuple[PeriodicAction, ...]:
     """What to do now, in this order. Never raises."""
     votes = members_to_remove(facts.cluster)
     known, under_way, alone = facts.known, facts.under_way, facts.alone
     found = []
     endangered = under_way or votes or not known  # losing a task now may cost a vote that is needed
     if endangered and alone and known:
-        found.append(KeeperAction.HOLD)
+        found.append(PeriodicAction.HOLD)
     if (endangered or policy.reconcile) and needs_renewal(facts.cluster, policy):
-        found.append(KeeperAction.RENEW)
+        found.append(PeriodicAction.RENEW)
     if locks_to_release(facts, policy):
-        found.append(KeeperAction.LET_GO)
+        found.append(PeriodicAction.LET_GO)
     if facts.question and not facts.moving and _waits(facts):
-        found.append(KeeperAction.ANSWER)
+        found.append(PeriodicAction.ANSWER)
     if facts.running and alone and not facts.final:
-        found.append(KeeperAction.STOP)
+        found.append(PeriodicAction.STOP)
     found += _foreign(facts, votes)
     if alone and known:
         found += _votes(facts, votes, policy)
     elif alone and not under_way and find_lost_quorum(facts.cluster):
-        found.append(KeeperAction.RECONCILE)  # which tells people
+        found.append(PeriodicAction.RECONCILE)  # which tells people
     replacement = facts.cluster.replacement
     if replacement and not (under_way or facts.moving):
         if progress_of(replacement, facts.cluster, policy) is not ReplacementProgress.MOVING:
-            found.append(KeeperAction.FINISH_REPLACEMENT)
+            found.append(PeriodicAction.FINISH_REPLACEMENT)
     elif alone and known and not votes and not under_way and facts.suspended_for:
-        found.append(KeeperAction.CLEAN_UP)
+        found.append(PeriodicAction.CLEAN_UP)
     return tuple(found)
 
 
-def gaps_of(facts: KeeperObservation, policy: Policy) -> tuple[Gap, ...]:
+def gaps_of(facts: PeriodicObservation, policy: Policy) -> tuple[Gap, ...]:
     """Return the gaps in the guard, with a rollback that waits for votes which nobody moves."""
     found = find_gaps(facts.cluster, policy, facts.unguarded)
     given_up = facts.called >= ATTEMPTS and not facts.moving
@@ -182,12 +182,12 @@ def gaps_of(facts: KeeperObservation, policy: Policy) -> tuple[Gap, ...]:
     return (*found, Gap(f"stranded-{facts.deployment}", cause, fix))
 
 
-def failure_code(action: KeeperAction) -> str:
+def failure_code(action: PeriodicAction) -> str:
     """Return the code of the gap that this action leaves if it fails."""
     return f"cannot-{action.value}"
 
 
-def action_failed(action: KeeperAction, error: str, seen: ClusterObservation) -> Gap:
+def action_failed(action: PeriodicAction, error: str, seen: ClusterObservation) -> Gap:
     """Return the gap for an action that has failed."""
     cause = f"The periodic reconciler cannot {_PURPOSES[action]}: {error.rstrip('. ')}"
     fix = "remove that cause; `quorumshift doctor` and `quorumshift plan` show more"
@@ -205,7 +205,7 @@ def needs_renewal(cluster: ClusterObservation, policy: Policy) -> bool:
     return bool(left) and min(left) <= least
 
 
-def locks_to_release(facts: KeeperObservation, policy: Policy) -> tuple[Node, ...]:
+def locks_to_release(facts: PeriodicObservation, policy: Policy) -> tuple[Node, ...]:
     """Nodes with a lock of ours that nothing needs.
 
     While no handover runs, these are the nodes that are no members: a lock would only keep their
@@ -221,10 +221,10 @@ def locks_to_release(facts: KeeperObservation, policy: Policy) -> tuple[Node, ..
     if facts.alone and not facts.under_way and votes_in_place(seen):
         unneeded = unneeded_locks(seen, policy)
         return tuple(node for node in old if node in unneeded)
-    return tuple(node for node in old if node.standing is Standing.OUTSIDE)
+    return tuple(node for node in old if node.role is RaftRole.NON_MEMBER)
 
 
-def _waits(facts: KeeperObservation) -> bool:
+def _waits(facts: PeriodicObservation) -> bool:
     return (
         facts.running
         and facts.rollout is not None
@@ -232,24 +232,26 @@ def _waits(facts: KeeperObservation) -> bool:
     )
 
 
-def _foreign(facts: KeeperObservation, votes: tuple[str, ...]) -> list[KeeperAction]:
+def _foreign(facts: PeriodicObservation, votes: tuple[str, ...]) -> list[PeriodicAction]:
     """No execution follows somebody else's rollout. With our hooks it needs nothing unless it is
     rolled back. Without them it can never end, and a rollback is safe while green has no vote."""
     if facts.foreign is None or facts.moving or not facts.known:
         return []
     if facts.foreign.progress in (Progress.FAILED, Progress.STOPPED):
-        return [KeeperAction.HAND_BACK] if votes and facts.called < ATTEMPTS else []
+        return [PeriodicAction.REVERSE_HANDOVER] if votes and facts.called < ATTEMPTS else []
     green_votes = any(node.colour is Colour.GREEN for node in facts.cluster.voters)
     stops = facts.unguarded and not green_votes and not facts.foreign.unstoppable
-    return [KeeperAction.STOP_UNGUARDED] if stops else []
+    return [PeriodicAction.STOP_UNGUARDED] if stops else []
 
 
-def _votes(facts: KeeperObservation, votes: tuple[str, ...], policy: Policy) -> list[KeeperAction]:
+def _votes(
+    facts: PeriodicObservation, votes: tuple[str, ...], policy: Policy
+) -> list[PeriodicAction]:
     """During a rollback the votes go back to blue. After it they follow the tasks."""
     undone = facts.rollout is not None and facts.rollout.progress is not Progress.SUCCEEDED
     if votes and undone and not facts.final and facts.called < ATTEMPTS:
-        return [KeeperAction.HAND_BACK]
+        return [PeriodicAction.REVERSE_HANDOVER]
     if facts.running or facts.undoing:
         return []
     living = any(node.address in votes and node.task for node in facts.cluster.nodes)
-    return [KeeperAction.RECONCILE] if policy.reconcile or living else []
+    return [PeriodicAction.RECONCILE] if policy.reconcile or living else []

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from quorumshift.domain.cluster.health import claimants
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Policy, is_limited
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import Deployment, Progress, StageStatus
@@ -19,18 +19,18 @@ GRACE = 300
 
 
 class RollbackDecision(StrEnum):
-    """``HAND_BACK``: other tasks hold votes, or blue has too few; blue gets them first.
+    """``REVERSE_HANDOVER``: other tasks hold votes, or blue has too few; blue gets them first.
     ``SUCCEEDED``: the rollout had succeeded, so there is nothing to roll back to."""
 
     WAIT = "wait"
-    HAND_BACK = "handBack"
+    REVERSE_HANDOVER = "handBack"
     SUCCEEDED = "succeeded"
     DONE = "done"
     FAILED = "failed"
 
 
 @dataclass(frozen=True, slots=True)
-class HandBack:
+class ReverseHandovers:
     """The handovers that bring the votes back to blue.
 
     ``running``: whether one runs now.
@@ -63,7 +63,7 @@ class RollbackObservation:
     rollout: Deployment
     undo: Deployment | None
     cluster: ClusterObservation
-    hand_back: HandBack
+    hand_back: ReverseHandovers
     minimum_voters: int
     overtaken: str = ""
 
@@ -110,11 +110,11 @@ def assess_rollback(seen: RollbackObservation) -> RollbackAssessment:
         return _wait(seen, "the votes are being handed back to blue")
     if seen.overtaken:
         return _after_the_stop(seen)
-    if seen.cluster.blind:
+    if seen.cluster.membership_unknown:
         return _wait(seen, "no quorum confirms who votes")
     if votes and seen.hand_back.ended < ATTEMPTS:
         return RollbackAssessment(
-            RollbackDecision.HAND_BACK,
+            RollbackDecision.REVERSE_HANDOVER,
             f"Raft members that do not belong to blue: {', '.join(votes)}",
         )
     if votes:
@@ -126,7 +126,7 @@ def assess_rollback(seen: RollbackObservation) -> RollbackAssessment:
     if seen.rollout.progress is Progress.RUNNING:
         return _wait(seen, "the rollout is being stopped")
     if len(seen.cluster.voters) < seen.minimum_voters and not seen.hand_back.ended:
-        return RollbackAssessment(RollbackDecision.HAND_BACK, "too few of blue's tasks vote")
+        return RollbackAssessment(RollbackDecision.REVERSE_HANDOVER, "too few of blue's tasks vote")
     return _after_the_stop(seen)
 
 
@@ -139,7 +139,7 @@ def members_to_remove(cluster: ClusterObservation) -> tuple[str, ...]:
         node.address
         for node in cluster.nodes
         if node.colour is not Colour.BLUE
-        and (node.standing is Standing.VOTER or (node.standing is Standing.LEARNER and not stay))
+        and (node.role is RaftRole.VOTER or (node.role is RaftRole.LEARNER and not stay))
     )
 
 

@@ -42,7 +42,7 @@ def handle(hook: Hook, event: Any) -> dict[str, Any]:
 
 def _run(hook: Hook, call: HookCall) -> HookReply:
     if hook.name == HOOKS[-1]:  # passes when the votes have moved, also back in a rollback
-        return hook.wiring().votes_first.answer(call)
+        return hook.wiring().handover_gate.answer(call)
     result = hook.run(HookInvocation(call.deployment, "", call.green, call.asked))
     if not result["answered"]:
         return call.again(_RETRY_SECONDS)

@@ -11,13 +11,13 @@ from collections.abc import Mapping
 from typing import Any
 
 from quorumshift.domain.cluster.health import assess, lag_of
-from quorumshift.domain.cluster.observation import ClusterObservation, Node, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.approval import HOOK_MINUTES, TRAFFIC
 from quorumshift.domain.handover.locks import is_locked
-from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
+from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import PathRow
 from quorumshift.domain.messages.findings import (
     Document,
@@ -73,7 +73,7 @@ class Film:
         self._policy = policy
         self._shown: dict[str, Any] = {}
         self._names: Nodes | None = None
-        self._planned: Planned | None = None
+        self._planned: Iteration | None = None
         self._done: list[dict[str, Any]] = []
         self._ahead: list[dict[str, Any]] = []
         self._turns: list[dict[str, Any]] = []
@@ -197,10 +197,10 @@ class Film:
     def _handover(self, state: str, document: Document) -> dict[str, Any]:
         """What a turn of ``handover`` shows. Raises ``KeyError`` and ``ValueError``."""
         if state == OBSERVE:
-            return self._cluster(from_json(Look, document["observation"]).cluster, {})
+            return self._cluster(from_json(ClusterState, document["observation"]).cluster, {})
         refused = ""
         if state == PLAN:
-            before, self._planned = self._planned, from_json(Planned, document["plan"])
+            before, self._planned = self._planned, from_json(Iteration, document["plan"])
             if before and before.goal is not self._planned.goal:
                 goal, why = self._planned.goal.value, self._planned.turned
                 self._turns = [*self._turns, {"done": len(self._done), "goal": goal, "why": why}]
@@ -215,9 +215,9 @@ class Film:
         planned = self._planned
         if planned is None:
             return {}
-        if planned.decision is TurnDecision.STEP and self._ahead:
+        if planned.decision is IterationDecision.STEP and self._ahead:
             self._says = f"The votes move to {planned.goal}: {self._ahead[0]['step']}"
-        elif planned.decision in (TurnDecision.STEP, TurnDecision.DONE):
+        elif planned.decision in (IterationDecision.STEP, IterationDecision.DONE):
             self._says = f"The votes are with {planned.goal}"
         else:
             self._says = f"The votes wait: {planned.reason}"
@@ -242,14 +242,14 @@ class Film:
 def _node(
     node: Node, name: str, seen: ClusterObservation, leader: str, healthy: set[str]
 ) -> dict[str, Any]:
-    votes, leading = node.standing is Standing.VOTER, seen.node(leader)
-    follows = node.report and node.standing is not Standing.OUTSIDE
+    votes, leading = node.role is RaftRole.VOTER, seen.node(leader)
+    follows = node.report and node.role is not RaftRole.NON_MEMBER
     return {
         "name": name,
         "address": node.address,
         "colour": node.colour.value,
         "zone": node.zone,
-        "standing": node.standing.value,
+        "standing": node.role.value,
         "leads": node.address == leader,
         "healthy": node.address in healthy if votes else node.ready,
         "lag": lag_of(node, leading) if follows and leading and leading.report else None,

@@ -26,7 +26,7 @@ from dataclasses import replace
 from quorumshift.adapters.nodes.calls import LOOK_AGAIN, READ_THE_LOG, endpoint, has_port, url_host
 from quorumshift.adapters.nodes.http import JsonResponse
 from quorumshift.config.keys import ETCD_PEER_PORT, ETCD_PORT
-from quorumshift.domain.cluster.observation import Membership, RaftView, Standing
+from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import Change, Changes
@@ -137,7 +137,7 @@ def _has_place(address: str, view: RaftView) -> bool:
     report = view.reports.get(address)
     return view.membership is Membership.CONFIRMED and any(
         member.address == address
-        and (member.standing is Standing.LEARNER or (report and report.raft_id == member.raft_id))
+        and (member.role is RaftRole.LEARNER or (report and report.raft_id == member.raft_id))
         for member in view.members
     )
 

@@ -14,7 +14,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from quorumshift.adapters.nodes.calls import LOCALHOST, LONGEST_TEXT
-from quorumshift.domain.cluster.observation import RaftMember, Report, Standing
+from quorumshift.domain.cluster.observation import RaftMember, RaftRole, Report
 from quorumshift.servers.statuses import NodeStatus, ip_address, voters_of
 
 Peers = Mapping[tuple[str, int | None], str]
@@ -111,8 +111,8 @@ def read_members(body: Mapping[str, Any], peers: Peers | None = None) -> tuple[R
         raft_id = _number(entry.get("ID")) if host else 0
         if not host or not raft_id:
             raise ValueError("a member without id or peer URL")
-        standing = Standing.LEARNER if entry.get("isLearner") else Standing.VOTER
-        replica = standing is Standing.LEARNER and _REPLICA in str(entry.get("name"))
+        standing = RaftRole.LEARNER if entry.get("isLearner") else RaftRole.VOTER
+        replica = standing is RaftRole.LEARNER and _REPLICA in str(entry.get("name"))
         address = ip_address(host) or host
         if peers:
             peer = (LOCALHOST if host == "localhost" else address, url.port)

@@ -36,9 +36,9 @@ from quorumshift.adapters.nodes.security import Access
 from quorumshift.domain.cluster.observation import (
     Membership,
     RaftMember,
+    RaftRole,
     RaftView,
     Report,
-    Standing,
     quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities
@@ -322,10 +322,10 @@ def _refusals(silent: Sequence[NoStatus]) -> tuple[str, ...]:
 
 
 ROLES = {
-    "voter": Standing.VOTER,
-    "learner": Standing.LEARNER,
-    "replica": Standing.LEARNER,
-    "witness": Standing.VOTER,
+    "voter": RaftRole.VOTER,
+    "learner": RaftRole.LEARNER,
+    "replica": RaftRole.LEARNER,
+    "witness": RaftRole.VOTER,
 }
 UNKNOWN_CALLS = (
     http.client.NOT_FOUND,
@@ -364,8 +364,8 @@ def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
     if not members:
         raise ValueError("it knows no members: it waits to be admitted, or has just been")
     raft_id = _text(body, "id")
-    standings = {one.raft_id: one.standing for one in members}
-    learns = standings.get(raft_id) is Standing.LEARNER
+    standings = {one.raft_id: one.role for one in members}
+    learns = standings.get(raft_id) is RaftRole.LEARNER
     leader = body.get("leader")
     report = Report(
         raft_id=raft_id,

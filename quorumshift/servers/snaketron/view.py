@@ -20,9 +20,9 @@ from quorumshift.domain.cluster.observation import (
     Membership,
     NodeCapabilities,
     RaftMember,
+    RaftRole,
     RaftView,
     Report,
-    Standing,
 )
 from quorumshift.domain.errors import Transient
 from quorumshift.ports.raft import NodeRegistry, Server
@@ -110,7 +110,7 @@ def _members(listed: Iterable[pb.RaftMember]) -> tuple[RaftMember, ...]:
         raft_id = _id(entry.node_id)
         if not raft_id:
             raise ValueError(f"the member at {entry.grpc_addr!r} has no id")
-        standing = Standing.LEARNER if entry.is_learner else Standing.VOTER
+        standing = RaftRole.LEARNER if entry.is_learner else RaftRole.VOTER
         members.append(RaftMember(raft_id, _host(raft_id, entry.grpc_addr), standing))
     if len({member.raft_id for member in members}) < len(members):
         raise ValueError("two members have the same id")
@@ -284,7 +284,7 @@ def _pieced(
             )
             continue
         learns = one.last_index - one.applied_index >= LEARNS
-        standing = Standing.LEARNER if learns else Standing.VOTER
+        standing = RaftRole.LEARNER if learns else RaftRole.VOTER
         members.append(RaftMember(raft_id, one.address, standing))
     doubts += [
         f"The table of servers lists {address} as alive, but nobody knows whether it votes: {why}. "

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
-from quorumshift.domain.cluster.observation import RaftView, Standing
+from quorumshift.domain.cluster.observation import RaftRole, RaftView
 from quorumshift.domain.errors import Transient
 from quorumshift.ports.raft import RaftControl
 
@@ -75,9 +75,9 @@ def ids(view: RaftView) -> dict[str, str]:
     return {member.address: member.raft_id for member in view.members}
 
 
-def standings(view: RaftView) -> dict[str, Standing]:
+def standings(view: RaftView) -> dict[str, RaftRole]:
     """Standings by address."""
-    return {member.address: member.standing for member in view.members}
+    return {member.address: member.role for member in view.members}
 
 
 def leader(view: RaftView) -> str | None:

@@ -12,12 +12,12 @@ from dataclasses import dataclass, field
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Task, quorum
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.locks import quorum_lock_step
-from quorumshift.domain.handover.planned import Planned, TurnDecision
+from quorumshift.domain.handover.planned import Iteration, IterationDecision
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.handover.turns import next_turn
+from quorumshift.domain.handover.turns import next_iteration
 from tests.adapters.raft.bench import RaftBench
 
 SIZE = 3
@@ -50,7 +50,7 @@ class Handover:
         self.colours = dict.fromkeys(bench.voters, Colour.BLUE)
         self.colours |= dict.fromkeys(self.green, Colour.GREEN)
         self.voters: list[frozenset[str]] = []
-        self.last: Planned | None = None
+        self.last: Iteration | None = None
         self.crashes = 0  # each may cost a lock, and one of the tolerance
 
     def observe(self) -> ClusterObservation:
@@ -61,15 +61,18 @@ class Handover:
         view = self.bench.control.observe(list(self.colours))
         return combine(at=time.time(), tasks=tasks, desired=SIZE, view=view)
 
-    def turn(self) -> Planned:
+    def turn(self) -> Iteration:
         seen = self.observe()
         dialect = self.bench.control.dialect
-        self.last = next_turn(
-            Look(seen, stopped=False), Colour.GREEN, self.last, None, dialect, self.policy
+        self.last = next_iteration(
+            ClusterState(seen, stopped=False), Colour.GREEN, self.last, None, dialect, self.policy
         )
         found = self.last.plan
-        assert (self.last.goal, self.last.decision is TurnDecision.BLOCKED) == (Colour.GREEN, False)
-        if self.last.decision is TurnDecision.STEP and found.step is not None:
+        assert (self.last.goal, self.last.decision is IterationDecision.BLOCKED) == (
+            Colour.GREEN,
+            False,
+        )
+        if self.last.decision is IterationDecision.STEP and found.step is not None:
             mends = self.crashes and found.step.kind is StepKind.LOCK
             if self.voters and not mends:
                 locked = [node for node in seen.voters if node.locked_until]
@@ -105,14 +108,14 @@ class Handover:
         self.locks.act(before, self.policy.lock_minutes)
         deadline = time.monotonic() + DEADLINE_SECONDS
         todo = None
-        while todo is None or not (todo.decision is TurnDecision.DONE or until()):
+        while todo is None or not (todo.decision is IterationDecision.DONE or until()):
             assert time.monotonic() < deadline, todo and todo.reason
             try:
                 todo = self.turn()
             except Transient:
                 self.bench.pause()
                 continue
-            if todo.decision is TurnDecision.WAIT:
+            if todo.decision is IterationDecision.WAIT:
                 self.bench.pause()
 
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from quorumshift.domain.cluster.observation import Standing, quorum
+from quorumshift.domain.cluster.observation import RaftRole, quorum
 
 TICK = 0.1
 ELECTION = 1.0
@@ -40,7 +40,7 @@ class MemoryNode:
     full: bool = False
 
 
-Config = dict[str, Standing]
+Config = dict[str, RaftRole]
 
 
 class MemoryCluster:
@@ -53,7 +53,7 @@ class MemoryCluster:
             str(number): MemoryNode(address, str(number), up=True, applied=1)
             for number, address in enumerate(addresses, 1)
         }
-        first: Config = dict.fromkeys(self.nodes, Standing.VOTER)
+        first: Config = dict.fromkeys(self.nodes, RaftRole.VOTER)
         self.log: list[Config | tuple[str, str]] = [first]
         self.leader: str | None = None
         self._election_at = ELECTION
@@ -66,7 +66,7 @@ class MemoryCluster:
     def voters(self) -> list[MemoryNode]:
         """The nodes that vote."""
         config = self.config()
-        return [self.nodes[one] for one in config if config[one] is Standing.VOTER]
+        return [self.nodes[one] for one in config if config[one] is RaftRole.VOTER]
 
     def at(self, address: str) -> MemoryNode | None:
         """The member at an address."""

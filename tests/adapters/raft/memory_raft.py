@@ -7,9 +7,9 @@ from collections.abc import Callable, Sequence
 from quorumshift.domain.cluster.observation import (
     Membership,
     RaftMember,
+    RaftRole,
     RaftView,
     Report,
-    Standing,
     quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities
@@ -70,11 +70,11 @@ class MemoryRaft:
             if len(cluster.connected(asked)) < len(cluster.voters()):
                 raise Transient(f"Cannot admit {address}: the connections are too young")
             config = cluster.config()
-            if list(config.values()).count(Standing.LEARNER) >= self.learners:
+            if list(config.values()).count(RaftRole.LEARNER) >= self.learners:
                 raise ChangeRefused(f"Cannot admit {address}: there is a learner already")
             raft_id = str(len(cluster.nodes) + 1)
             cluster.nodes[raft_id] = MemoryNode(address, raft_id)
-            cluster.commit({**config, raft_id: Standing.LEARNER})
+            cluster.commit({**config, raft_id: RaftRole.LEARNER})
 
         self._through(f"admit {address}", via, change)
 
@@ -86,12 +86,12 @@ class MemoryRaft:
             config = cluster.config()
             if raft_id not in config:
                 raise ChangeRefused(f"Cannot promote {raft_id}: no such member")
-            if config[raft_id] is Standing.VOTER:
+            if config[raft_id] is RaftRole.VOTER:
                 return
             one = cluster.nodes[raft_id]
             if not one.up or one.applied < 0.9 * len(cluster.log):
                 raise Transient(f"Cannot promote {raft_id}: it is not in sync")
-            cluster.commit({**config, raft_id: Standing.VOTER})
+            cluster.commit({**config, raft_id: RaftRole.VOTER})
 
         self._through(f"promote {raft_id}", via, change)
 
@@ -102,7 +102,7 @@ class MemoryRaft:
         def change(asked: MemoryNode) -> None:
             if cluster.leader == raft_id:
                 return
-            if cluster.config().get(raft_id) is not Standing.VOTER:
+            if cluster.config().get(raft_id) is not RaftRole.VOTER:
                 raise ChangeRefused(f"Cannot move leadership to {raft_id}: it is no voter")
             one = cluster.nodes[raft_id]
             if not one.up or one.applied < len(cluster.log):
@@ -124,7 +124,7 @@ class MemoryRaft:
                 raise ChangeRefused(f"Cannot remove {raft_id}: it leads")
             one = cluster.nodes[raft_id]
             left = [other for other in cluster.voters() if other is not one]
-            if config[raft_id] is Standing.VOTER and one.up:
+            if config[raft_id] is RaftRole.VOTER and one.up:
                 settled = [other for other in cluster.connected(asked) if other is not one]
                 if len(settled) < quorum(len(left)):
                     raise Transient(f"Cannot remove {raft_id}: the connections are too young")
@@ -162,8 +162,8 @@ class MemoryRaft:
         if leads:
             one.term = cluster.term
         config = cluster.config(one.applied)
-        voters = frozenset(other for other in config if config[other] is Standing.VOTER)
-        is_voter = cluster.config().get(one.raft_id) is Standing.VOTER
+        voters = frozenset(other for other in config if config[other] is RaftRole.VOTER)
+        is_voter = cluster.config().get(one.raft_id) is RaftRole.VOTER
         return Report(
             raft_id=one.raft_id,
             term=one.term,

@@ -28,7 +28,7 @@ def test_a_look_shakes_hands_with_a_real_etcd_once(
         bench.wait_ready()
         monkeypatch.setattr(ssl.SSLSocket, "do_handshake", lambda it: made.append(it) or shake(it))
         view = EtcdRaft(bench.client, timeout=30).observe(bench.voters)
-    assert (view.membership, view.unworkable) == (Membership.CONFIRMED, ())
+    assert (view.membership, view.unsupported) == (Membership.CONFIRMED, ())
     ours = [one for one in made if one.server_hostname in bench.voters]
     assert [one.fileno() for one in ours] == [-1], "one, which is closed"
 

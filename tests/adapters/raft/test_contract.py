@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.cluster.observation import Membership, Standing
+from quorumshift.domain.cluster.observation import Membership, RaftRole
 from quorumshift.domain.errors import ChangeRefused, Transient
 from tests.adapters.raft.bench import RaftBench, ids, leader, persist, standings, until
 
@@ -23,7 +23,7 @@ def test_all_nodes_tell_one_story(bench: RaftBench) -> None:
 
     assert view.membership is Membership.CONFIRMED
     assert view.unknown == ()
-    assert standings(view) == dict.fromkeys(bench.voters, Standing.VOTER)
+    assert standings(view) == dict.fromkeys(bench.voters, RaftRole.VOTER)
     assert set(view.reports) == set(bench.voters)
     assert leader(view) in bench.voters
     assert len({report.term for report in view.reports.values()}) == 1
@@ -39,7 +39,7 @@ def test_a_learner_that_never_started_is_taken_out_again(bench: RaftBench) -> No
     persist(bench, lambda: control.admit(new, via))
     control.admit(new, via)  # repeated: fine
     view = control.observe([*via, new])
-    assert standings(view)[new] is Standing.LEARNER
+    assert standings(view)[new] is RaftRole.LEARNER
     assert new not in view.reports
     learner = ids(view)[new]
     with pytest.raises(ChangeRefused, match="learner"):
@@ -65,7 +65,7 @@ def test_a_node_goes_from_outside_to_leader_and_its_forerunner_goes_out(bench: R
     until(bench, "its report", lambda: new in control.observe([*via, new]).reports)
     view = control.observe([*via, new])
     learner = ids(view)[new]
-    assert standings(view)[new] is Standing.LEARNER
+    assert standings(view)[new] is RaftRole.LEARNER
     assert control.observe([new]).membership is Membership.UNKNOWN
     with pytest.raises(Transient, match=new):
         control.remove(learner, [new])  # a learner serves no change
@@ -73,7 +73,7 @@ def test_a_node_goes_from_outside_to_leader_and_its_forerunner_goes_out(bench: R
     persist(bench, lambda: control.promote(learner, via))
     control.promote(learner, via)
     view = control.observe([*via, new])
-    assert standings(view)[new] is Standing.VOTER
+    assert standings(view)[new] is RaftRole.VOTER
     assert view.reports[new].raft_id == learner
 
     old = leader(view)
@@ -204,7 +204,7 @@ def test_a_lost_reply_is_no_error_when_the_change_was_made(bench: RaftBench) -> 
     members = ids(control.observe([*bench.voters]))
     bench.boot(new)
     persist(bench, lambda: control.promote(members[new], [lossy]))
-    assert standings(control.observe(bench.voters))[new] is Standing.VOTER
+    assert standings(control.observe(bench.voters))[new] is RaftRole.VOTER
     until(bench, "its report", lambda: new in control.observe([*bench.voters, new]).reports)
 
     gone = next(address for address in bench.voters if address != at)

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.health import Decision, assess, membership_doubts
+from quorumshift.domain.cluster.health import Decision, assess, membership_problems
 from quorumshift.domain.cluster.observation import Colour, Membership
 from quorumshift.domain.cluster.policy import (
     LimitedContract,
@@ -70,9 +70,9 @@ class TestLimitedNodesInTheVerdict:
         assert assess(replace(led, membership=Membership.LOCAL), Policy()).decision is Decision.WAIT
 
     def test_allow_inferred_allows_the_inferred_list_and_nothing_else(self) -> None:
-        assert membership_doubts(OLD, self.allowed) == ()
+        assert membership_problems(OLD, self.allowed) == ()
         doubtful = replace(OLD, unknown=("The table cannot be read.",))
-        assert membership_doubts(doubtful, self.allowed) == ("The table cannot be read.",)
+        assert membership_problems(doubtful, self.allowed) == ("The table cannot be read.",)
         assert assess(doubtful, self.allowed).decision is Decision.WAIT
         for membership in (Membership.LOCAL, Membership.UNKNOWN):
             verdict = assess(replace(OLD, membership=membership), self.allowed)

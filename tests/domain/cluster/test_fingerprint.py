@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Membership, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, Membership, RaftRole
 from quorumshift.domain.cluster.state import fingerprint
 from tests.domain.strategies import fleet
 
@@ -28,7 +28,7 @@ def test_the_name_is_short_and_the_same_in_any_order_of_the_nodes(seen: ClusterO
         (WELL, {"raft_id": "other"}),
         (WELL, {"task": "other"}),
         (WELL, {"report": None}),
-        (WELL, {"standing": Standing.LEARNER}),
+        (WELL, {"role": RaftRole.LEARNER}),
         (LOST, {"raft_id": "other"}),
     ],
 )

@@ -15,7 +15,7 @@ from quorumshift.domain.cluster.observation import (
     Colour,
     Membership,
     Node,
-    Standing,
+    RaftRole,
 )
 from quorumshift.domain.cluster.policy import LimitedContract, Policy
 from quorumshift.domain.data import from_json, to_json
@@ -36,7 +36,7 @@ def test_case(name: str) -> None:
 
 def leads(observation: ClusterObservation) -> Node | None:
     """The only node that leads in the highest term and that a majority follows, by brute force."""
-    members = [n for n in observation.nodes if n.standing is not Standing.OUTSIDE and n.report]
+    members = [n for n in observation.nodes if n.role is not RaftRole.NON_MEMBER and n.report]
     top = max((n.report.term for n in members if n.report), default=None)
     for node in observation.voters:
         named = [
@@ -160,7 +160,7 @@ def test_an_alarm_is_named_even_if_something_else_is_in_doubt() -> None:
 
 def test_an_unworkable_cluster_is_not_waited_for() -> None:
     unworkable = ("Authentication is on.",)
-    seen = replace(fleet(3, 0), membership=Membership.LOCAL, unworkable=unworkable)
+    seen = replace(fleet(3, 0), membership=Membership.LOCAL, unsupported=unworkable)
     for verdict in (assess(seen, Policy()), termination_guard(seen, Colour.GREEN, Policy())):
         assert (verdict.decision, verdict.reasons) == (Decision.ABORT, unworkable)
 

@@ -7,21 +7,21 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, Standing
-from quorumshift.domain.cluster.state import MOST_NODES, Look, look_from
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
+from quorumshift.domain.cluster.state import MOST_NODES, ClusterState, parse_cluster_state
 from quorumshift.domain.data import to_json
 from tests.domain.strategies import fleet
 
 
 def many(count: int) -> ClusterObservation:
-    nodes = tuple(Node(f"n{at}", Colour.BLUE, Standing.OUTSIDE) for at in range(count))
+    nodes = tuple(Node(f"n{at}", Colour.BLUE, RaftRole.NON_MEMBER) for at in range(count))
     return replace(fleet(0, 0, voters=""), nodes=nodes)
 
 
 def test_a_look_can_be_read_and_so_can_a_cluster_alone() -> None:
-    look = Look(fleet(3, 3), stopped=True, busy="d-2", overtaken="d-2 has followed")
-    assert look_from(to_json(look)) == look
-    assert look_from(to_json(look.cluster)) == Look(look.cluster, stopped=False)
+    look = ClusterState(fleet(3, 3), stopped=True, busy="d-2", overtaken="d-2 has followed")
+    assert parse_cluster_state(to_json(look)) == look
+    assert parse_cluster_state(to_json(look.cluster)) == ClusterState(look.cluster, stopped=False)
 
 
 @pytest.mark.parametrize(
@@ -35,30 +35,32 @@ def test_a_look_can_be_read_and_so_can_a_cluster_alone() -> None:
 )
 def test_a_look_that_cannot_be_planned_for_is_refused(seen: ClusterObservation, says: str) -> None:
     with pytest.raises(ValueError, match=says):
-        look_from(to_json(seen))
+        parse_cluster_state(to_json(seen))
 
 
 def test_a_raft_id_appears_once_but_many_nodes_may_have_none() -> None:
     seen = many(3)
-    assert look_from(to_json(seen)).cluster == seen
+    assert parse_cluster_state(to_json(seen)).cluster == seen
     twins = tuple(replace(node, raft_id="7") for node in seen.nodes[:2])
     with pytest.raises(ValueError, match="two nodes have the raftId '7'"):
-        look_from(to_json(replace(seen, nodes=twins)))
+        parse_cluster_state(to_json(replace(seen, nodes=twins)))
 
 
 @pytest.mark.parametrize("desired", [0, MOST_NODES])
 def test_the_largest_service_and_an_empty_one_can_be_read(desired: int) -> None:
     seen = replace(many(MOST_NODES), desired=desired)
-    assert look_from(to_json(seen)).cluster == seen
+    assert parse_cluster_state(to_json(seen)).cluster == seen
 
 
 @pytest.mark.parametrize("value", [None, [], {}, {"cluster": None}])
 def test_any_other_value_is_refused(value: Any) -> None:
-    with pytest.raises(ValueError, match=r"^(ClusterObservation|Look)"):
-        look_from(value)
+    with pytest.raises(ValueError, match=r"^(ClusterObservation|ClusterState)"):
+        parse_cluster_state(value)
 
 
 def test_after_a_stop_blue_is_the_goal_if_it_exists() -> None:
-    assert Look(fleet(3, 3), stopped=False).goal is Colour.GREEN
-    assert Look(fleet(3, 3), stopped=True).goal is Colour.BLUE
-    assert Look(fleet(0, 3, voters="g1 g2 g3", leader="g1"), stopped=True).goal is Colour.GREEN
+    assert ClusterState(fleet(3, 3), stopped=False).goal is Colour.GREEN
+    assert ClusterState(fleet(3, 3), stopped=True).goal is Colour.BLUE
+    assert (
+        ClusterState(fleet(0, 3, voters="g1 g2 g3", leader="g1"), stopped=True).goal is Colour.GREEN
+    )

@@ -112,9 +112,7 @@ def named(seen: ClusterObservation) -> str:
 def test_tasks_that_come_and_go_beside_the_voters_are_the_same_loss() -> None:
     seen = without_quorum(3, gone="b2 b3")
     more = fleet(5, 0).nodes[3:]
-    outside = tuple(
-        replace(node, standing=fleet(1, 0, voters="").nodes[0].standing) for node in more
-    )
+    outside = tuple(replace(node, role=fleet(1, 0, voters="").nodes[0].role) for node in more)
     assert named(replace(seen, nodes=(*seen.nodes, *outside))) == named(seen)
 
 

@@ -17,10 +17,10 @@ from quorumshift.domain.cluster.observation import (
     Membership,
     Node,
     RaftMember,
+    RaftRole,
     RaftView,
     Replacement,
     Report,
-    Standing,
     Task,
     quorum,
 )
@@ -34,26 +34,26 @@ def view(*members: RaftMember, **reports: Report) -> RaftView:
 
 class TestCombine:
     blue = Task("task/1", "a", Colour.BLUE, ready=True, locked_until=5.0)
-    member = RaftMember("id-a", "a", Standing.VOTER)
+    member = RaftMember("id-a", "a", RaftRole.VOTER)
     report = Report("id-a", 3, "id-a", 10, 10)
 
     def test_a_task_and_its_member_are_one_node(self) -> None:
         seen = combine(at=1.0, tasks=[self.blue], desired=1, view=view(self.member, a=self.report))
         (node,) = seen.nodes
-        assert (node.address, node.colour, node.standing) == ("a", Colour.BLUE, Standing.VOTER)
+        assert (node.address, node.colour, node.role) == ("a", Colour.BLUE, RaftRole.VOTER)
         assert (node.task, node.ready, node.locked_until) == ("task/1", True, 5.0)
         assert (node.raft_id, node.report) == ("id-a", self.report)
 
     def test_a_member_without_a_task_has_no_colour(self) -> None:
         seen = combine(at=1.0, tasks=[], desired=1, view=view(self.member, a=self.report))
         (node,) = seen.nodes
-        assert node == Node("a", Colour.NONE, Standing.VOTER, raft_id="id-a", report=self.report)
+        assert node == Node("a", Colour.NONE, RaftRole.VOTER, raft_id="id-a", report=self.report)
         assert seen.voters == (node,)
 
     def test_a_task_without_a_member_is_outside_and_its_report_does_not_count(self) -> None:
         seen = combine(at=1.0, tasks=[self.blue], desired=1, view=view(a=self.report))
         (node,) = seen.nodes
-        assert (node.standing, node.raft_id, node.report) == (Standing.OUTSIDE, None, None)
+        assert (node.role, node.raft_id, node.report) == (RaftRole.NON_MEMBER, None, None)
         assert seen.voters == ()
 
     def test_users_of_a_task_count_whether_it_is_a_member_or_not(self) -> None:
@@ -61,9 +61,9 @@ class TestCombine:
         others = [Task("task/2", "b", Colour.BLUE, ready=True)]
         told = view(self.member, a=report, b=replace(report, raft_id="id-b", connections=5))
         seen = combine(at=1.0, tasks=[self.blue, *others], desired=1, view=told)
-        assert [(n.address, n.standing, n.connections) for n in seen.nodes] == [
-            ("a", Standing.VOTER, 7),
-            ("b", Standing.OUTSIDE, 5),
+        assert [(n.address, n.role, n.connections) for n in seen.nodes] == [
+            ("a", RaftRole.VOTER, 7),
+            ("b", RaftRole.NON_MEMBER, 5),
         ]
         assert [n.report for n in seen.nodes] == [report, None]
         silent = combine(at=1.0, tasks=others, desired=1, view=view(self.member, a=self.report))
@@ -72,13 +72,13 @@ class TestCombine:
     def test_a_silent_voter_is_not_the_task_that_came_after_it(self) -> None:
         after = replace(self.blue, locked_until=None, successor=True)
         seen = combine(at=1.0, tasks=[after], desired=1, view=view(self.member))
-        assert [(n.address, n.task, n.standing) for n in seen.nodes] == [
-            ("a", "task/1", Standing.OUTSIDE),
-            ("a (member id-a)", None, Standing.VOTER),
+        assert [(n.address, n.task, n.role) for n in seen.nodes] == [
+            ("a", "task/1", RaftRole.NON_MEMBER),
+            ("a (member id-a)", None, RaftRole.VOTER),
         ]
         answers = combine(at=1.0, tasks=[after], desired=1, view=view(self.member, a=self.report))
         assert [n.task for n in answers.nodes] == ["task/1"]
-        learner = replace(self.member, standing=Standing.LEARNER)  # it may only be starting
+        learner = replace(self.member, role=RaftRole.LEARNER)  # it may only be starting
         seen = combine(at=1.0, tasks=[after], desired=1, view=view(learner))
         assert [n.task for n in seen.nodes] == ["task/1"]
 
@@ -88,9 +88,9 @@ class TestCombine:
         assert seen.membership is Membership.CONFIRMED
 
     def test_what_is_wanted_and_what_cannot_work_are_passed_on(self) -> None:
-        told, leaves = replace(view(), unworkable=("x",)), Replacement("1", 3, 0.0)
+        told, leaves = replace(view(), unsupported=("x",)), Replacement("1", 3, 0.0)
         seen = combine(at=1.0, tasks=[], desired=4, view=told, wanted_voters=3, replacement=leaves)
-        assert (seen.unworkable, seen.wanted_voters, seen.replacement) == (("x",), 3, leaves)
+        assert (seen.unsupported, seen.wanted_voters, seen.replacement) == (("x",), 3, leaves)
 
     def test_a_node_has_all_that_ecs_told_of_its_task(self) -> None:
         told = replace(self.blue, foreign_until=4.0, zone="west", spot=True, leaving=True)
@@ -114,7 +114,7 @@ def task(address: str, number: int = 1) -> Task:
 
 
 def voter(raft_id: str, address: str) -> RaftMember:
-    return RaftMember(raft_id, address, Standing.VOTER)
+    return RaftMember(raft_id, address, RaftRole.VOTER)
 
 
 def says(raft_id: str) -> Report:
@@ -141,9 +141,9 @@ class TestContradictions:
     def test_a_new_task_at_a_dead_voters_address_is_a_node_of_its_own(self) -> None:
         told = view(*MEMBERS, a=says("1"), b=says("2"), c=says("9"))
         seen = combine(at=1.0, tasks=THREE, desired=3, view=told)
-        assert [(n.address, n.task, n.standing, n.raft_id) for n in seen.nodes[2:]] == [
-            ("c", "task/c/1", Standing.OUTSIDE, None),
-            ("c (member 3)", None, Standing.VOTER, "3"),
+        assert [(n.address, n.task, n.role, n.raft_id) for n in seen.nodes[2:]] == [
+            ("c", "task/c/1", RaftRole.NON_MEMBER, None),
+            ("c (member 3)", None, RaftRole.VOTER, "3"),
         ]
         assert seen.unknown == ()
         assert assess(seen, Policy()).evidence.unhealthy == ("c (member 3)",)
@@ -204,39 +204,39 @@ class TestContradictions:
 
 
 class TestMembersOutsideTheService:
-    def seen(self, addresses: str, standing: Standing, room: int | None) -> ClusterObservation:
-        others = [RaftMember(at, at, standing) for at in addresses]
+    def seen(self, addresses: str, role: RaftRole, room: int | None) -> ClusterObservation:
+        others = [RaftMember(at, at, role) for at in addresses]
         told = view(*MEMBERS, *others, **{at: says(at) for at in addresses})
         return combine(at=1.0, tasks=THREE, desired=3, view=told, learners_in_all=room)
 
     def test_a_labelled_replica_need_not_answer(self) -> None:
-        silent = [RaftMember(at, at, Standing.LEARNER, replica=at == "x") for at in "xy"]
+        silent = [RaftMember(at, at, RaftRole.LEARNER, replica=at == "x") for at in "xy"]
         seen = combine(at=1.0, tasks=THREE, desired=3, view=view(*MEMBERS, *silent))
         assert [node.address for node in seen.nodes] == list("abcy")
         assert (seen.read_replicas, seen.unknown) == (("x",), ())
 
     def test_a_labelled_replica_among_the_tasks_is_a_doubt(self) -> None:
-        told = view(*MEMBERS, RaftMember("x", "x", Standing.LEARNER, replica=True))
+        told = view(*MEMBERS, RaftMember("x", "x", RaftRole.LEARNER, replica=True))
         seen = combine(at=1.0, tasks=[*THREE, task("x")], desired=4, view=told)
         (doubt,) = seen.unknown
         assert doubt.startswith("x is labelled as a read replica, but a task of the service")
         assert seen.read_replicas == ()
 
     def test_a_voter_is_a_doubt(self) -> None:
-        (doubt,) = self.seen("x", Standing.VOTER, None).unknown
+        (doubt,) = self.seen("x", RaftRole.VOTER, None).unknown
         assert doubt.startswith("x votes and answers, but is no task of the service.")
 
     @pytest.mark.parametrize("room", [None, 9])
     def test_learners_are_left_alone_while_there_is_room_for_ours(self, room: int | None) -> None:
-        without = self.seen("", Standing.LEARNER, room)
-        seen = self.seen("zyxwvuts", Standing.LEARNER, room)
+        without = self.seen("", RaftRole.LEARNER, room)
+        seen = self.seen("zyxwvuts", RaftRole.LEARNER, room)
         assert seen == replace(without, read_replicas=tuple("stuvwxyz"), unknown=())
 
     @pytest.mark.parametrize(
         ("addresses", "who", "them"), [("x", "x learns", "it"), ("xy", "x and y learn", "them")]
     )
     def test_learners_in_every_place_are_a_doubt(self, addresses: str, who: str, them: str) -> None:
-        assert self.seen(addresses, Standing.LEARNER, 1).unknown == (
+        assert self.seen(addresses, RaftRole.LEARNER, 1).unknown == (
             f"{who} outside the service, and this Raft takes no more than 1 at a time. So no task "
             f"can get the vote of a lost one: remove {them} from the Raft configuration, or see "
             '"Which clusters fit" in docs/guarantees.md.',
@@ -254,7 +254,7 @@ def stories(draw: st.DrawFn) -> tuple[list[Task], RaftView]:
         RaftMember(
             str(number),
             draw(st.sampled_from([at, at, at, at, *ADDRESSES, "x"])),
-            draw(st.sampled_from([Standing.VOTER, Standing.VOTER, Standing.LEARNER])),
+            draw(st.sampled_from([RaftRole.VOTER, RaftRole.VOTER, RaftRole.LEARNER])),
         )
         for number, at in enumerate([*ADDRESSES, "a", "b"], 1)
         if draw(st.booleans() if number > len(ADDRESSES) else st.sampled_from([True, True, False]))
@@ -277,7 +277,7 @@ def test_every_member_and_every_task_counts_once(story: tuple[list[Task], RaftVi
     found = sorted(node.raft_id for node in seen.nodes if node.raft_id)
     assert found == sorted(member.raft_id for member in told.members)
     assert sorted(n.task for n in seen.nodes if n.task) == sorted(one.arn for one in tasks)
-    voters = [member for member in told.members if member.standing is Standing.VOTER]
+    voters = [member for member in told.members if member.role is RaftRole.VOTER]
     assert len(seen.voters) == len(voters)
     assert assess(seen, Policy()).evidence.quorum == quorum(len(voters))
     for node in seen.nodes:

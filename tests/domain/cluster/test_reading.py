@@ -7,16 +7,16 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.health import (
-    Reading,
+    ClusterHealth,
     claimants,
     complaint,
     foreign_nodes_text,
+    health_of,
     lag_of,
-    membership_doubts,
+    membership_problems,
     never_confirmable,
-    read,
 )
-from quorumshift.domain.cluster.observation import Membership, Standing
+from quorumshift.domain.cluster.observation import Membership, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from tests.domain.strategies import TERM, fleet, node
 
@@ -27,24 +27,24 @@ SILENT = replace(FOLLOWER, report=None)
 
 
 def test_a_healthy_cluster_leaves_no_doubt() -> None:
-    assert read(WELL, POLICY) == Reading(TERM, LEADER, "", WELL.nodes, {})
+    assert health_of(WELL, POLICY) == ClusterHealth(TERM, LEADER, "", WELL.nodes, {})
 
 
 def test_a_learner_is_no_leader_even_if_all_voters_follow_it() -> None:
-    assert read(fleet(3, 1, learners="g1", leader="g1"), POLICY).leader is None
+    assert health_of(fleet(3, 1, learners="g1", leader="g1"), POLICY).leader is None
 
 
 def test_a_claim_from_an_earlier_term_does_not_count() -> None:
-    stale = node("b3", Standing.VOTER, leader="b3", term=TERM - 1)
+    stale = node("b3", RaftRole.VOTER, leader="b3", term=TERM - 1)
     assert claimants(replace(WELL, nodes=(LEADER, FOLLOWER, stale))) == (LEADER,)
 
 
 @pytest.mark.parametrize(
-    ("standing", "said"),
-    [(Standing.LEARNER, ""), (Standing.VOTER, "does not know yet that it votes")],
+    ("role", "said"),
+    [(RaftRole.LEARNER, ""), (RaftRole.VOTER, "does not know yet that it votes")],
 )
-def test_only_a_learner_may_believe_that_it_learns(standing: Standing, said: str) -> None:
-    member = node("b2", standing, leader="b1", learns=True)
+def test_only_a_learner_may_believe_that_it_learns(role: RaftRole, said: str) -> None:
+    member = node("b2", role, leader="b1", learns=True)
     assert complaint(member, LEADER, WELL.voters, POLICY) == said
 
 
@@ -74,8 +74,8 @@ def test_nobody_is_measured_against_a_silent_node() -> None:
 
 def test_limited_nodes_are_not_blamed_for_a_list_that_a_member_told() -> None:
     seen = replace(fleet(3, 0, limited="b1"), membership=Membership.LOCAL)
-    assert not never_confirmable(seen, read(seen, POLICY), POLICY)
-    assert membership_doubts(seen, POLICY) == (
+    assert not never_confirmable(seen, health_of(seen, POLICY), POLICY)
+    assert membership_problems(seen, POLICY) == (
         "The member list was not confirmed by a quorum: it is one member's own view, which may be "
         "old.",
     )

@@ -11,8 +11,8 @@ from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
     Membership,
+    RaftRole,
     Replacement,
-    Standing,
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
@@ -72,7 +72,7 @@ def test_a_task_leaves_once_enough_others_are_ready(fourth: Task | None, leaves:
 def seen(seconds: float = 60.0, **changed: Any) -> ClusterObservation:
     """Three voters and b4, which is replaced and has neither a vote nor a lock."""
     found = fleet(4, 0)
-    last: dict[str, Any] = {"task": f"{CLUSTER}/4", "leaving": True, "standing": Standing.OUTSIDE}
+    last: dict[str, Any] = {"task": f"{CLUSTER}/4", "leaving": True, "role": RaftRole.NON_MEMBER}
     last |= {"locked_until": None, "foreign_until": None} | changed
     nodes = (*found.nodes[:-1], replace(found.nodes[-1], **last))
     return replace(found, nodes=nodes, replacement=Replacement("4", 3, found.at - seconds))
@@ -91,8 +91,8 @@ def test_it_is_over_when_the_node_has_neither_a_vote_nor_a_lock() -> None:
 @pytest.mark.parametrize(
     "changed",
     [
-        {"standing": Standing.VOTER},
-        {"standing": Standing.LEARNER},
+        {"role": RaftRole.VOTER},
+        {"role": RaftRole.LEARNER},
         {"locked_until": 1e12},
         {"leaving": False},  # too few others are ready
     ],

@@ -28,9 +28,9 @@ POLICY = Policy()
 def test_how_many_should_vote_after_a_scale_in(voters: int, wanted: int, seats: int) -> None:
     names = " ".join(f"b{number}" for number in range(1, voters + 1))
     seen = fleet(max(voters, wanted), 0, voters=names, desired=wanted)
-    assert seen.seats == wanted
+    assert seen.desired_voters == wanted
     found = wait_after_scale_in(seen, seen.at - 60, POLICY)
-    assert found.seats == seats
+    assert found.desired_voters == seats
     assert found.more_votes_at == (seen.at - 60 + CALM_SECONDS if seats < wanted else None)
 
 
@@ -44,4 +44,4 @@ def test_a_calm_service_and_a_replacement_do_not_wait() -> None:
 
 def test_a_policy_that_tolerates_more_gets_its_voters_at_once() -> None:
     seen = fleet(7, 0, voters="b1 b2 b3")
-    assert wait_after_scale_in(seen, seen.at, replace(POLICY, tolerance=2)).seats == 5
+    assert wait_after_scale_in(seen, seen.at, replace(POLICY, tolerance=2)).desired_voters == 5

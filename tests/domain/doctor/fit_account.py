@@ -40,7 +40,7 @@ from quorumshift.doctor.network_facts import (
 )
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Capabilities
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from tests.domain.cluster_builder import cluster
 
 OWN = "123456789012.dkr.ecr.us-east-1.amazonaws.com/app"
@@ -208,7 +208,7 @@ def fit(**changed: Any) -> Facts:
         schedule=Fact(Canary(True, "cron(0 4 ? * MON-FRI *)", "arn:deploy")),
         quota={"FARGATE": Fact(6.0)},
         unreserved=Fact(988),
-        seen=Fact(Look(spread("zone-0", "zone-1", "zone-2"), stopped=False)),
+        seen=Fact(ClusterState(spread("zone-0", "zone-1", "zone-2"), stopped=False)),
     )
     return replace(facts, **changed)
 

@@ -9,7 +9,7 @@ from typing import Any
 from quorumshift.doctor.diagnose import Fact
 from quorumshift.doctor.facts import Function, Repository, Topic
 from quorumshift.doctor.network_facts import SecurityGroupRule, Subnet
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from tests.domain.cluster_builder import cluster
 from tests.domain.doctor.fit_account import (
     BALANCER,
@@ -185,7 +185,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "5 s; a leader needs 30 s",
     ),
     "two voters in one zone": (
-        {"seen": Fact(Look(spread("zone-0", "zone-0", "zone-1"), stopped=False))},
+        {"seen": Fact(ClusterState(spread("zone-0", "zone-0", "zone-1"), stopped=False))},
         {"voters/zones"},
         "the loss of zone-0 would cost the quorum",
     ),
@@ -406,7 +406,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     ),
     "few vCPUs": ({"quota": {"FARGATE": Fact(1.0)}}, {"limits/vCPUs of FARGATE"}, "needs 1.5"),
     "a silent node": (
-        {"seen": Fact(Look(cluster(down=["b3"]), stopped=False))},
+        {"seen": Fact(ClusterState(cluster(down=["b3"]), stopped=False))},
         {"Raft/every node answers", "Raft/health"},
         "b3",
     ),

@@ -20,7 +20,7 @@ from quorumshift.doctor.diagnose import Check, CheckState, Fact, Facts, diagnose
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.facts import DeploymentGroup, Function
 from quorumshift.doctor.network import ENDPOINTS
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import InvalidRequest
 from tests.adapters.aws.api import Api
 from tests.domain.cluster_builder import cluster
@@ -159,7 +159,9 @@ def test_a_deployment_under_way_is_no_fault_and_its_weights_are_not() -> None:
 def test_while_a_deployment_moves_votes_and_traffic_what_is_passing_is_no_fault() -> None:
     starting = replace(TARGETS[1], targets={"10.0.0.9": "initial: Elb.InitialHealthChecking"})
     silent = Fact(
-        Look(cluster(green=["g1"], voters=["b1", "b2", "b3", "g1"], down=["g1"]), stopped=False)
+        ClusterState(
+            cluster(green=["g1"], voters=["b1", "b2", "b3", "g1"], down=["g1"]), stopped=False
+        )
     )
     moving = fit(active=Fact("d-1"), targets=Fact((TARGETS[0], starting)), seen=silent)
     assert not of(CheckState.NG, moving)

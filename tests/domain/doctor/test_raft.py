@@ -10,7 +10,7 @@ from quorumshift.doctor.diagnose import CheckState, Fact
 from quorumshift.doctor.raft import check_nodes, raft
 from quorumshift.doctor.stage import Stage
 from quorumshift.domain.cluster.observation import ClusterObservation, Membership
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from tests.domain.cluster_builder import cluster
 from tests.domain.doctor.fit_account import EXPECTED, fit
 from tests.domain.doctor.pages import case, compare
@@ -18,7 +18,7 @@ from tests.domain.doctor.spoilt import function
 
 
 def seen(found: ClusterObservation, busy: str = "") -> dict[str, Any]:
-    return {"seen": Fact(Look(found, stopped=False, busy=busy))}
+    return {"seen": Fact(ClusterState(found, stopped=False, busy=busy))}
 
 
 def test_the_cluster_is_judged_as_a_deployment_would_judge_it() -> None:
@@ -39,7 +39,7 @@ def test_the_cluster_is_judged_as_a_deployment_would_judge_it() -> None:
         "members cannot be removed": (unable, fit()),
         "one task is wanted": case(seen(replace(cluster(), desired=1))),
         "a deployment has no hooks": case(
-            {"seen": Fact(Look(cluster(), False, unguarded="d-1")), "active": Fact("d-1")}
+            {"seen": Fact(ClusterState(cluster(), False, unguarded="d-1")), "active": Fact("d-1")}
         ),
         "snapshots": case({"snapshots": Fact(True)}, raft={"snapshot_days": 1}),
     }

@@ -13,14 +13,14 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.handover.forecast import Objective, forecast, outlook
 from quorumshift.domain.handover.locks import lock_all_step, quorum_lock_step
-from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
+from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.planner import fallback_goal, goal_for, last_resort_goal, plan
-from quorumshift.domain.handover.prospect import look_ahead
+from quorumshift.domain.handover.prospect import preview_handover
 from quorumshift.domain.handover.steps import Goal, LockCover, Plan, Step
-from quorumshift.domain.handover.turns import next_turn
+from quorumshift.domain.handover.turns import next_iteration
 from tests.domain.cases import TESTDATA
 from tests.domain.handover.sketch import Sketch
 from tests.domain.strategies import NOW
@@ -119,7 +119,7 @@ def _losses(given: Sketch) -> list[str]:
 
 
 def _prospect(given: Sketch) -> list[str]:
-    found = look_ahead(given.seen, given.to, given.dialect, given.policy)
+    found = preview_handover(given.seen, given.to, given.dialect, given.policy)
     path = found.plan.path
     notes = _notes(
         imagined=len(found.imagined),
@@ -130,16 +130,18 @@ def _prospect(given: Sketch) -> list[str]:
     return [f"{found.plan.decision}, {'safe' if found.safe else 'not safe'}{notes}"]
 
 
-def _next_turn(given: Sketch, last: Planned | None) -> Planned:
+def _next_turn(given: Sketch, last: Iteration | None) -> Iteration:
     said = given.words
-    look = Look(given.seen, "stopped" in said, said.get("busy", ""), said.get("overtaken", ""))
+    look = ClusterState(
+        given.seen, "stopped" in said, said.get("busy", ""), said.get("overtaken", "")
+    )
     answer = said.get("answer")
     result = StepResult("" if answer == "done" else answer) if answer else None
     modes = {word: True for word in ("between_deployments", "called_home") if word in said}
-    return next_turn(look, given.to, last, result, given.dialect, given.policy, **modes)
+    return next_iteration(look, given.to, last, result, given.dialect, given.policy, **modes)
 
 
-def _turn(turn: Planned) -> list[str]:
+def _turn(turn: Iteration) -> list[str]:
     notes = _notes(
         to=turn.goal,
         pause=turn.settle_seconds,
@@ -152,7 +154,7 @@ def _turn(turn: Planned) -> list[str]:
         tell=turn.tell,
         told=turn.told,
     )
-    what = words(turn.plan.step) if turn.decision is TurnDecision.STEP else turn.decision
+    what = words(turn.plan.step) if turn.decision is IterationDecision.STEP else turn.decision
     return [f"{what}{notes}: {turn.reason}", *([f"turned: {turn.turned}"] if turn.turned else [])]
 
 

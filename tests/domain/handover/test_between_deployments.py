@@ -10,13 +10,13 @@ from quorumshift.domain.cluster.observation import (
     Colour,
     Membership,
     RaftMember,
+    RaftRole,
     RaftView,
     Report,
-    Standing,
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.handover.between_deployments import decide_without_deployment, trouble_text
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import PlanDecision, StepKind
@@ -31,7 +31,7 @@ def rest(
     """The decision after ``seconds`` in which the same was seen."""
     found = plan(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
     return decide_without_deployment(
-        Look(seen, stopped=False, busy=busy), found, POLICY, seen.at - seconds
+        ClusterState(seen, stopped=False, busy=busy), found, POLICY, seen.at - seconds
     )
 
 
@@ -39,7 +39,7 @@ def view(ids: dict[str, str], *members: tuple[str, str]) -> ClusterObservation:
     """Tasks at a, b and c. ``ids``: the Raft ids that they report. ``members``: the member list, as
     ids and addresses."""
     tasks = [Task(f"task/{at}", at, Colour.BLUE, ready=True) for at in "abc"]
-    listed = tuple(RaftMember(one, at, Standing.VOTER) for one, at in members)
+    listed = tuple(RaftMember(one, at, RaftRole.VOTER) for one, at in members)
     told = {at: Report(one, 5, "1", 100, 100) for at, one in ids.items()}
     return combine(
         at=1e6, tasks=tasks, desired=3, view=RaftView(listed, Membership.CONFIRMED, told)
@@ -130,7 +130,7 @@ def test_a_task_that_ecs_will_start_is_no_problem() -> None:
 
 def troubled(seen: ClusterObservation, busy: str = "") -> str:
     found = plan(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
-    return trouble_text(Look(seen, stopped=False, busy=busy), found, POLICY)
+    return trouble_text(ClusterState(seen, stopped=False, busy=busy), found, POLICY)
 
 
 UNREADABLE = ("The table cannot be read.",)
@@ -140,7 +140,7 @@ REFUSED = ("It wants a password.",)
 def test_a_new_problem_is_waited_for() -> None:
     seen = fleet(3, 0, silent="b3")
     found = plan(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
-    rests = decide_without_deployment(Look(seen, stopped=False), found, POLICY, None)
+    rests = decide_without_deployment(ClusterState(seen, stopped=False), found, POLICY, None)
     assert rests is not None
     assert rests[0] is PlanDecision.WAIT
 
@@ -175,9 +175,9 @@ def test_a_lock_is_renewed_first_even_if_something_is_unknown() -> None:
 
 
 def test_an_unworkable_cluster_is_a_problem_with_advice() -> None:
-    seen = replace(fleet(4, 0, voters="b1 b2 b3"), unworkable=REFUSED)
+    seen = replace(fleet(4, 0, voters="b1 b2 b3"), unsupported=REFUSED)
     assert troubled(seen) == f"{REFUSED[0]} Then start again."
-    nobodys = replace(fleet(0, 3, voters="g1 g2 g3", leader="g1"), unworkable=REFUSED)
+    nobodys = replace(fleet(0, 3, voters="g1 g2 g3", leader="g1"), unsupported=REFUSED)
     assert troubled(nobodys) == REFUSED[0]
 
 

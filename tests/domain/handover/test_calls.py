@@ -8,10 +8,10 @@ import pytest
 from quorumshift import registry
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.state import look_from
+from quorumshift.domain.cluster.state import parse_cluster_state
 from quorumshift.domain.handover.calls import changes
 from quorumshift.domain.handover.planner import goal_for, plan
-from quorumshift.domain.handover.prospect import look_ahead
+from quorumshift.domain.handover.prospect import preview_handover
 from quorumshift.function_specs import END_THE_LEADER
 from quorumshift.servers.dialects import dialect
 from tests.crash.faults import read
@@ -25,8 +25,8 @@ def test_a_commit_is_deployed_to_a_service_that_scales(engine: str) -> None:
     world = World(read("build@0 events@0"), engine=engine)
     world.run()
     seen = next(one.value for one in world.functions.invocations if one.state == "Observe")
-    found = look_ahead(
-        look_from(seen).cluster, Colour.GREEN, dialect("etcd"), world.settings.policy
+    found = preview_handover(
+        parse_cluster_state(seen).cluster, Colour.GREEN, dialect("etcd"), world.settings.policy
     )
     listed = changes(found.plan.path, registry.engine(engine), builds=True, saves=False, asks=False)
     by_lambda = set() if engine == "ecs" else {"lambda:invokefunction"}  # the hooks' destination

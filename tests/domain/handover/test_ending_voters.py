@@ -12,8 +12,8 @@ from quorumshift.domain.cluster.observation import (
     Colour,
     Membership,
     Node,
+    RaftRole,
     Report,
-    Standing,
     quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
@@ -30,7 +30,7 @@ def voter(name: str, leader: str, state: str) -> Node:
     return Node(
         address=name,
         colour=Colour.BLUE if runs else Colour.NONE,
-        standing=Standing.VOTER,
+        role=RaftRole.VOTER,
         task=f"task/{name}" if runs else None,
         ready=runs,
         locked_until=7200.0 if runs else None,

@@ -9,25 +9,25 @@ from itertools import combinations
 import pytest
 from hypothesis import given, settings
 
-from quorumshift.domain.cluster.health import Decision, read
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
+from quorumshift.domain.cluster.health import Decision, health_of
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json
 from quorumshift.domain.handover.forecast import (
     Objective,
-    Outlook,
+    PredictedOutcome,
     TaskLoss,
     caught_up,
     forecast,
     reached,
 )
 from quorumshift.domain.handover.path import present_row
-from quorumshift.domain.handover.planned import Planned, TurnDecision
-from quorumshift.domain.handover.prospect import Prospect, look_ahead
+from quorumshift.domain.handover.planned import Iteration, IterationDecision
+from quorumshift.domain.handover.prospect import PlanPreview, preview_handover
 from quorumshift.domain.handover.situation import Situation
 from quorumshift.domain.handover.steps import PathRow, PlanDecision, Step, StepKind
-from quorumshift.domain.handover.turns import next_turn
+from quorumshift.domain.handover.turns import next_iteration
 from tests.domain import cases
 from tests.domain.handover import lessons
 from tests.domain.handover.sketch import Sketch
@@ -44,16 +44,18 @@ from tests.domain.strategies import (
 )
 
 
-def case(name: str) -> Prospect:
+def case(name: str) -> PlanPreview:
     """The prospect in one of the planner's cases."""
     asked = cases.question("handover", name)
     dialect, policy = from_json(Capabilities, asked["dialect"]), from_json(Policy, asked["policy"])
-    return look_ahead(cases.observation("handover", name), Colour(asked["goal"]), dialect, policy)
+    return preview_handover(
+        cases.observation("handover", name), Colour(asked["goal"]), dialect, policy
+    )
 
 
-def ahead(seen: ClusterObservation, goal: Colour = Colour.GREEN) -> Prospect:
+def ahead(seen: ClusterObservation, goal: Colour = Colour.GREEN) -> PlanPreview:
     """The prospect with etcd and the default policy."""
-    return look_ahead(seen, goal, ETCD, Policy())
+    return preview_handover(seen, goal, ETCD, Policy())
 
 
 def spare(row: PathRow, dead: str) -> int:
@@ -78,7 +80,7 @@ def test_healthy_voters_stay_healthy_under_a_leader_with_a_longer_log() -> None:
     found = ahead(replace(seen, nodes=nodes), Colour.BLUE)
     (leader,) = (death for death in found.forecast[0] if death.address == seen.nodes[0].address)
     assert leader.election
-    assert leader.outlook is not Outlook.QUORUM_LOST
+    assert leader.outlook is not PredictedOutcome.QUORUM_LOST
 
 
 @pytest.mark.slow
@@ -88,7 +90,7 @@ def test_every_observation_has_a_forecast(
     seen: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
     for goal in (Colour.GREEN, Colour.BLUE):
-        found = look_ahead(seen, goal, dialect, policy)
+        found = preview_handover(seen, goal, dialect, policy)
         assert len(found.forecast) == len(found.plan.path)
         assert found.safe or found.plan.decision in (PlanDecision.WAIT, PlanDecision.BLOCKED)
         for row, deaths in zip(found.plan.path, found.forecast, strict=True):
@@ -98,7 +100,7 @@ def test_every_observation_has_a_forecast(
                 counted = spare(row, death.address)
                 assert max(-1, death.tolerance) == counted
                 assert death.tolerance == row.without(frozenset({death.address}))
-                assert (death.outlook is Outlook.QUORUM_LOST) is (counted < 0)
+                assert (death.outlook is PredictedOutcome.QUORUM_LOST) is (counted < 0)
                 assert death.election is (death.address == row.leader)
 
 
@@ -108,14 +110,14 @@ def test_every_observation_has_a_forecast(
 def test_a_row_read_back_as_an_observation_is_that_row(
     seen: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
-    check_rows(look_ahead(seen, Colour.GREEN, dialect, policy))
+    check_rows(preview_handover(seen, Colour.GREEN, dialect, policy))
 
 
 def test_a_path_after_a_renewal_begins_with_the_present_locks() -> None:
     seen = fleet(1, 2, desired=2, voters="b1 g1 g2", locked="g2", silent="g2")
     soon = replace(seen.nodes[-1], locked_until=seen.at + 60)
     seen = replace(seen, nodes=(*seen.nodes[:-1], soon))
-    found = look_ahead(seen, Colour.GREEN, ETCD, Policy(tolerance=0, minimum_voters=1))
+    found = preview_handover(seen, Colour.GREEN, ETCD, Policy(tolerance=0, minimum_voters=1))
     assert "is about to expire" in found.plan.reason
     assert found.plan.path[0].locked == ("g2",)
 
@@ -133,12 +135,12 @@ def test_silent_and_slow_voters_stay_so_in_later_rows() -> None:
         check_rows(found)
 
 
-def check_rows(found: Prospect) -> None:
+def check_rows(found: PlanPreview) -> None:
     """From the observation of each row the planner finds the rest of the path."""
     course = Objective(found.goal, found.dialect, found.policy)
     for row in found.plan.path:
         then = reached(found.observation, row, course)
-        reading = read(then, found.policy)
+        reading = health_of(then, found.policy)
         scene = Situation(then, reading, course.voters(then), found.dialect, found.policy)
         assert present_row(scene) == replace(row, step=None, point_of_no_return=False)
 
@@ -161,7 +163,7 @@ def kinds(rows: tuple[PathRow, ...]) -> list[StepKind]:
 # The turns themselves
 
 
-def later(found: Prospect, row: PathRow, death: TaskLoss) -> tuple[Planned, Planned]:
+def later(found: PlanPreview, row: PathRow, death: TaskLoss) -> tuple[Iteration, Iteration]:
     """What the handover decides after this loss: at once, and after the deadline."""
     course = Objective(found.goal, found.dialect, found.policy)
     seen = reached(found.observation, row, course)
@@ -170,12 +172,16 @@ def later(found: Prospect, row: PathRow, death: TaskLoss) -> tuple[Planned, Plan
         if n.address == death.address
         else n
         for n in seen.nodes
-        if n.address != death.address or n.standing is not Standing.OUTSIDE
+        if n.address != death.address or n.role is not RaftRole.NON_MEMBER
     ]
     dead = replace(seen, nodes=tuple(nodes))
-    first = next_turn(Look(dead, False), found.goal, None, None, found.dialect, found.policy)
+    first = next_iteration(
+        ClusterState(dead, False), found.goal, None, None, found.dialect, found.policy
+    )
     late = replace(dead, at=seen.at + found.policy.settle_deadline_seconds + 1)
-    second = next_turn(Look(late, False), found.goal, first, None, found.dialect, found.policy)
+    second = next_iteration(
+        ClusterState(late, False), found.goal, first, None, found.dialect, found.policy
+    )
     return first, second
 
 
@@ -185,25 +191,26 @@ def test_the_handover_does_what_was_forecast(name: str) -> None:
     found = case(name)
     for row, deaths in zip(found.plan.path, found.forecast, strict=True):
         for death in deaths:
-            if death.election or death.outlook is Outlook.QUORUM_LOST:
+            if death.election or death.outlook is PredictedOutcome.QUORUM_LOST:
                 continue  # an election comes first; a lost quorum has nothing to plan
             first, second = later(found, row, death)
-            if death.outlook is Outlook.GOES_ON:
+            if death.outlook is PredictedOutcome.GOES_ON:
                 going = (
-                    first.decision in (TurnDecision.STEP, TurnDecision.DONE) or first.plan.resting
+                    first.decision in (IterationDecision.STEP, IterationDecision.DONE)
+                    or first.plan.resting
                 )
                 assert first.goal is found.goal
                 assert going or first.memory.unhealthy
-            elif death.outlook is Outlook.WAITS:
+            elif death.outlook is PredictedOutcome.WAITS:
                 assert first.goal is found.goal
-                assert first.decision in (TurnDecision.STEP, TurnDecision.WAIT)
-            elif death.outlook is Outlook.TURNS_BACK:
+                assert first.decision in (IterationDecision.STEP, IterationDecision.WAIT)
+            elif death.outlook is PredictedOutcome.TURNS_BACK:
                 waiting = (
-                    first.decision is TurnDecision.WAIT and "ECS" in first.reason
+                    first.decision is IterationDecision.WAIT and "ECS" in first.reason
                 )  # and then turns
                 assert waiting or Colour.BLUE in (first.goal, second.goal)
             else:
-                assert TurnDecision.DONE not in (first.decision, second.decision)
+                assert IterationDecision.DONE not in (first.decision, second.decision)
 
 
 # By example
@@ -212,7 +219,7 @@ def test_the_handover_does_what_was_forecast(name: str) -> None:
 def test_from_three_to_three_no_single_loss_costs_the_quorum() -> None:
     found = ahead(fleet(3, 3))
     outlooks = {death.outlook for deaths in found.forecast for death in deaths}
-    assert outlooks == {Outlook.GOES_ON, Outlook.WAITS}
+    assert outlooks == {PredictedOutcome.GOES_ON, PredictedOutcome.WAITS}
     assert found.ending is not None
     assert found.ending.decision is Decision.PROCEED
 
@@ -221,26 +228,26 @@ def test_a_lost_green_task_is_waited_for_and_a_blue_one_is_not() -> None:
     for deaths in ahead(fleet(3, 3)).forecast:
         for death in deaths:
             waits = death.address.startswith("g")
-            assert death.outlook is (Outlook.WAITS if waits else Outlook.GOES_ON)
+            assert death.outlook is (PredictedOutcome.WAITS if waits else PredictedOutcome.GOES_ON)
 
 
 def test_with_a_silent_voter_the_next_loss_costs_the_quorum() -> None:
     now, *_ = ahead(fleet(3, 3, silent="b3")).forecast
     outlooks = {death.address: death.outlook for death in now}
-    assert outlooks["b1"] is outlooks["b2"] is Outlook.QUORUM_LOST
-    assert outlooks["b3"] is Outlook.GOES_ON
+    assert outlooks["b1"] is outlooks["b2"] is PredictedOutcome.QUORUM_LOST
+    assert outlooks["b3"] is PredictedOutcome.GOES_ON
 
 
 def test_too_few_green_nodes_turn_back() -> None:
     found = ahead(fleet(3, 2, desired=2))
     assert found.plan.decision is PlanDecision.BLOCKED
-    assert found.outlook is Outlook.TURNS_BACK
+    assert found.outlook is PredictedOutcome.TURNS_BACK
     assert not found.safe
 
 
 def test_a_raft_that_does_not_tell_its_members_is_stuck() -> None:
     found = case("a-raft-that-does-not-tell-its-members-is-refused")
-    assert found.outlook is Outlook.STUCK
+    assert found.outlook is PredictedOutcome.STUCK
     assert not found.safe
 
 
@@ -279,7 +286,7 @@ def test_a_renewal_comes_first_and_the_path_is_still_known() -> None:
 def test_a_new_task_does_not_help_if_there_is_no_path() -> None:
     (now,) = case("a-raft-that-cannot-move-leadership-is-refused").forecast
     outlooks = {death.outlook for death in now if death.address.startswith("g")}
-    assert outlooks == {Outlook.TURNS_BACK}
+    assert outlooks == {PredictedOutcome.TURNS_BACK}
 
 
 def test_the_loss_of_the_only_node_that_can_remove_others_is_stuck() -> None:
@@ -289,7 +296,7 @@ def test_the_loss_of_the_only_node_that_can_remove_others_is_stuck() -> None:
         (row.step.kind, death.address)
         for row, deaths in zip(found.plan.path, found.forecast, strict=True)
         for death in deaths
-        if row.step and row.green and death.outlook is Outlook.STUCK
+        if row.step and row.green and death.outlook is PredictedOutcome.STUCK
     ]
     assert stuck == [
         (StepKind(kind), "g1") for kind in ["promote", "transfer", "remove", "release", "lock"]
@@ -331,7 +338,7 @@ def at_row_of(then: ClusterObservation, now: ClusterObservation) -> ClusterObser
     """What is forecast ``now`` for a row at which the cluster stands as it does ``then``."""
     course = Objective(Colour.GREEN, ETCD, Policy(lock_minutes=120))
     row = present_row(
-        Situation(then, read(then, course.policy), course.voters(then), ETCD, course.policy)
+        Situation(then, health_of(then, course.policy), course.voters(then), ETCD, course.policy)
     )
     return reached(now, replace(row, step=Step(StepKind.LOCK, "b1", None, None, "")), course)
 
@@ -348,16 +355,16 @@ def test_no_row_is_reached_without_a_leader() -> None:
 
 def test_an_election_does_not_reach_an_old_leader_that_is_cut_off() -> None:
     seen = fleet(3, 3, voters="b1 b2 g1 g2 g3", locked="b2 g1 g2")
-    old = node("g3", Standing.VOTER, leader="g3", term=TERM - 1)
+    old = node("g3", RaftRole.VOTER, leader="g3", term=TERM - 1)
     (leader, *_), *_ = ahead(replace(seen, nodes=(*seen.nodes[:-1], old))).forecast
-    assert leader == TaskLoss("b1", Standing.VOTER, 0, True, Outlook.TURNS_BACK)
+    assert leader == TaskLoss("b1", RaftRole.VOTER, 0, True, PredictedOutcome.TURNS_BACK)
 
 
 def test_a_lost_voter_is_no_silent_one_for_which_the_tolerance_is_given_up() -> None:
     seen = fleet(3, 1, voters="b1 b2 b3 g1")
     course = Objective(Colour.BLUE, ETCD, Policy(tolerance=2))
     (losses,) = forecast(seen, ahead(seen).plan.path[:1], course)
-    assert losses[-1] == TaskLoss("g1", Standing.VOTER, 0, False, Outlook.STUCK)
+    assert losses[-1] == TaskLoss("g1", RaftRole.VOTER, 0, False, PredictedOutcome.STUCK)
 
 
 def test_a_new_voter_catches_up_and_a_leader_that_was_ended_is_silent() -> None:

@@ -112,6 +112,6 @@ def test_without_nodes_blue_may_not_end() -> None:
 
 
 def test_an_unworkable_cluster_stops() -> None:
-    seen = replace(HANDED_OVER, unworkable=("Its names are numbers.",))
+    seen = replace(HANDED_OVER, unsupported=("Its names are numbers.",))
     verdict = termination_guard(seen, Colour.BLUE, Policy())
-    assert (verdict.decision, verdict.reasons) == (Decision.ABORT, seen.unworkable)
+    assert (verdict.decision, verdict.reasons) == (Decision.ABORT, seen.unsupported)

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Membership, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, Membership, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.budgets import EVENTS_A_LOOK, pace
 from quorumshift.domain.handover.locks import (
@@ -77,7 +77,7 @@ def test_no_lock_is_given_back_while_it_is_unknown_who_votes() -> None:
     """A look got no answer while blue was about to end. Three locks were given back, and a rollback
     that somebody started ended three votes."""
     known = fleet(3, 3, voters="g1 g2 g3", locked="g1 g2 g3")
-    silent = [replace(n, standing=Standing.OUTSIDE, report=None) for n in known.nodes]
+    silent = [replace(n, role=RaftRole.NON_MEMBER, report=None) for n in known.nodes]
     assert (
         quorum_lock_step(replace(known, nodes=tuple(silent), membership=Membership.UNKNOWN), POLICY)
         is None

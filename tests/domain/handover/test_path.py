@@ -11,13 +11,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorumshift.domain.cluster.health import read
+from quorumshift.domain.cluster.health import health_of
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
     Node,
     NodeCapabilities,
-    Standing,
+    RaftRole,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.path import find_path
@@ -181,10 +181,10 @@ def puzzle_of(
         fit=frozenset(
             node.address
             for node in observation.nodes
-            if node.task and (node.report or node.standing is not Standing.VOTER)
+            if node.task and (node.report or node.role is not RaftRole.VOTER)
         ),
         learners=frozenset(
-            node.address for node in observation.nodes if node.standing is Standing.LEARNER
+            node.address for node in observation.nodes if node.role is RaftRole.LEARNER
         ),
         fully_capable=frozenset(n.address for n in observation.nodes if can_remove(n, observation)),
         budget=observation.desired,
@@ -221,7 +221,7 @@ def compare(
     """
     colour = "b" if back else "g"
     goal = Goal(frozenset(n.address for n in observation.nodes if n.address.startswith(colour)))
-    reading = read(observation, policy)
+    reading = health_of(observation, policy)
     if reading.leader is None:
         return
     situation = Situation(

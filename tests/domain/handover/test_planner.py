@@ -289,7 +289,7 @@ def test_without_writes_votes_go_back_to_blue_and_not_to_green() -> None:
 
 @pytest.mark.parametrize("goal", [GREENS, BLUES])
 def test_an_unworkable_cluster_is_not_changed(goal: Goal) -> None:
-    seen = replace(fleet(3, 3, locked="b1 b2"), unworkable=("Authentication is on.",))
+    seen = replace(fleet(3, 3, locked="b1 b2"), unsupported=("Authentication is on.",))
     found = plan(seen, goal, ETCD, Policy())
     assert (found.decision, found.reason) == (PlanDecision.BLOCKED, "Authentication is on.")
 

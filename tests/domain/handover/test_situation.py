@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.cluster.health import read
+from quorumshift.domain.cluster.health import health_of
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.path import present_row
 from quorumshift.domain.handover.situation import Situation, is_forward, last_removal_impossible
@@ -20,7 +20,7 @@ def test_lesson(rule: str) -> None:
 
 def situation(goal: str, leader: str = "b1") -> Situation:
     seen = fleet(3, 3, leader=leader)
-    return Situation(seen, read(seen, Policy()), Goal(frozenset(goal.split())), ETCD, Policy())
+    return Situation(seen, health_of(seen, Policy()), Goal(frozenset(goal.split())), ETCD, Policy())
 
 
 def test_a_path_needs_a_leader() -> None:

@@ -9,7 +9,7 @@ from quorumshift.domain.cluster.observation import (
     Colour,
     Membership,
     Node,
-    Standing,
+    RaftRole,
 )
 from quorumshift.domain.recovery.bootstrap import (
     BootstrapRecord,
@@ -21,7 +21,7 @@ from quorumshift.domain.recovery.bootstrap import (
 )
 from quorumshift.domain.recovery.lone_restart import RecoveryDecision, plan_recovery
 
-NODES = tuple(Node(name, Colour.BLUE, Standing.OUTSIDE, task=name) for name in "abc")
+NODES = tuple(Node(name, Colour.BLUE, RaftRole.NON_MEMBER, task=name) for name in "abc")
 SEEN = ClusterObservation(0, NODES, 3, Membership.UNKNOWN)
 FRESH = {name: TaskStatus(f"id-{name}", data=False, fresh=True) for name in "abc"}
 WAITING = BootstrapRecord(1, BootstrapState.WAITING, 0)
@@ -38,7 +38,7 @@ def with_c(**changes):
     [
         (SEEN, FRESH | {"c": TaskStatus("id-c", data=True, fresh=True)}),
         (SEEN, FRESH | {"c": TaskStatus("id-c", data=False, fresh=False)}),
-        (with_c(standing=Standing.VOTER, raft_id="3"), dict.fromkeys("abc")),
+        (with_c(role=RaftRole.VOTER, raft_id="3"), dict.fromkeys("abc")),
         (with_c(other_cluster="leads its own"), FRESH),
     ],
 )

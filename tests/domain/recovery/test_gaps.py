@@ -11,7 +11,12 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Membershi
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.recovery.gaps import Gap, find_gaps, needs_hooks
-from quorumshift.domain.recovery.periodic import KeeperAction, KeeperObservation, decide, gaps_of
+from quorumshift.domain.recovery.periodic import (
+    PeriodicAction,
+    PeriodicObservation,
+    decide,
+    gaps_of,
+)
 from quorumshift.domain.recovery.rollback import ATTEMPTS
 from tests.domain.cluster.test_lost_quorum import without_quorum
 from tests.domain.strategies import NOW, fleet
@@ -101,8 +106,8 @@ def test_hooks_are_expected_of_a_foreign_deployment_that_has_tasks(
 
 
 def test_a_deployment_without_hooks_is_stopped_only_if_that_is_safe_and_possible() -> None:
-    facts = KeeperObservation(fleet(3, 3), other="d-9", foreign=FOREIGN, unguarded="d-9")
-    assert decide(facts, POLICY) == (KeeperAction.STOP_UNGUARDED,)
+    facts = PeriodicObservation(fleet(3, 3), other="d-9", foreign=FOREIGN, unguarded="d-9")
+    assert decide(facts, POLICY) == (PeriodicAction.STOP_UNGUARDED,)
     assert decide(replace(facts, unguarded=""), POLICY) == ()
     for left in (
         replace(facts, cluster=fleet(3, 3, voters="b1 b2 b3 g1")),
@@ -116,11 +121,14 @@ def test_a_deployment_without_hooks_is_stopped_only_if_that_is_safe_and_possible
 
 def test_votes_go_back_when_a_foreign_deployment_is_rolled_back() -> None:
     seen = fleet(3, 3, voters="g1 g2 g3", leader="g1")
-    facts = KeeperObservation(seen, other="d-10", foreign=STOPPED, called=ATTEMPTS - 1)
-    assert (decide(facts, POLICY), gaps_of(facts, POLICY)) == ((KeeperAction.HAND_BACK,), ())
+    facts = PeriodicObservation(seen, other="d-10", foreign=STOPPED, called=ATTEMPTS - 1)
+    assert (decide(facts, POLICY), gaps_of(facts, POLICY)) == (
+        (PeriodicAction.REVERSE_HANDOVER,),
+        (),
+    )
     assert decide(replace(facts, cluster=fleet(3, 3)), POLICY) == ()
     given_up = replace(facts, called=ATTEMPTS)
     assert decide(given_up, POLICY) == ()
-    for stuck in (given_up, KeeperObservation(seen, STOPPED, undoing=True, called=ATTEMPTS)):
+    for stuck in (given_up, PeriodicObservation(seen, STOPPED, undoing=True, called=ATTEMPTS)):
         assert [gap.code for gap in gaps_of(stuck, POLICY)] == ["stranded-d-9"]
         assert gaps_of(replace(stuck, moving=True), POLICY) == ()

@@ -11,8 +11,8 @@ from quorumshift.domain.cluster.observation import (
     Colour,
     Membership,
     Node,
+    RaftRole,
     Replacement,
-    Standing,
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import LONGEST_SECONDS
@@ -26,8 +26,8 @@ from quorumshift.domain.deployment.progress import (
 from quorumshift.domain.recovery.periodic import (
     EVERY_SECONDS,
     RENEW_BELOW,
-    KeeperAction,
-    KeeperObservation,
+    PeriodicAction,
+    PeriodicObservation,
     decide,
     locks_to_release,
     needs_renewal,
@@ -52,7 +52,7 @@ def cluster(
         Node(
             address=address,
             raft_id=str(number),
-            standing=Standing.VOTER,
+            role=RaftRole.VOTER,
             task=f"arn:{address}",
             colour=Colour.BLUE if address.startswith("b") else Colour.GREEN,
             locked_until=1000 + left,
@@ -67,7 +67,7 @@ ALONE = replace(POLICY, reconcile=False)
 """The votes do not follow the tasks between deployments."""
 
 
-def deeds(facts: KeeperObservation, policy: Policy = POLICY) -> set[KeeperAction]:
+def deeds(facts: PeriodicObservation, policy: Policy = POLICY) -> set[PeriodicAction]:
     return set(decide(facts, policy))
 
 
@@ -76,7 +76,7 @@ def deeds(facts: KeeperObservation, policy: Policy = POLICY) -> set[KeeperAction
 def test_while_an_execution_runs_the_keeper_only_renews_locks(
     rollout: Deployment | None, green: tuple[str, ...]
 ) -> None:
-    seen = KeeperObservation(cluster(*green), rollout, suspended_for="d-1")
+    seen = PeriodicObservation(cluster(*green), rollout, suspended_for="d-1")
     for live in (
         replace(seen, followed=True),
         replace(seen, followed=False, moving=True),
@@ -85,69 +85,73 @@ def test_while_an_execution_runs_the_keeper_only_renews_locks(
         assert deeds(live) == set()
         short = replace(live, cluster=cluster(*green, left=POLICY.lock_minutes * 60 * RENEW_BELOW))
         at_stake = green or live.running or live.other
-        assert deeds(short) == {KeeperAction.RENEW}
-        assert deeds(short, ALONE) == ({KeeperAction.RENEW} if at_stake else set())
+        assert deeds(short) == {PeriodicAction.RENEW}
+        assert deeds(short, ALONE) == ({PeriodicAction.RENEW} if at_stake else set())
 
 
 def test_a_rollout_that_nobody_follows_is_stopped_and_its_votes_go_home() -> None:
-    seen = KeeperObservation(cluster("g1"), RUNNING, followed=False, suspended_for="d-1")
-    assert deeds(seen) == {KeeperAction.HOLD, KeeperAction.STOP, KeeperAction.HAND_BACK}
+    seen = PeriodicObservation(cluster("g1"), RUNNING, followed=False, suspended_for="d-1")
+    assert deeds(seen) == {
+        PeriodicAction.HOLD,
+        PeriodicAction.STOP,
+        PeriodicAction.REVERSE_HANDOVER,
+    }
     undone = replace(seen, rollout=STOPPED, undoing=True)
-    assert deeds(undone) == {KeeperAction.HOLD, KeeperAction.HAND_BACK}
-    assert deeds(replace(undone, cluster=cluster())) == {KeeperAction.HOLD}
-    assert deeds(replace(undone, called=ATTEMPTS)) == {KeeperAction.HOLD}
+    assert deeds(undone) == {PeriodicAction.HOLD, PeriodicAction.REVERSE_HANDOVER}
+    assert deeds(replace(undone, cluster=cluster())) == {PeriodicAction.HOLD}
+    assert deeds(replace(undone, called=ATTEMPTS)) == {PeriodicAction.HOLD}
 
 
 def test_after_it_scaling_goes_on_once_the_votes_are_home() -> None:
-    seen = KeeperObservation(cluster(), STOPPED, followed=False, suspended_for="d-1")
-    assert deeds(seen) == {KeeperAction.CLEAN_UP, KeeperAction.RECONCILE}
-    assert deeds(seen, ALONE) == {KeeperAction.CLEAN_UP}
-    home = {KeeperAction.HOLD, KeeperAction.HAND_BACK}
+    seen = PeriodicObservation(cluster(), STOPPED, followed=False, suspended_for="d-1")
+    assert deeds(seen) == {PeriodicAction.CLEAN_UP, PeriodicAction.RECONCILE}
+    assert deeds(seen, ALONE) == {PeriodicAction.CLEAN_UP}
+    home = {PeriodicAction.HOLD, PeriodicAction.REVERSE_HANDOVER}
     assert deeds(replace(seen, cluster=cluster("g1"))) == home
     assert deeds(replace(seen, suspended_for=None), ALONE) == set()
 
 
 def test_a_replacement_is_ended_once_the_node_has_left_and_no_deployment_runs() -> None:
     here = replace(cluster(), replacement=Replacement("b1", 3, since=1000))
-    seen = KeeperObservation(here, None, followed=False, suspended_for="replace-b1")
-    finish = KeeperAction.FINISH_REPLACEMENT
+    seen = PeriodicObservation(here, None, followed=False, suspended_for="replace-b1")
+    finish = PeriodicAction.FINISH_REPLACEMENT
     assert finish in deeds(seen), "its task has ended"
-    assert KeeperAction.CLEAN_UP not in deeds(seen), "this restores the scaling too"
+    assert PeriodicAction.CLEAN_UP not in deeds(seen), "this restores the scaling too"
     assert finish not in deeds(replace(seen, moving=True))
     assert finish not in deeds(replace(seen, other="d-1"))
     nodes = tuple(replace(node, task=f"arn/{node.address}") for node in here.nodes)
     votes = replace(seen, cluster=replace(here, nodes=nodes))
-    assert deeds(votes) == {KeeperAction.RECONCILE}, "it still votes, and scaling must wait"
+    assert deeds(votes) == {PeriodicAction.RECONCILE}, "it still votes, and scaling must wait"
     late = replace(votes.cluster, at=1000 + LONGEST_SECONDS + 1)
     assert finish in deeds(replace(votes, cluster=late))
 
 
 def test_a_rollout_that_has_succeeded_is_never_undone() -> None:
-    seen = KeeperObservation(cluster("g1"), SUCCEEDED, followed=False)
-    assert deeds(seen) == {KeeperAction.HOLD, KeeperAction.RECONCILE}
+    seen = PeriodicObservation(cluster("g1"), SUCCEEDED, followed=False)
+    assert deeds(seen) == {PeriodicAction.HOLD, PeriodicAction.RECONCILE}
 
 
 def test_the_keeper_answers_for_a_dead_handover() -> None:
-    seen = KeeperObservation(cluster(), RUNNING, question="hook-1")
-    assert deeds(seen) == {KeeperAction.ANSWER}
+    seen = PeriodicObservation(cluster(), RUNNING, question="hook-1")
+    assert deeds(seen) == {PeriodicAction.ANSWER}
     assert deeds(replace(seen, moving=True)) == set()
     assert deeds(replace(seen, rollout=Deployment("d-1", Progress.RUNNING))) == set()
 
 
 def test_without_reconcile_votes_still_leave_running_tasks_of_a_failed_rollout() -> None:
-    seen = KeeperObservation(cluster("g1"), SUCCEEDED, followed=False)
-    assert KeeperAction.RECONCILE in deeds(seen, ALONE)
+    seen = PeriodicObservation(cluster("g1"), SUCCEEDED, followed=False)
+    assert PeriodicAction.RECONCILE in deeds(seen, ALONE)
     dead = tuple(
         replace(node, task=None) if node.address == "g1" else node for node in seen.cluster.nodes
     )
     gone = replace(seen, cluster=replace(seen.cluster, nodes=dead))
-    assert KeeperAction.RECONCILE not in deeds(gone, ALONE)
-    assert KeeperAction.RECONCILE in deeds(gone)
+    assert PeriodicAction.RECONCILE not in deeds(gone, ALONE)
+    assert PeriodicAction.RECONCILE in deeds(gone)
 
 
 def test_while_nobody_knows_who_votes_locks_are_renewed_and_nothing_is_moved() -> None:
-    seen = KeeperObservation(cluster(left=60, known=False), RUNNING, followed=False)
-    assert deeds(seen) == {KeeperAction.RENEW, KeeperAction.STOP}
+    seen = PeriodicObservation(cluster(left=60, known=False), RUNNING, followed=False)
+    assert deeds(seen) == {PeriodicAction.RENEW, PeriodicAction.STOP}
 
 
 OLD = float(LOCKED - EVERY_SECONDS)
@@ -157,21 +161,21 @@ OLD = float(LOCKED - EVERY_SECONDS)
 def outside(seen: ClusterObservation, *addresses: str, left: float = OLD) -> ClusterObservation:
     """With these tasks of green, locked, which are no members."""
     more = tuple(
-        Node(one, Colour.GREEN, Standing.OUTSIDE, f"arn:{one}", locked_until=seen.at + left)
+        Node(one, Colour.GREEN, RaftRole.NON_MEMBER, f"arn:{one}", locked_until=seen.at + left)
         for one in addresses
     )
     return replace(seen, nodes=(*seen.nodes, *more))
 
 
-def let_go(facts: KeeperObservation, policy: Policy = ALONE) -> set[str]:
+def let_go(facts: PeriodicObservation, policy: Policy = ALONE) -> set[str]:
     released = locks_to_release(facts, policy)
-    assert (KeeperAction.LET_GO in deeds(facts, policy)) is bool(released)
+    assert (PeriodicAction.LET_GO in deeds(facts, policy)) is bool(released)
     return {node.address for node in released}
 
 
 @pytest.mark.parametrize("rollout", [STOPPED, SUCCEEDED, None])
 def test_locks_that_nothing_needs_are_given_back(rollout: Deployment | None) -> None:
-    seen = KeeperObservation(cluster(left=OLD), rollout, followed=False)
+    seen = PeriodicObservation(cluster(left=OLD), rollout, followed=False)
     assert let_go(seen) == {"b1", "b2", "b3"}
     assert let_go(seen, POLICY) == set(), "a vote stays locked"
     assert let_go(replace(seen, cluster=cluster(left=OLD + 1))) == set(), "somebody has just begun"
@@ -185,7 +189,7 @@ def test_locks_that_nothing_needs_are_given_back(rollout: Deployment | None) -> 
     ):
         assert let_go(owned) == set()
     missing = replace(seen.cluster, nodes=seen.cluster.nodes[:2])
-    astray = (*missing.nodes, replace(seen.cluster.nodes[2], standing=Standing.LEARNER))
+    astray = (*missing.nodes, replace(seen.cluster.nodes[2], role=RaftRole.LEARNER))
     assert let_go(replace(seen, cluster=replace(missing, nodes=astray))) == set()
 
 
@@ -194,7 +198,7 @@ def test_locks_of_others_are_never_given_back() -> None:
         replace(node, foreign_until=node.locked_until if node.address == "b1" else 1060)
         for node in cluster(left=OLD).nodes
     )
-    seen = KeeperObservation(replace(cluster(), nodes=nodes), STOPPED, followed=False)
+    seen = PeriodicObservation(replace(cluster(), nodes=nodes), STOPPED, followed=False)
     assert let_go(seen) == {"b2", "b3"}
 
 
@@ -204,7 +208,7 @@ def test_a_lock_on_a_task_that_does_not_vote_is_given_back_unless_votes_are_move
     rollout: Deployment, followed: bool
 ) -> None:
     """CodeDeploy could not end the task, because its lock was never removed."""
-    seen = KeeperObservation(outside(cluster(), "g1", "g2"), rollout, followed=followed)
+    seen = PeriodicObservation(outside(cluster(), "g1", "g2"), rollout, followed=followed)
     assert let_go(seen) == {"g1", "g2"}
     assert let_go(replace(seen, moving=True)) == set()
     assert let_go(replace(seen, cluster=outside(cluster(), "g1", left=OLD + 1))) == set()
@@ -222,26 +226,30 @@ def test_half_of_a_lock_is_left_whenever_the_keeper_fails(minutes: int) -> None:
 def test_a_lost_quorum_is_told_even_if_every_event_was_missed() -> None:
     seen = without_quorum(3, gone="b2 b3")
     for policy in (POLICY, ALONE):
-        facts = KeeperObservation(seen, SUCCEEDED, followed=False)
-        assert KeeperAction.RECONCILE in deeds(facts, policy)
-        assert KeeperAction.RECONCILE not in deeds(replace(facts, moving=True), policy)
-        assert KeeperAction.RECONCILE not in deeds(replace(facts, rollout=RUNNING), policy)
+        facts = PeriodicObservation(seen, SUCCEEDED, followed=False)
+        assert PeriodicAction.RECONCILE in deeds(facts, policy)
+        assert PeriodicAction.RECONCILE not in deeds(replace(facts, moving=True), policy)
+        assert PeriodicAction.RECONCILE not in deeds(replace(facts, rollout=RUNNING), policy)
 
 
 def test_a_rollout_that_cannot_be_undone_any_more_goes_on_though_nobody_follows_it() -> None:
     done = (DeploymentStage(HANDOVER_STAGE, StageStatus.DONE),)
     final = replace(RUNNING, stages=done, irreversible=True)
-    seen = KeeperObservation(cluster("g1"), final, followed=False, suspended_for="d-1")
-    assert deeds(seen) == {KeeperAction.HOLD}
+    seen = PeriodicObservation(cluster("g1"), final, followed=False, suspended_for="d-1")
+    assert deeds(seen) == {PeriodicAction.HOLD}
     undone = replace(seen, rollout=replace(final, irreversible=False))
-    assert deeds(undone) == {KeeperAction.HOLD, KeeperAction.STOP, KeeperAction.HAND_BACK}
+    assert deeds(undone) == {
+        PeriodicAction.HOLD,
+        PeriodicAction.STOP,
+        PeriodicAction.REVERSE_HANDOVER,
+    }
 
 
 def test_between_deployments_nothing_is_given_up_while_nobody_knows_who_votes() -> None:
     unknown = replace(fleet(3, 0, locked="b1"), membership=Membership.LOCAL)
     ending = replace(unknown, at=LATER - 60)
-    seen = KeeperObservation(ending, STOPPED, followed=False, suspended_for="d-1")
-    assert deeds(seen, ALONE) == {KeeperAction.RENEW}
+    seen = PeriodicObservation(ending, STOPPED, followed=False, suspended_for="d-1")
+    assert deeds(seen, ALONE) == {PeriodicAction.RENEW}
 
 
 @pytest.mark.parametrize(
@@ -254,9 +262,9 @@ def test_the_lock_that_ends_first_decides_unless_it_has_ended(left: float, renew
 
 
 def test_a_rollout_that_has_ended_waits_for_no_answer() -> None:
-    seen = KeeperObservation(cluster(), replace(STOPPED, stages=ASKED), question="hook-1")
+    seen = PeriodicObservation(cluster(), replace(STOPPED, stages=ASKED), question="hook-1")
     assert deeds(seen) == set()
 
 
 def test_without_a_rollout_nothing_must_go_on() -> None:
-    assert not KeeperObservation(cluster()).final
+    assert not PeriodicObservation(cluster()).final

@@ -13,7 +13,7 @@ from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.recovery.rollback import (
     ATTEMPTS,
     GRACE,
-    HandBack,
+    ReverseHandovers,
     RollbackDecision,
     RollbackObservation,
     assess_rollback,
@@ -36,7 +36,7 @@ def seen(**changes: Any) -> RollbackObservation:
         rollout=STOPPED,
         undo=UNDONE,
         cluster=cluster(),
-        hand_back=HandBack(running=False),
+        hand_back=ReverseHandovers(running=False),
         minimum_voters=3,
     )
     return replace(base, **changes)
@@ -75,7 +75,7 @@ ALONE = replace(STOPPED, undone_by=None)
             "wait",
             "blue is ending",
         ),
-        ({"hand_back": HandBack(running=True)}, "wait", "handed back"),
+        ({"hand_back": ReverseHandovers(running=True)}, "wait", "handed back"),
         ({"cluster": cluster(membership=Membership.LOCAL)}, "wait", "no quorum confirms"),
         ({"cluster": cluster(membership=Membership.UNKNOWN)}, "wait", "no quorum confirms"),
         (
@@ -108,18 +108,18 @@ def test_no_votes_go_back_once_another_deployment_has_started() -> None:
 def test_votes_outside_blue_go_back_first() -> None:
     voting = cluster(green=GREEN, voters=("b1", "b2", "g1"))
     meaning = assess_rollback(seen(cluster=voting))
-    assert meaning.decision is RollbackDecision.HAND_BACK
+    assert meaning.decision is RollbackDecision.REVERSE_HANDOVER
     assert "g1" in meaning.reason
 
 
 def test_a_member_without_a_task_is_removed_too() -> None:
     gone = cluster(voters=("b1", "b2", "b3", "g1"), down=("g1",))
-    assert assess_rollback(seen(cluster=gone)).decision is RollbackDecision.HAND_BACK
+    assert assess_rollback(seen(cluster=gone)).decision is RollbackDecision.REVERSE_HANDOVER
 
 
 def test_after_some_attempts_a_person_is_asked() -> None:
     voting = cluster(green=GREEN, voters=("b1", "g1", "g2"))
-    spent = HandBack(running=False, ended=ATTEMPTS, why="no blue task is ready")
+    spent = ReverseHandovers(running=False, ended=ATTEMPTS, why="no blue task is ready")
     meaning = assess_rollback(seen(cluster=voting, hand_back=spent))
     assert meaning.decision is RollbackDecision.FAILED
     assert "no blue task is ready" in meaning.reason
@@ -165,5 +165,5 @@ def test_too_few_voters_are_made_up_from_blue_once(voters: int, ended: int, deci
     """A cluster was recovered from one node before any vote had moved. The deployment ended as
     failed, and told people to add voters."""
     left = cluster(voters=("b1", "b2", "b3")[:voters])
-    found = assess_rollback(seen(cluster=left, hand_back=HandBack(False, ended)))
+    found = assess_rollback(seen(cluster=left, hand_back=ReverseHandovers(False, ended)))
     assert found.decision == decision

@@ -8,7 +8,7 @@ import math
 import time
 
 from awsstage.ecs.engine import EcsEngine
-from quorumshift.domain.cluster.observation import Standing
+from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift_rehearsal.between.picture import End, Picture, Task
 from quorumshift_rehearsal.between.scenarios import Scenario
 from quorumshift_rehearsal.between.triggers import Triggers
@@ -154,7 +154,7 @@ def without_deployment(scenario: Scenario) -> Way:
 def observe(ecs: EcsEngine, observer: Observer) -> Picture:
     """Raises ``ReporterFailed`` when the observer died."""
     seen = observer.snapshot()
-    voters = [member for member in seen.members if member.standing is Standing.VOTER]
+    voters = [member for member in seen.members if member.standing is RaftRole.VOTER]
     return Picture(
         tasks=tuple(
             Task(task.address, task.place.zone, task.protected)

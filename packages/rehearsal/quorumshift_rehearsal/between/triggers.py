@@ -15,7 +15,7 @@ from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.recovery.lone_restart import RecoveryDecision
 from quorumshift.states import SAVE_SNAPSHOT
-from quorumshift.usecases.reconciling import Replacing
+from quorumshift.usecases.reconciling import NodeReplacer
 from quorumshift_rehearsal.between.picture import Picture, Task
 from quorumshift_rehearsal.between.scenarios import Scenario, Trigger
 from quorumshift_rehearsal.function_outage import without_functions
@@ -106,7 +106,7 @@ class Triggers:
         (arn,) = self._end([task])
         names, client = self._configuration.names, self._world.client
         scaling = client("application-autoscaling")
-        replacing = Replacing(
+        replacing = NodeReplacer(
             EcsServiceSize(client("ecs"), names.cluster, names.service),
             ServiceScaling(scaling, names.cluster, names.service),
         )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from awsstage.core.world import World
 from awsstage.ecs.engine import EcsEngine
 from awsstage.ecs.tasks.record import TaskRecord
-from quorumshift.domain.cluster.observation import Standing
+from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.names import Names
 from quorumshift_rehearsal.deploying.execution import running
 from quorumshift_rehearsal.faults.engines import Engine
@@ -74,7 +74,7 @@ class Aftermath:
     def _useless(self) -> set[str]:
         """Addresses of locked tasks that do not vote. Votes are locked between deployments too."""
         members = self._observer.snapshot().members
-        votes = {member.address for member in members if member.standing is Standing.VOTER}
+        votes = {member.address for member in members if member.standing is RaftRole.VOTER}
         return {task.address for task in self.locked()} - votes
 
     def _suspended(self) -> list[str]:

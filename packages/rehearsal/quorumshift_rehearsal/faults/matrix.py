@@ -15,8 +15,8 @@ from quorumshift.domain.cluster.observation import (
     Colour,
     Membership,
     Node,
+    RaftRole,
     Report,
-    Standing,
     quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
@@ -52,7 +52,7 @@ def before_the_handover(nodes: int) -> ClusterObservation:
         Node(
             address=f"10.0.0.{number}",
             colour=Colour.BLUE,
-            standing=Standing.VOTER,
+            role=RaftRole.VOTER,
             task=f"blue-{number}",
             ready=True,
             locked_until=_HOURS if number < quorum(nodes) else None,
@@ -62,7 +62,7 @@ def before_the_handover(nodes: int) -> ClusterObservation:
         for number, report in enumerate(said)
     ]
     green = [
-        Node(f"10.0.1.{number}", Colour.GREEN, Standing.OUTSIDE, f"green-{number}", ready=True)
+        Node(f"10.0.1.{number}", Colour.GREEN, RaftRole.NON_MEMBER, f"green-{number}", ready=True)
         for number in range(nodes)
     ]
     return ClusterObservation(0.0, (*blue, *green), nodes, Membership.CONFIRMED)

@@ -7,7 +7,7 @@ import signal
 from awsstage.core.world import World
 from awsstage.ecs.engine import EcsEngine
 from awsstage.ecs.tasks.record import TaskRecord
-from quorumshift.domain.cluster.observation import Standing, quorum
+from quorumshift.domain.cluster.observation import RaftRole, quorum
 from quorumshift.domain.handover.steps import Step
 from quorumshift_rehearsal.observer import Observer, ObserverSnapshot
 from quorumshift_rehearsal.waiting import NotSeen, wait_for
@@ -55,9 +55,9 @@ class Victims:
         if step is not None and step.address in green:
             return step.address
         members = {member.address: member.standing for member in self._observe().members}
-        order = (Standing.VOTER, Standing.LEARNER, Standing.OUTSIDE)
+        order = (RaftRole.VOTER, RaftRole.LEARNER, RaftRole.NON_MEMBER)
         found = sorted(
-            green, key=lambda each: (order.index(members.get(each, Standing.OUTSIDE)), each)
+            green, key=lambda each: (order.index(members.get(each, RaftRole.NON_MEMBER)), each)
         )
         if not found:
             raise NotSeen("no green task runs; strike later")
@@ -130,7 +130,7 @@ class Victims:
         return [
             member.address
             for member in self._observe().members
-            if member.standing is Standing.VOTER and member.answering
+            if member.standing is RaftRole.VOTER and member.answering
         ]
 
     def _answers(self, address: str) -> bool:

@@ -28,7 +28,7 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from quorumshift.domain.cluster.observation import Standing, quorum
+from quorumshift.domain.cluster.observation import RaftRole, quorum
 
 SILENT_SECONDS = 1.0
 GONE_SECONDS = 10.0
@@ -97,7 +97,7 @@ class MemberSeen:
     """One node, as the observer sees it. ``answering``: its etcd is up."""
 
     address: str
-    standing: Standing
+    standing: RaftRole
     is_leader: bool
     answering: bool
 

@@ -6,7 +6,7 @@ import asyncio
 import time
 from pathlib import Path
 
-from quorumshift.domain.cluster.observation import Standing
+from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.launcher.etcd.client import Gateway, Member, NoAnswer, Silent, Status
 from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.observer.record import (
@@ -278,10 +278,10 @@ class Watch:
         )
 
 
-def _standing(member: Member | None) -> Standing:
+def _standing(member: Member | None) -> RaftRole:
     if member is None:
-        return Standing.OUTSIDE
-    return Standing.LEARNER if member.learner else Standing.VOTER
+        return RaftRole.NON_MEMBER
+    return RaftRole.LEARNER if member.learner else RaftRole.VOTER
 
 
 def _numeric(address: str) -> tuple[int, ...]:

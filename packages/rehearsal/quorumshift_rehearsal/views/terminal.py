@@ -11,7 +11,7 @@ from rich.panel import Panel
 from rich.table import Table
 from rich.text import Text
 
-from quorumshift.domain.cluster.observation import Standing
+from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.text import one_line
 from quorumshift.report.terminal import canvas, traffic_bar
 from quorumshift_rehearsal.views.lines import line, player_figures
@@ -76,10 +76,10 @@ class Terminal(View):
         observer = self._rehearsal.observer
         members = observer.snapshot().members if observer is not None else ()
         for member in members:
-            missing = not member.answering and member.standing is not Standing.OUTSIDE
+            missing = not member.answering and member.standing is not RaftRole.NON_MEMBER
             standing = "leader" if member.is_leader else member.standing.value
             style = "bold" if member.is_leader else "dim" if not member.answering else ""
-            if member.standing is Standing.LEARNER:
+            if member.standing is RaftRole.LEARNER:
                 style = "yellow"
             table.add_row(
                 Text(member.address, style=style),

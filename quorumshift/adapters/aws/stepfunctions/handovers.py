@@ -15,7 +15,7 @@ from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.budgets import woken_after
 from quorumshift.domain.deployment.marks import mark_for
 from quorumshift.domain.handover.execution_input import HandoverInput
-from quorumshift.domain.recovery.rollback import HandBack, names_of_handovers
+from quorumshift.domain.recovery.rollback import ReverseHandovers, names_of_handovers
 from quorumshift.ports.deployments import RECONCILE
 from quorumshift.ports.system import Clock
 
@@ -117,7 +117,7 @@ class StepFunctionsHandovers:
             if self._start(name, HandoverInput(deployment, "", Colour.BLUE)):
                 return
 
-    def state(self, deployment: str) -> HandBack:
+    def state(self, deployment: str) -> ReverseHandovers:
         """How the handover and the attempts to move the votes back stand. An execution that can be
         resumed does not count as ended."""
         known = self._started(deployment)
@@ -125,7 +125,7 @@ class StepFunctionsHandovers:
         if ended and (ended[-1].running or ended[-1].resumable):
             del ended[-1]
         why = ended[-1].why if ended else ""
-        return HandBack(any(one.running for one in known), len(ended), why)
+        return ReverseHandovers(any(one.running for one in known), len(ended), why)
 
     def succeeded(self, deployment: str, by: float) -> bool | None:
         """Whether the deployment's handover succeeded; ``None``: not known yet."""

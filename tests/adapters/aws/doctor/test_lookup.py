@@ -16,7 +16,7 @@ from quorumshift.doctor.checks import Fact
 from quorumshift.doctor.diagnose import CheckState, diagnose
 from quorumshift.doctor.gather import gather
 from quorumshift.doctor.lookup import look_up
-from quorumshift.domain.cluster.state import Look as ClusterLook
+from quorumshift.domain.cluster.state import ClusterState as ClusterLook
 from quorumshift.domain.errors import ObservationFailed, Transient
 from tests.adapters.aws.api import Api, refusal
 from tests.adapters.aws.doctor.answers import REGION

@@ -12,7 +12,7 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.recovery.rollback import ATTEMPTS, HandBack
+from quorumshift.domain.recovery.rollback import ATTEMPTS, ReverseHandovers
 from tests.adapters.aws.api import Api, refusal
 
 STATES = "arn:aws:states:us-east-1:123456789012:"
@@ -132,16 +132,16 @@ def test_votes_are_called_home_once_at_a_time_and_a_few_times_at_most() -> None:
     machine.ours.start("d-1", "hook-1", Colour.GREEN)
     machine.ours.hand_back("d-1")  # the one that runs turns back by itself
     assert len(machine.executions) == 1
-    assert machine.ours.state("d-1") == HandBack(running=True)
+    assert machine.ours.state("d-1") == ReverseHandovers(running=True)
     machine.end(GREEN, "FAILED", "blocked")
-    assert machine.ours.state("d-1") == HandBack(running=False)
+    assert machine.ours.state("d-1") == ReverseHandovers(running=False)
     for attempt in range(1, ATTEMPTS + 1):
         machine.ours.hand_back("d-1")
         machine.ours.hand_back("d-1")
         assert machine.ours.state("d-1").running
         machine.end(f"{BACK}{attempt}", "FAILED", f"why {attempt}")
     machine.ours.hand_back("d-1")
-    assert machine.ours.state("d-1") == HandBack(False, ATTEMPTS, f"why {ATTEMPTS}")
+    assert machine.ours.state("d-1") == ReverseHandovers(False, ATTEMPTS, f"why {ATTEMPTS}")
     assert len(machine.executions) == 1 + ATTEMPTS
 
 
@@ -208,7 +208,7 @@ def test_calling_the_votes_home_resumes_what_was_stopped_before_it_starts_anothe
         machine.ours.hand_back("d-1")
         assert machine.running() == [f"{BACK}{attempt}"]
         machine.end(f"{BACK}{attempt}", "ABORTED", "by hand")
-        assert machine.ours.state("d-1") == HandBack(False, attempt, "by hand")
+        assert machine.ours.state("d-1") == ReverseHandovers(False, attempt, "by hand")
     machine.ours.hand_back("d-1")
     assert machine.running() == []
 
@@ -218,7 +218,7 @@ def test_an_attempt_that_aws_will_not_redrive_has_ended() -> None:
     machine.ours.hand_back("d-1")
     machine.end(f"{BACK}1", "ABORTED", "by hand")
     machine.executions[f"{BACK}1"]["redriveStatus"] = "NOT_REDRIVABLE"
-    assert machine.ours.state("d-1") == HandBack(False, 1, "by hand")
+    assert machine.ours.state("d-1") == ReverseHandovers(False, 1, "by hand")
     machine.ours.hand_back("d-1")
     assert machine.running() == [f"{BACK}2"]
 

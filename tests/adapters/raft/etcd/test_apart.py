@@ -11,15 +11,15 @@ from dataclasses import dataclass, replace
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from quorumshift.domain.cluster.health import read
+from quorumshift.domain.cluster.health import health_of
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
     Membership,
     RaftMember,
+    RaftRole,
     Report,
-    Standing,
     Task,
     quorum,
 )
@@ -64,7 +64,7 @@ class Told(EtcdNodes):
         if not node.answers:
             return NoStatus(f"{address}: no answer")
         members = self.members_of(node.cluster)
-        voters = [m.raft_id for m in members if m.standing is Standing.VOTER]
+        voters = [m.raft_id for m in members if m.role is RaftRole.VOTER]
         up = [v for v in voters if self.nodes[v.split("@")[1]].answers]
         leader = up[0] if len(up) >= quorum(len(voters)) else None
         report = Report(f"{node.cluster}@{address}", 7, leader, 9, 9, learns=node.learns)
@@ -78,12 +78,12 @@ class Told(EtcdNodes):
             RaftMember(
                 f"{cluster}@{node.address}",
                 node.address,
-                Standing.LEARNER if node.learns else Standing.VOTER,
+                RaftRole.LEARNER if node.learns else RaftRole.VOTER,
             )
             for node in own
         ]
         if cluster == "1" and self.listed:
-            found.append(RaftMember("1@admitted", self.listed, Standing.LEARNER))
+            found.append(RaftMember("1@admitted", self.listed, RaftRole.LEARNER))
         return tuple(found)
 
     def _members(
@@ -153,13 +153,13 @@ def test_only_who_cannot_be_of_the_service_is_set_aside(told: Told) -> None:
     }
     for node in seen.nodes:
         assert not (node.other_cluster and node.report)
-    healthy = {node.address for node in read(seen, Policy()).healthy}
+    healthy = {node.address for node in health_of(seen, Policy()).healthy}
     assert apart.isdisjoint({*healthy, *_via(seen, 0), *_via(seen, 1)})
     for colour in (Colour.BLUE, Colour.GREEN):
         assert apart.isdisjoint(goal_for(seen, colour).voters)
     if possible and seen.membership is Membership.CONFIRMED:
         ours = told.members_of(possible.pop())
-        voters = {m.raft_id for m in ours if m.standing is Standing.VOTER}
+        voters = {m.raft_id for m in ours if m.role is RaftRole.VOTER}
         assert {node.raft_id for node in seen.voters} == voters
 
 
@@ -170,7 +170,7 @@ def test_a_lone_green_node_is_set_aside_and_blue_is_seen_as_it_is() -> None:
     seen = look(Told([*BLUE, Etcd("10.0.0.4", "2", Colour.GREEN)], listed="10.0.0.4"))
     assert (seen.unknown, seen.membership) == ((), Membership.CONFIRMED)
     (alone,) = (node for node in seen.nodes if node.other_cluster)
-    assert (alone.address, alone.standing, alone.report) == ("10.0.0.4", Standing.LEARNER, None)
+    assert (alone.address, alone.role, alone.report) == ("10.0.0.4", RaftRole.LEARNER, None)
     assert alone.other_cluster.startswith("started a cluster of its own")
 
 
@@ -193,7 +193,7 @@ def test_one_voter_that_refuses_our_user_counts_as_silent() -> None:
     """etcd 3.5.0 to 3.5.4 do so after a snapshot; the others can be worked with."""
     *others, last = (Etcd(at, "1", Colour.BLUE) for at in ADDRESSES[:3])
     view = Told([*others, replace(last, refuses=True)]).observe(ADDRESSES[:3])
-    assert (view.membership, view.unworkable) == (Membership.CONFIRMED, ())
+    assert (view.membership, view.unsupported) == (Membership.CONFIRMED, ())
     assert set(view.reports) == set(ADDRESSES[:2])
     everybody = [replace(one, refuses=True) for one in (*others, last)]
-    assert "asked for a user" in Told(everybody).observe(ADDRESSES[:3]).unworkable[0]
+    assert "asked for a user" in Told(everybody).observe(ADDRESSES[:3]).unsupported[0]

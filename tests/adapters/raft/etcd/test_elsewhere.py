@@ -14,7 +14,7 @@ from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import Progress
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.handover.planned import TurnDecision
+from quorumshift.domain.handover.planned import IterationDecision
 from quorumshift.ports.tasks import Roster
 from quorumshift.servers.control import raft_control
 from quorumshift.servers.etcd.client import EtcdClient
@@ -50,24 +50,24 @@ def test_a_learner_and_a_voter_elsewhere_stay_and_stop_every_change(etcd: EtcdBe
         return True
 
     until(etcd, "a learner", lambda: tries(etcd.control.admit, other))
-    assert [node.address for node in observer.look(None).nodes if node.task is None] == [other]
+    assert [node.address for node in observer.observe(None).nodes if node.task is None] == [other]
     etcd.boot(other)
-    until(etcd, "its answer", lambda: observer.look(None).read_replicas == (other,))
-    seen = observer.look(None)
+    until(etcd, "its answer", lambda: observer.observe(None).read_replicas == (other,))
+    seen = observer.observe(None)
     assert {node.address for node in seen.nodes} == set(etcd.voters)
     (told,) = seen.unknown
     assert told.startswith(
         f"{other} learns outside the service, and this Raft takes no more than 1"
     )
     roomy = raft_control(replace(SETTINGS, raft_max_learners=2))
-    look = Observer(Tasks(etcd.voters), roomy, SystemClock(), Policy()).look
+    look = Observer(Tasks(etcd.voters), roomy, SystemClock(), Policy()).observe
     until(
         etcd, "no doubt", lambda: ((now := look(None)).read_replicas, now.unknown) == ((other,), ())
     )
 
     members = {one.address: one.raft_id for one in etcd.control.observe(etcd.voters).members}
     until(etcd, "its vote", lambda: tries(etcd.control.promote, members[other]))
-    (told,) = observer.look(None).unknown
+    (told,) = observer.observe(None).unknown
     assert told.startswith(f"{other} votes and answers, but is no task of the service")
 
 
@@ -86,11 +86,11 @@ def test_a_read_replica_outlasts_a_handover(tmp_path: Path, takes: str, end: Col
         service = Service(etcd, etcd.voters, green, Progress.RUNNING)
         planned = service.run(Colour.GREEN)
 
-        assert (planned.decision, planned.goal) == (TurnDecision.DONE, end)
+        assert (planned.decision, planned.goal) == (IterationDecision.DONE, end)
         voters = green if end is Colour.GREEN else etcd.voters
         assert service.voters() == set(voters)
         assert any("--max-learners" in one for one in service.reasons) == (end is Colour.BLUE)
-        assert service.handover.look("d-1").cluster.read_replicas == (replica,)
+        assert service.handover.observe("d-1").cluster.read_replicas == (replica,)
         assert etcd.write("key", "value", voters[0])
         read = {"key": "a2V5", "serializable": True}  # "key"
         until(
@@ -111,6 +111,6 @@ def test_a_learner_that_is_named_a_replica_stays_while_it_is_silent(tmp_path: Pa
         etcd.crash(replica)
         for grpc in (False, True):
             raft = EtcdRaft(EtcdClient(CLIENT, grpc=grpc), 30.0, max_learners=2)
-            seen = Observer(Tasks(etcd.voters), raft, SystemClock(), Policy()).look(None)
+            seen = Observer(Tasks(etcd.voters), raft, SystemClock(), Policy()).observe(None)
             assert tuple(node.address for node in seen.nodes) == etcd.voters
             assert (seen.read_replicas, seen.unknown) == ((replica,), ())

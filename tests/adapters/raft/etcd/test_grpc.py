@@ -34,7 +34,7 @@ def test_an_etcd_without_its_gateway(tmp_path: Path) -> None:
     raft = Wiring(replace(SETTINGS, raft_grpc=True), mock.Mock()).raft
     with one_etcd(tmp_path / "etcd", enable_grpc_gateway="false") as bench:
         until(bench, "it", lambda: raft.observe(bench.voters).membership is Membership.CONFIRMED)
-        (limit,) = bench.control.observe(bench.voters).unworkable
+        (limit,) = bench.control.observe(bench.voters).unsupported
     assert limit.startswith("The nodes have no JSON gateway")
     assert limit.endswith(ADVICE)
 
@@ -44,7 +44,7 @@ def test_a_certificate_that_names_the_user(secured_etcd: EtcdBench) -> None:
     """It needs no token, so what is left can be seen without a quorum, in every version."""
     bench = secured_etcd
     known = credentials(bench, common_name="root")
-    (limit,) = seen_by(bench, known).unworkable
+    (limit,) = seen_by(bench, known).unsupported
     assert limit.endswith(f"has a common name. {ADVICE}")
     persist(bench, lambda: EtcdRaft(over_grpc(known)).admit(bench.spare(0), bench.voters))
     *lost, left = bench.voters
@@ -66,7 +66,7 @@ def test_a_certificate_that_names_a_reader_is_refused(tmp_path: Path) -> None:
         ):
             assert bench.client.post(bench.voters[0], f"/v3/auth/{path}", body, 30).ok
         reader = over_grpc(credentials(bench, common_name="reader"))
-        (limit,) = EtcdRaft(reader, 30).observe(bench.voters).unworkable
+        (limit,) = EtcdRaft(reader, 30).observe(bench.voters).unsupported
     assert "permission denied" in limit
     assert "the role root" in limit
 
@@ -82,7 +82,9 @@ def test_a_password_and_a_snapshot_larger_than_the_window(secured_etcd: EtcdBenc
         ({"password": "other"}, "authentication failed"),
         ({"ca": ""}, "not trusted"),
     ):
-        (limit,) = EtcdRaft(over_grpc(replace(known, **wrong)), 30).observe(bench.voters).unworkable
+        (limit,) = (
+            EtcdRaft(over_grpc(replace(known, **wrong)), 30).observe(bench.voters).unsupported
+        )
         assert said in limit
 
 

@@ -9,9 +9,9 @@ import pytest
 
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.cluster.state import Look
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.handover.guard import termination_guard
-from quorumshift.domain.handover.turns import next_turn
+from quorumshift.domain.handover.turns import next_iteration
 from tests.adapters.raft.bench import until
 from tests.adapters.raft.etcd.cluster import EtcdBench
 from tests.adapters.raft.handover import Handover, Writer
@@ -65,8 +65,10 @@ def test_the_quorum_outlives_a_rollback_beside_a_frozen_voter(etcd: EtcdBench) -
     frozen, other, *_ = (n for n in locked if n.report and n.report.leader != n.raft_id)
     etcd.freeze(frozen.address)
 
-    look = Look(handover.observe(), stopped=True)
-    back = next_turn(look, Colour.GREEN, handover.last, None, etcd.control.dialect, handover.policy)
+    look = ClusterState(handover.observe(), stopped=True)
+    back = next_iteration(
+        look, Colour.GREEN, handover.last, None, etcd.control.dialect, handover.policy
+    )
     assert len(back.plan.path) > 1, back.reason
     for row in back.plan.path:
         assert set(row.voters) & set(handover.green) <= set(row.locked)

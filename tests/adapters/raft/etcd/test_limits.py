@@ -21,8 +21,8 @@ from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
     Membership,
+    RaftRole,
     RaftView,
-    Standing,
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
@@ -87,7 +87,7 @@ def test_a_cluster_whose_space_is_used_up_is_no_healthy_one(tmp_path: Path) -> N
 def test_authentication_is_told_by_a_read_that_leaves_nothing_behind(tmp_path: Path) -> None:
     with one_etcd(tmp_path / "etcd") as bench:
         bench.wait_ready()
-        assert bench.control.observe(bench.voters).unworkable == ()
+        assert bench.control.observe(bench.voters).unsupported == ()
         assert call(
             bench, "auth/user/add", name="root", password="not-a-secret"
         ).ok  # the test's own
@@ -101,7 +101,7 @@ def test_authentication_is_told_by_a_read_that_leaves_nothing_behind(tmp_path: P
         with pytest.raises(ChangeRefused, match="user name is empty"):
             bench.control.admit(bench.spare(0), bench.voters)
 
-    (limit,) = view.unworkable
+    (limit,) = view.unsupported
     assert limit.startswith(f"{bench.voters[0]} asked for a user: authentication is on")
     seen = joined(view, *bench.voters)
     assert assess(seen, POLICY).decision is Decision.ABORT
@@ -129,10 +129,10 @@ def test_a_user_who_may_read_every_key_but_is_no_root_is_refused(
         with pytest.raises((ChangeRefused, Transient), match="permission denied"):
             raft("app").admit(bench.spare(0), bench.voters)
         root = raft("root")
-        assert root.observe(bench.voters).unworkable == ()
+        assert root.observe(bench.voters).unsupported == ()
         before = root.observe(bench.voters).reports
         assert root.observe(bench.voters).reports == before, "later looks add nothing to the log"
-        (limit,) = raft("app").observe(bench.voters).unworkable
+        (limit,) = raft("app").observe(bench.voters).unsupported
     assert "permission denied" in limit
     assert "give the user the role root" in limit
 
@@ -148,9 +148,9 @@ def test_a_listener_that_speaks_tls_alone_is_called_that(tmp_path: Path) -> None
         "advertise_client_urls": "https://{at}:2379",
     }
     with one_etcd(tmp_path / "etcd", **options) as bench:
-        until(bench, "it", lambda: bool(bench.control.observe(bench.voters).unworkable))
+        until(bench, "it", lambda: bool(bench.control.observe(bench.voters).unsupported))
         view = bench.control.observe(bench.voters)
-    (limit,) = view.unworkable
+    (limit,) = view.unsupported
     assert limit.startswith(f"{bench.voters[0]} only speaks TLS")
     assert "raft.tls" in limit
     assert assess(joined(view, *bench.voters), POLICY).decision is Decision.ABORT
@@ -203,7 +203,7 @@ def told(peer_urls: str, **fields: object) -> Iterator[tuple[str, RaftView]]:
 def test_a_version_that_answers_from_memory_confirms_nothing(version: str) -> None:
     with told("http://{at}:2380", version=version) as (address, view):
         assert view.membership is Membership.LOCAL
-        (limit,) = view.unworkable
+        (limit,) = view.unsupported
         assert f"below 3.5: {address} ({version or 'it told none'})" in limit
         assert assess(joined(view, address), POLICY).decision is Decision.ABORT
 
@@ -211,7 +211,7 @@ def test_a_version_that_answers_from_memory_confirms_nothing(version: str) -> No
 @pytest.mark.parametrize("version", ["3.5.0", "3.5.21", "3.6.0-rc.1", "3.10.1", "4.0.0"])
 def test_a_version_that_asks_the_others_confirms(version: str) -> None:
     with told("http://{at}:2380", version=version) as (_, view):
-        assert (view.membership, view.unworkable) == (Membership.CONFIRMED, ())
+        assert (view.membership, view.unsupported) == (Membership.CONFIRMED, ())
 
 
 @pytest.mark.parametrize(
@@ -242,9 +242,9 @@ def test_a_voter_that_takes_itself_for_a_learner_does_not_count_yet() -> None:
 def test_members_that_are_listed_by_name_are_found_where_they_answer() -> None:
     with told("http://node-1.internal:2380 http://node-2.internal:2380") as (address, view):
         seen = joined(view, address)
-        assert [(n.address, n.task, n.standing) for n in seen.nodes] == [
-            (address, f"task/{address}", Standing.VOTER),
-            ("node-2.internal", None, Standing.VOTER),
+        assert [(n.address, n.task, n.role) for n in seen.nodes] == [
+            (address, f"task/{address}", RaftRole.VOTER),
+            ("node-2.internal", None, RaftRole.VOTER),
         ]
         (doubt,) = seen.unknown
         assert "Member 2 is listed at 'node-2.internal', which is not an IP address" in doubt

@@ -24,7 +24,7 @@ from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
     Membership,
-    Standing,
+    RaftRole,
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
@@ -274,9 +274,9 @@ def test_a_node_at_another_ones_address_speaks_for_itself(block: Block) -> None:
     assert view.reports[address].raft_id == "1"
     task = Task("task/1", address, Colour.BLUE, ready=True)
     seen = combine(at=0, tasks=[task], desired=1, view=view)
-    assert [(n.address, n.standing, n.task) for n in seen.nodes] == [
-        (address, Standing.OUTSIDE, "task/1"),
-        (f"{address} (member 2)", Standing.VOTER, None),
+    assert [(n.address, n.role, n.task) for n in seen.nodes] == [
+        (address, RaftRole.NON_MEMBER, "task/1"),
+        (f"{address} (member 2)", RaftRole.VOTER, None),
     ]
 
 

@@ -16,7 +16,7 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.nodes import http as json_http
 from quorumshift.adapters.nodes.calls import NoReply
 from quorumshift.adapters.nodes.security import Access, NodeCredentials
-from quorumshift.domain.cluster.observation import Membership, RaftView, Standing
+from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView
 from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.servers.etcd.control import EtcdRaft
@@ -45,8 +45,8 @@ def test_a_token_that_etcd_has_forgotten_is_replaced(secured_etcd: EtcdBench) ->
     assert bench.client.post(bench.voters[0], "/v3/auth/enable", {}, 5.0).ok
     persist(bench, lambda: bench.control.admit(bench.spare(0), bench.voters))
     view = bench.control.observe(bench.voters)
-    assert standings(view)[bench.spare(0)] is Standing.LEARNER
-    assert view.unworkable == ()
+    assert standings(view)[bench.spare(0)] is RaftRole.LEARNER
+    assert view.unsupported == ()
 
 
 @pytest.mark.slow
@@ -76,12 +76,12 @@ def test_what_is_wrong_with_user_or_certificates_is_said(secured_etcd: EtcdBench
     first = bench.voters[0]
 
     nobody = seen_by(bench, credentials(bench))
-    (limit,) = nobody.unworkable
+    (limit,) = nobody.unsupported
     assert f"{first}, " in limit
     assert "asked for a user: authentication is on" in limit
 
     wrong = {**ROOT_USER, "password": "hunter2"}
-    (limit,) = seen_by(bench, credentials(bench, **wrong)).unworkable
+    (limit,) = seen_by(bench, credentials(bench, **wrong)).unsupported
     assert "refused the user of the nodes' secret (raft.secret): 'etcdserver: auth" in limit
     assert "hunter2" not in limit
     client = EtcdClient(CLIENT, Access(lambda: credentials(bench, **wrong), tls=True))
@@ -89,10 +89,10 @@ def test_what_is_wrong_with_user_or_certificates_is_said(secured_etcd: EtcdBench
         EtcdRaft(client).admit(bench.spare(0), bench.voters)
 
     known = credentials(bench, **ROOT_USER)
-    (limit,) = seen_by(bench, replace(known, ca="")).unworkable
+    (limit,) = seen_by(bench, replace(known, ca="")).unsupported
     assert limit.startswith(f"{first}: its certificate is not trusted: ")
     assert "The key ca in the nodes' secret" in limit
-    (limit,) = seen_by(bench, known, name="etcd.example").unworkable
+    (limit,) = seen_by(bench, known, name="etcd.example").unsupported
     assert "etcd.example" in limit
     assert "raft.tls_name" in limit
 
@@ -110,7 +110,7 @@ def test_a_node_that_does_not_say_whether_it_takes_our_user_does_not_take_it(
         return post(address, port, path, *rest, **more)
 
     monkeypatch.setattr(json_http, "post", slow)
-    (limit,) = seen_by(bench, credentials(bench, username="root", password="other")).unworkable
+    (limit,) = seen_by(bench, credentials(bench, username="root", password="other")).unsupported
     assert "Correct username and password" in limit
 
 
@@ -137,7 +137,7 @@ def test_without_a_quorum_no_node_waits_for_the_sign_in_at_another(
         client = EtcdClient(CLIENT, Access(lambda: known, tls=True))
         view = EtcdRaft(client, timeout=5).observe(bench.voters)
     assert view.membership is not Membership.CONFIRMED
-    assert view.unworkable == ()
+    assert view.unsupported == ()
 
 
 @pytest.mark.slow
@@ -159,7 +159,7 @@ def test_a_function_finds_everything_in_the_secret(secured_etcd: EtcdBench) -> N
     raft = Wiring(settings, lambda _: Client(lambda: api)).raft
     assert raft.observe(bench.voters).membership is Membership.CONFIRMED
     persist(bench, lambda: raft.admit(bench.spare(0), bench.voters))
-    assert standings(raft.observe(bench.voters))[bench.spare(0)] is Standing.LEARNER
+    assert standings(raft.observe(bench.voters))[bench.spare(0)] is RaftRole.LEARNER
     assert api.asked("get_secret_value") == [{"SecretId": "etcd"}]  # once, for some minutes
 
 
@@ -178,7 +178,7 @@ def test_a_secret_that_cannot_be_read_is_told(
     raft = Wiring(settings, lambda _: Client(lambda: api)).raft
     view = raft.observe(["127.0.0.1"])
     assert view.unknown[0].startswith(unknown)
-    assert len(view.unworkable) == limits
+    assert len(view.unsupported) == limits
     with pytest.raises((MissingResource, Transient)):
         raft.promote("1", ["127.0.0.1"])
 
@@ -212,6 +212,6 @@ def test_what_is_known_is_used_while_aws_does_not_answer(monkeypatch: pytest.Mon
 
 def test_certificates_that_are_none_are_told_and_not_quoted() -> None:
     client = EtcdClient(CLIENT, Access(lambda: NodeCredentials(ca="hunter2"), tls=True))
-    (limit,) = EtcdRaft(client).observe(["127.0.0.1"]).unworkable
+    (limit,) = EtcdRaft(client).observe(["127.0.0.1"]).unsupported
     assert "the certificates in the nodes' secret (raft.secret) cannot be used" in limit
     assert "hunter2" not in limit

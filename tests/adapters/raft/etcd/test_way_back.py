@@ -11,9 +11,9 @@ from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import Deployment, Progress
-from quorumshift.domain.handover.planned import Planned, StepResult, TurnDecision
+from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.domain.handover.turns import next_turn
+from quorumshift.domain.handover.turns import next_iteration
 from quorumshift.ports.tasks import Roster
 from quorumshift.usecases import handover as module
 from quorumshift.usecases.handover import Handover
@@ -85,15 +85,18 @@ class Service:
         else:
             self.etcd.boot(address)
 
-    def run(self, goal: Colour = Colour.BLUE) -> Planned:
-        planned: Planned | None = None
+    def run(self, goal: Colour = Colour.BLUE) -> Iteration:
+        planned: Iteration | None = None
         act: StepResult | None = None
         began = time.monotonic()
-        while planned is None or planned.decision not in (TurnDecision.DONE, TurnDecision.BLOCKED):
+        while planned is None or planned.decision not in (
+            IterationDecision.DONE,
+            IterationDecision.BLOCKED,
+        ):
             assert time.monotonic() - began < LONGEST_SECONDS, planned and planned.reason
-            look = self.handover.look("d-1")
-            planned = next_turn(look, goal, planned, act, self.etcd.control.dialect, POLICY)
-            if planned.decision is TurnDecision.STEP and (step := planned.plan.step):
+            look = self.handover.observe("d-1")
+            planned = next_iteration(look, goal, planned, act, self.etcd.control.dialect, POLICY)
+            if planned.decision is IterationDecision.STEP and (step := planned.plan.step):
                 self.steps.append((step.kind, step.address))
                 act = self.handover.act(planned, look, "d-1")
                 if step.kind is StepKind.ADMIT and not act.refused:
@@ -103,7 +106,7 @@ class Service:
         return planned
 
     def voters(self) -> set[str]:
-        return {node.address for node in self.handover.look("d-1").cluster.voters}
+        return {node.address for node in self.handover.observe("d-1").cluster.voters}
 
 
 def test_others_take_the_place_of_a_voter_that_is_frozen(etcd: EtcdBench) -> None:
@@ -112,7 +115,7 @@ def test_others_take_the_place_of_a_voter_that_is_frozen(etcd: EtcdBench) -> Non
     service = Service(etcd, (one, frozen, ready, third), (green,))
     etcd.freeze(frozen)
     planned = service.run()
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert service.voters() == {one, ready, third}
     assert (StepKind.ADMIT, frozen) not in service.steps
 
@@ -131,7 +134,7 @@ def test_a_green_node_that_cannot_be_dialled_is_asked_itself(
     # Else it is removed as a silent voter, and nobody refuses anything.
     until(etcd, "its answer", lambda: deaf in etcd.control.observe(etcd.voters).reports)
     planned = service.run()
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.BLUE)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert service.voters() == {one, two, ready}
     assert any("unhealthy cluster" in reason for reason in service.reasons), "it was refused first"
 
@@ -141,7 +144,7 @@ def test_a_green_node_that_founds_a_cluster_of_its_own_is_passed_over(etcd: Etcd
     founder, *others = (etcd.spare(number) for number in range(4))
     service = Service(etcd, etcd.voters, (founder, *others), Progress.RUNNING, founder)
     planned = service.run(Colour.GREEN)
-    assert (planned.decision, planned.goal) == (TurnDecision.DONE, Colour.GREEN)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
     assert service.voters() == set(others)
     assert (StepKind.REMOVE, founder) in service.steps, "it had a place"
     own = etcd.control.observe([founder]).members
@@ -153,10 +156,10 @@ def test_a_rollback_leaves_the_quorum_though_a_task_was_lost_unseen(etcd: EtcdBe
     lost, kept, _ = etcd.voters
     service, dialect = Service(etcd, (), etcd.voters, Progress.RUNNING), etcd.control.dialect
     service.lock((lost, kept), POLICY.lock_minutes)
-    look = service.handover.look("d-1")
-    while look.cluster.blind:
-        look = service.handover.look("d-1")
-    planned = next_turn(look, Colour.GREEN, None, None, dialect, POLICY)
+    look = service.handover.observe("d-1")
+    while look.cluster.membership_unknown:
+        look = service.handover.observe("d-1")
+    planned = next_iteration(look, Colour.GREEN, None, None, dialect, POLICY)
     service.handover.act(planned, look, "d-1")
     etcd.crash(lost)
     del service.colours[lost]

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from quorumshift.cli.main import main
-from quorumshift.domain.cluster.observation import Membership, Standing
+from quorumshift.domain.cluster.observation import Membership, RaftRole
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
 from tests.adapters.raft.bench import ids, persist, standings, until
@@ -122,5 +122,5 @@ def test_a_new_node_at_the_address_of_a_lost_voter_is_admitted_after_it(
     persist(bench, lambda: control.remove(old, via))
     persist(bench, lambda: control.admit(lost, via))
     view = control.observe(via)
-    assert standings(view)[lost] is Standing.LEARNER
+    assert standings(view)[lost] is RaftRole.LEARNER
     assert ids(view)[lost] != old

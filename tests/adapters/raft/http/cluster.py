@@ -131,7 +131,7 @@ class HttpBench:
                 "lastIndex": report.last_index,
                 "appliedIndex": report.applied_index,
                 "members": [
-                    {"id": each.raft_id, "address": each.address, "role": each.standing.value}
+                    {"id": each.raft_id, "address": each.address, "role": each.role.value}
                     for each in listed
                 ],
                 "membersCommitted": True,

@@ -13,7 +13,7 @@ import pytest
 from awsstage.core.block import take_block
 from quorumshift.cli.main import main
 from quorumshift.config.tables.admin_api import AdminApi
-from quorumshift.domain.cluster.observation import Membership, Standing
+from quorumshift.domain.cluster.observation import Membership, RaftRole
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.http.control import HttpRaft
 from quorumshift.servers.http.mapped import MappedRaft
@@ -165,7 +165,7 @@ def test_a_learner_whose_false_is_left_out_can_be_removed(
 ) -> None:
     del state["config"]["peers"][1]["voter"]
     view = mapped().observe(nodes.at)
-    assert [one.standing for one in view.members] == [Standing.VOTER, Standing.LEARNER]
+    assert [one.role for one in view.members] == [RaftRole.VOTER, RaftRole.LEARNER]
     with pytest.raises(Transient, match="does not show it"):
         mapped().remove("1", nodes.at)
     assert nodes.sent == [(nodes.at[0], "/admin/peer?node=1", None)]

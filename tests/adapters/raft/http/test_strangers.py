@@ -115,7 +115,7 @@ def test_who_does_not_know_us_says_so_without_json(start: Start) -> None:
     where = [start(one, (401, None)) for one in (1, 2, 3)]
     view = HttpRaft(PORT, timeout=PATIENCE).observe(where)
     assert view.membership is Membership.UNKNOWN
-    assert "Correct the token in the nodes' secret (raft.secret)" in view.unworkable[0]
+    assert "Correct the token in the nodes' secret (raft.secret)" in view.unsupported[0]
     with pytest.raises(ChangeRefused, match="Correct the token"):
         HttpRaft(PORT, timeout=PATIENCE).remove("1", where)
 
@@ -171,7 +171,7 @@ def test_several_groups_and_a_witness_are_refused(
 def test_a_witness_that_was_removed_is_in_nobodys_way(start: Start) -> None:
     removed = status(4, "1234")
     removed["members"][-1]["role"] = "witness"
-    assert confirmed(start, removed)[0].unworkable == ()
+    assert confirmed(start, removed)[0].unsupported == ()
 
 
 @pytest.mark.parametrize("role", ["learner", "replica"])
@@ -179,4 +179,4 @@ def test_a_replica_is_a_learner_with_a_label(start: Start, role: str) -> None:
     told = status(1, "12")
     told["members"][-1]["role"] = role
     last = HttpRaft(PORT, timeout=PATIENCE).observe([start(1, told)]).members[-1]
-    assert (last.standing, last.replica) == ("learner", role == "replica")
+    assert (last.role, last.replica) == ("learner", role == "replica")

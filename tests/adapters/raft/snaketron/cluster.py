@@ -10,7 +10,7 @@ from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 
 from awsstage.core.block import take_block
-from quorumshift.domain.cluster.observation import Membership, RaftView, Report, Standing
+from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView, Report
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.ports.raft import Registered, Server
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
@@ -163,7 +163,7 @@ def _status(address: str, report: Report, view: RaftView) -> pb.RaftStatusRespon
             pb.RaftMember(
                 node_id=one.raft_id,
                 grpc_addr=f"{one.address}:50051",
-                is_learner=one.standing is Standing.LEARNER,
+                is_learner=one.role is RaftRole.LEARNER,
             )
             for one in view.members
             if report.voters is not None

@@ -17,9 +17,9 @@ from quorumshift.domain.cluster.observation import (
     Membership,
     NodeCapabilities,
     RaftMember,
+    RaftRole,
     RaftView,
     Report,
-    Standing,
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
@@ -29,7 +29,7 @@ from tests.adapters.raft.bench import ids, standings
 from tests.adapters.raft.snaketron.nodes import Script, member
 from tests.adapters.raft.snaketron.world import NOT_UP, SILENT, World, new, old
 
-LEARNER, VOTER = Standing.LEARNER, Standing.VOTER
+LEARNER, VOTER = RaftRole.LEARNER, RaftRole.VOTER
 
 
 @pytest.fixture

@@ -22,8 +22,8 @@ from quorumshift.domain.cluster.observation import (
     Membership,
     NodeCapabilities,
     RaftMember,
+    RaftRole,
     Report,
-    Standing,
 )
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.control import raft_control
@@ -210,8 +210,8 @@ def test_a_new_node_of_another_grpc_is_understood(world: World) -> None:
         view = raft.observe([address])
         assert view.membership is Membership.CONFIRMED
         assert view.members == (
-            RaftMember("2", "10.0.0.2", Standing.VOTER),
-            RaftMember("17", "10.0.0.3", Standing.LEARNER),
+            RaftMember("2", "10.0.0.2", RaftRole.VOTER),
+            RaftMember("17", "10.0.0.3", RaftRole.LEARNER),
         )
         voters = frozenset("2")
         report = Report("2", 300, "2", 2**40, 2**64 - 1, voters, NodeCapabilities.FULL, 128)

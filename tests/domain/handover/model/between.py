@@ -151,7 +151,7 @@ class Between:
         for at, node in enumerate(nodes):
             if node.colour == NONE and node.leads and not self.dialect.leadership_transfer:
                 yield _with(here, at, _gone(node, answers=False))  # this is waited for
-            if node.standing != OUTSIDE and node.alive and not node.caught:
+            if node.role != OUTSIDE and node.alive and not node.caught:
                 yield _with(here, at, node._replace(caught=True))
         tasks = [at for at, node in enumerate(nodes) if node.colour == BLUE]
         if len(tasks) < here.desired:
@@ -177,7 +177,7 @@ class Between:
         for at, node in enumerate(here.nodes):
             if node.colour == NONE and node.alive:  # it was told to stop, and has
                 yield _with(here, at, node._replace(alive=False, leads=False))
-            elif here.faults and node.standing != OUTSIDE and node.alive:
+            elif here.faults and node.role != OUTSIDE and node.alive:
                 less = here._replace(faults=here.faults - 1)
                 yield _with(less, at, _gone(node, answers=True))
                 yield _with(less, at, _gone(node, answers=False))
@@ -190,13 +190,16 @@ class Between:
 
     def _check_done(self, here: Moment) -> None:
         self.ends += 1
-        voters = [node for node in here.nodes if node.standing == VOTER]
+        voters = [node for node in here.nodes if node.role == VOTER]
         self._require(
-            len(voters) == self._seen(here).seats, "done with another number of voters", here, None
+            len(voters) == self._seen(here).desired_voters,
+            "done with another number of voters",
+            here,
+            None,
         )
         locked = all(node.lock and node.votes for node in voters)
         self._require(locked or not self.locked, "done, and a vote is not locked", here, None)
-        idle = [node for node in here.nodes if node.standing != VOTER and node.lock]
+        idle = [node for node in here.nodes if node.role != VOTER and node.lock]
         self._require(not idle, "done, and a task without a vote is locked", here, None)
 
     def _check_ends(self) -> None:

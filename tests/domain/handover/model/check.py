@@ -166,12 +166,12 @@ class Check(Properties):
             yield world._replace(nodes=tidy(refuse(world.nodes, step)))
             return
         if step.kind is StepKind.ADMIT and not all(
-            node.votes for node in world.nodes if node.standing == VOTER
+            node.votes for node in world.nodes if node.role == VOTER
         ):
             back = world.goal == BLUE
             self.require(back, "a member was admitted while a voter is not connected", world, step)
             yield world._replace(nodes=tidy(refuse(world.nodes, step)))
-            if any(node.standing == VOTER and node.colour == NONE for node in world.nodes):
+            if any(node.role == VOTER and node.colour == NONE for node in world.nodes):
                 return
         after = apply(world.nodes, step, self.rules.dialect)
         self.check_step(world, step, after, now.cover)
@@ -199,7 +199,7 @@ class Check(Properties):
         for at, node in enumerate(nodes):
             if node.colour == NONE and node.alive:  # its task was told to end
                 yield _with(world, at, node._replace(alive=False, leads=False))
-            if node.standing != OUTSIDE and node.alive and not node.caught:
+            if node.role != OUTSIDE and node.alive and not node.caught:
                 yield _with(world, at, node._replace(caught=True))
             if node.taken:  # the new task says that it is no member
                 gone = node._replace(colour=NONE, lock=FREE, taken=False)
@@ -235,7 +235,7 @@ class Check(Properties):
             return
         less = world._replace(faults=world.faults - 1)
         for at, node in enumerate(world.nodes):
-            if node.alive and (node.standing != OUTSIDE or node.lock):
+            if node.alive and (node.role != OUTSIDE or node.lock):
                 silent = node._replace(alive=False, leads=False)
                 yield _with(less, at, silent)
                 yield _with(less, at, silent._replace(colour=NONE, lock=FREE))

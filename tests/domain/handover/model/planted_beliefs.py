@@ -7,8 +7,8 @@ from dataclasses import replace
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     NodeCapabilities,
+    RaftRole,
     Report,
-    Standing,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.planner import plan
@@ -28,7 +28,7 @@ def takes_silent_voters_for_healthy(_: Patch) -> Planner:
         leader = next((node.report.leader for node in seen.nodes if node.report), None)
         nodes = (
             replace(n, report=Report(n.raft_id, TERM, leader, LAST, LAST))
-            if n.raft_id and n.report is None and n.standing is Standing.VOTER
+            if n.raft_id and n.report is None and n.role is RaftRole.VOTER
             else n
             for n in seen.nodes
         )

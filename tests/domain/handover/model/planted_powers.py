@@ -9,8 +9,8 @@ from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
     Node,
+    RaftRole,
     Report,
-    Standing,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.planner import plan
@@ -139,7 +139,7 @@ def takes_out_who_does_not_let_go_of_the_lead(_: Patch) -> Planner:
 
 def _is_taken(node: Node) -> bool:
     """A voter that is silent, and whose task is ready."""
-    return node.standing is Standing.VOTER and node.report is None and node.ready
+    return node.role is RaftRole.VOTER and node.report is None and node.ready
 
 
 @bug("done below tolerance|while a vote could be locked|tolerance|cannot lead", world=REUSED)
@@ -159,9 +159,7 @@ def takes_a_task_for_the_voter_whose_address_it_has(_: Patch) -> Planner:
 
 @bug("tolerance|minimum|quorum|without all|leftovers|not connected", world=REUSED)
 def forgets_the_voter_whose_address_is_taken(_: Patch) -> Planner:
-    return each(
-        lambda n: replace(n, standing=Standing.OUTSIDE, raft_id=None) if _is_taken(n) else n
-    )
+    return each(lambda n: replace(n, role=RaftRole.NON_MEMBER, raft_id=None) if _is_taken(n) else n)
 
 
 @bug("a learner was promoted that lags or is dead", world=REUSED)
@@ -170,7 +168,7 @@ def takes_a_task_for_the_learner_whose_address_it_has(_: Patch) -> Planner:
         leader = next((n.report.leader for n in seen.nodes if n.report), None)
         nodes = (
             replace(n, report=Report(n.raft_id, TERM, leader, LAST, LAST))
-            if n.standing is Standing.LEARNER and n.ready and n.raft_id and n.report is None
+            if n.role is RaftRole.LEARNER and n.ready and n.raft_id and n.report is None
             else n
             for n in seen.nodes
         )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.handover.steps import Goal, Plan, PlanDecision, StepKind
 from tests.domain.handover.model.planting import (
     Patch,
@@ -49,7 +49,7 @@ def never_releases(_: Patch) -> Planner:
 def leaves_learners_behind(_: Patch) -> Planner:
     def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
         node = seen.node(found.step.address) if found.step else None
-        if is_step(found, StepKind.REMOVE) and node and node.standing is Standing.LEARNER:
+        if is_step(found, StepKind.REMOVE) and node and node.role is RaftRole.LEARNER:
             return replace(found, decision=PlanDecision.DONE, step=None)
         return found
 
@@ -141,7 +141,7 @@ def gives_back_all_locks_at_once(_: Patch) -> Planner:
 @bug("goes in circles")
 def takes_out_who_begins_to_learn(_: Patch) -> Planner:
     def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        learning = [n for n in seen.nodes if n.standing is Standing.LEARNER]
+        learning = [n for n in seen.nodes if n.role is RaftRole.LEARNER]
         go = is_step(found, StepKind.PROMOTE) and learning
         return do(StepKind.REMOVE, learning, found) if go else found
 
@@ -160,7 +160,7 @@ def waits_for_ever_once_green_votes(_: Patch) -> Planner:
 @bug("leadership was moved to a node that cannot lead")
 def moves_leadership_to_a_learner(_: Patch) -> Planner:
     def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
-        learning = [n for n in seen.nodes if n.standing is Standing.LEARNER]
+        learning = [n for n in seen.nodes if n.role is RaftRole.LEARNER]
         go = is_step(found, StepKind.PROMOTE) and learning
         return do(StepKind.TRANSFER, learning, found) if go else found
 
@@ -171,7 +171,7 @@ def moves_leadership_to_a_learner(_: Patch) -> Planner:
 def takes_the_well_out_before_the_dead(_: Patch) -> Planner:
     def change(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
         node = seen.node(found.step.address) if found.step else None
-        dead = is_step(found, StepKind.REMOVE) and node and node.standing is Standing.VOTER
+        dead = is_step(found, StepKind.REMOVE) and node and node.role is RaftRole.VOTER
         well = [n for n in seen.voters if n.report and n.report.leader != n.raft_id]
         go = dead and node and node.report is None and well
         return do(StepKind.REMOVE, well, found) if go else found

@@ -64,7 +64,7 @@ class Properties:
 
     def _check_writes(self, world: World, step: Step) -> None:
         """Nothing changes on the way forward while a member says that there are no writes."""
-        writes = not any(n.alarm and n.alive and n.standing != OUTSIDE for n in world.nodes)
+        writes = not any(n.alarm and n.alive and n.role != OUTSIDE for n in world.nodes)
         forward = world.goal == GREEN and step.kind not in LOCKING
         self.require(writes or not forward, "a change forward without writes", world, step)
 
@@ -73,11 +73,11 @@ class Properties:
         requires, or that there were before."""
         before, policy = world.nodes, self.rules.policy
         tolerance = 0 if world.last_resort and silent_votes(before) else policy.tolerance
-        well = all(node.votes for node in before if node.standing == VOTER)
+        well = all(node.votes for node in before if node.role == VOTER)
         if world.goal == BLUE and well and step.kind in (StepKind.ADMIT, StepKind.END):
             tolerance = 0  # for a Raft that lacks calls there may be no other way back
         if step.kind is StepKind.END:
-            leaving = [n for n in before if n.standing == VOTER and n.colour != world.goal]
+            leaving = [n for n in before if n.role == VOTER and n.colour != world.goal]
             needed = leaving == [before[int(step.address)]] and leaving[0].leads
             self.require(needed, "a task was ended that is not the last leader", world, step)
         self.require(spare(after) >= 0, "the quorum is lost", world, step)
@@ -116,11 +116,11 @@ class Properties:
     def _check_one_change(self, world: World, step: Step, after: Nodes) -> None:
         """Voters change one at a time, and there are not too many learners."""
         changed = sum(
-            (one.standing == VOTER) != (other.standing == VOTER)
+            (one.role == VOTER) != (other.role == VOTER)
             for one, other in zip(world.nodes, after, strict=True)
         )
         self.require(changed <= 1, "two voters change at once", world, step)
-        learners = sum(node.standing == LEARNER for node in after)
+        learners = sum(node.role == LEARNER for node in after)
         few = learners <= self.rules.dialect.learners_at_a_time
         self.require(step.kind is not StepKind.ADMIT or few, "too many learners", world, step)
 
@@ -186,13 +186,13 @@ class Properties:
             ours = node.colour == world.goal
             # A learner may stay if nobody can remove it: it costs no quorum.
             stays = not removes or bool(node.refused & BITS[StepKind.REMOVE])
-            nothing = node.standing == OUTSIDE or (node.standing == LEARNER and stays)
+            nothing = node.role == OUTSIDE or (node.role == LEARNER and stays)
             self.require(ours or nothing, "done with leftovers", world, None)
             self.require(ours or not node.lock, "done with locks left over", world, None)
 
     def _check_votes_of_goal(self, world: World) -> None:
         tasks = sum(node.colour == world.goal for node in world.nodes)
-        votes = sum(node.standing == VOTER for node in world.nodes)
+        votes = sum(node.role == VOTER for node in world.nodes)
         wanted = min(tasks, self.rules.desired)
         fewer = world.last_resort and bool(silent_tasks(world.nodes))
         least = min(self.rules.policy.minimum_voters, wanted)
@@ -237,7 +237,7 @@ class Properties:
         """Whether the goal cannot be reached, because none of its nodes can remove the last of the
         other voters. Then only one of these is left, and its end costs no quorum."""
         ours = [node for node in world.nodes if node.colour == world.goal]
-        strangers = [n for n in world.nodes if n.standing == VOTER and n.colour != world.goal]
+        strangers = [n for n in world.nodes if n.role == VOTER and n.colour != world.goal]
         if not strangers or any(node.fully_capable for node in ours):
             return False
         if world.goal == BLUE and any(node.fully_capable for node in strangers):
@@ -249,7 +249,7 @@ class Properties:
 
 
 def _is_exposed(node: N) -> bool:
-    return node.colour == GREEN and node.standing == VOTER and node.lock == FREE
+    return node.colour == GREEN and node.role == VOTER and node.lock == FREE
 
 
 def silent_tasks(nodes: Nodes) -> frozenset[str]:
@@ -261,13 +261,13 @@ def silent_tasks(nodes: Nodes) -> frozenset[str]:
 
 def silent_votes(nodes: Nodes) -> bool:
     """Whether a voter that has a task does not answer its peers."""
-    return any(n.standing == VOTER and n.colour != NONE and not n.votes for n in nodes)
+    return any(n.role == VOTER and n.colour != NONE and not n.votes for n in nodes)
 
 
 def _learner_in_the_way(world: World) -> bool:
     """Whether a learner that nobody can remove keeps others from being admitted."""
-    able = any(node.fully_capable for node in world.nodes if node.standing == VOTER)
-    others = (n for n in world.nodes if n.standing == LEARNER and n.colour != world.goal)
+    able = any(node.fully_capable for node in world.nodes if node.role == VOTER)
+    others = (n for n in world.nodes if n.role == LEARNER and n.colour != world.goal)
     return not able and any(others)
 
 

@@ -21,7 +21,7 @@ from tests.domain.handover.model.worlds import (
 
 FIT, SILENT, GONE = "fit", "silent", "gone"
 Part = tuple[int, str]
-"""A node's standing and its health."""
+"""A node's role and its health."""
 
 
 def ordinary(blue: int, green: int) -> list[Nodes]:
@@ -31,7 +31,7 @@ def ordinary(blue: int, green: int) -> list[Nodes]:
 
 
 def every(blue: int, green: int, unhealthy: int) -> list[Nodes]:
-    """Every standing of every node, with every healthy voter as the leader.
+    """Every role of every node, with every healthy voter as the leader.
 
     At most ``unhealthy`` nodes are unhealthy. At most one learns, because Raft refuses more here.
     There is a quorum, else nothing can be done.
@@ -71,7 +71,7 @@ def sample(starts: list[Nodes], most: int) -> list[Nodes]:
 
 
 def _casts(size: int, unhealthy: int) -> Iterator[tuple[Part, ...]]:
-    parts = [(standing, health) for standing in (OUTSIDE, LEARNER, VOTER) for health in _HEALTH]
+    parts = [(role, health) for role in (OUTSIDE, LEARNER, VOTER) for health in _HEALTH]
     for cast in combinations_with_replacement(parts, size):
         if _unhealthy(cast) <= unhealthy and _learners(cast) <= 1:
             yield cast
@@ -85,14 +85,12 @@ def _unhealthy(parts: list[Part] | tuple[Part, ...]) -> int:
 
 
 def _learners(parts: list[Part] | tuple[Part, ...]) -> int:
-    return sum(standing == LEARNER for standing, _ in parts)
+    return sum(role == LEARNER for role, _ in parts)
 
 
-def _node(colour: str, standing: int, health: str) -> N:
-    caught = standing != LEARNER
-    return N(
-        NONE if health == GONE else colour, standing, False, alive=health == FIT, caught=caught
-    )
+def _node(colour: str, role: int, health: str) -> N:
+    caught = role != LEARNER
+    return N(NONE if health == GONE else colour, role, False, alive=health == FIT, caught=caught)
 
 
 def _led(nodes: list[N]) -> Iterator[Nodes]:

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Standing
+from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import Goal, Plan, PlanDecision, RefusedSteps, StepKind
@@ -82,7 +82,7 @@ def removes_whoever_is_locked_last(found: Plan, seen: ClusterObservation, goal: 
 def gives_back_every_lock_of_the_idle(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:
     """A task is unlocked that is about to vote."""
     if is_step(found, StepKind.PROMOTE):
-        held = [n for n in seen.nodes if n.locked_until and n.standing is not Standing.VOTER]
+        held = [n for n in seen.nodes if n.locked_until and n.role is not RaftRole.VOTER]
         if held:
             return do(StepKind.RELEASE, held, found)
     return found

@@ -150,7 +150,7 @@ def test_every_world_is_safe_and_every_run_ends(name: str) -> None:
     report(name, worlds, check)
     assert worlds > len(starts)
     assert any(end.startswith("done") for end in check.ends)
-    if not any(node.colour == GREEN and node.standing == VOTER for one in starts for node in one):
+    if not any(node.colour == GREEN and node.role == VOTER for one in starts for node in one):
         assert ENDS_A_VOTER not in check.ends
 
 

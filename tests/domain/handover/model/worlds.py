@@ -16,8 +16,8 @@ from quorumshift.domain.cluster.observation import (
     Membership,
     Node,
     NodeCapabilities,
+    RaftRole,
     Report,
-    Standing,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.steps import Goal, Plan, RefusedSteps, Step, StepKind
@@ -25,7 +25,7 @@ from quorumshift.domain.handover.steps import Goal, Plan, RefusedSteps, Step, St
 BLUE, GREEN, NONE = "blue", "green", "none"
 OUTSIDE, LEARNER, VOTER = 0, 1, 2
 FREE, SHORT, LOCKED = 0, 1, 2
-STANDINGS = (Standing.OUTSIDE, Standing.LEARNER, Standing.VOTER)
+STANDINGS = (RaftRole.NON_MEMBER, RaftRole.LEARNER, RaftRole.VOTER)
 TERM, LAST = 7, 1000
 BITS = {kind: 1 << number for number, kind in enumerate(StepKind)}
 NOW, SOON, LATER = 1000.0, 1060.0, 9000.0
@@ -39,7 +39,7 @@ class N(NamedTuple):
 
     colour: str
     """``NONE`` once its task has ended."""
-    standing: int
+    role: int
     """Whether it is outside, learns or votes."""
     leads: bool = False
     """Whether it is the leader."""
@@ -66,7 +66,7 @@ class N(NamedTuple):
     def votes(self) -> bool:
         """A voter that can take part in a majority."""
         works = self.alive and self.caught and not self.cut
-        return self.standing == VOTER and works and self.colour != NONE
+        return self.role == VOTER and works and self.colour != NONE
 
 
 Nodes = tuple[N, ...]
@@ -135,7 +135,7 @@ Planner = Callable[[ClusterObservation, Goal, Capabilities, Policy, RefusedSteps
 
 def majority(nodes: Nodes) -> int:
     """How many voters must agree, dead ones included."""
-    return sum(node.standing == VOTER for node in nodes) // 2 + 1
+    return sum(node.role == VOTER for node in nodes) // 2 + 1
 
 
 def spare(nodes: Nodes) -> int:
@@ -166,7 +166,7 @@ def locks(nodes: Nodes) -> int:
 
 def tidy(nodes: Iterable[N]) -> Nodes:
     """The nodes sorted, without those that have no task and are no member."""
-    left = (n for n in nodes if n.colour != NONE or n.standing != OUTSIDE)
+    left = (n for n in nodes if n.colour != NONE or n.role != OUTSIDE)
     return tuple(sorted(n._replace(fully_capable=True) if n.colour == NONE else n for n in left))
 
 
@@ -175,12 +175,12 @@ def observe(nodes: Nodes, desired: int) -> ClusterObservation:
     leader = next((str(at) for at, node in enumerate(nodes) if node.leads), None)
     seen = []
     for at, node in enumerate(nodes):
-        member = node.standing != OUTSIDE
+        member = node.role != OUTSIDE
         seen.append(
             Node(
                 address=str(at),
                 colour=Colour(node.colour),
-                standing=STANDINGS[node.standing],
+                role=STANDINGS[node.role],
                 task=None if node.colour == NONE else f"task/{at}",
                 ready=node.alive or node.taken,
                 locked_until=(None, SOON, LATER)[node.lock],
@@ -224,7 +224,7 @@ def apply(nodes: Nodes, step: Step, dialect: Capabilities = ETCD) -> Nodes:
 
 def _change(nodes: Nodes, step: Step, admitted_as: int) -> Nodes:
     """The nodes after a step that the Raft does."""
-    ending = sum(n.standing == VOTER and n.colour == NONE and n.alive for n in nodes)
+    ending = sum(n.role == VOTER and n.colour == NONE and n.alive for n in nodes)
     if spare(nodes) + ending < 0 or not any(node.leads for node in nodes):
         raise Flaw("a change was asked of a cluster without leader or quorum")
     changed = list(nodes)
@@ -232,12 +232,12 @@ def _change(nodes: Nodes, step: Step, admitted_as: int) -> Nodes:
     at = int(step.address)
     node = nodes[at]
     if step.kind is StepKind.ADMIT:
-        if node.standing == OUTSIDE:
-            changed[at] = node._replace(standing=admitted_as, caught=False)
+        if node.role == OUTSIDE:
+            changed[at] = node._replace(role=admitted_as, caught=False)
     elif step.kind is StepKind.PROMOTE:
-        if node.standing == LEARNER and not (node.caught and node.alive and not node.cut):
+        if node.role == LEARNER and not (node.caught and node.alive and not node.cut):
             raise Flaw("a learner was promoted that lags or is dead")
-        changed[at] = node._replace(standing=VOTER)
+        changed[at] = node._replace(role=VOTER)
     elif step.kind is StepKind.TRANSFER:
         if not (node.votes and node.caught):
             raise Flaw("leadership was moved to a node that cannot lead")
@@ -250,7 +250,7 @@ def _change(nodes: Nodes, step: Step, admitted_as: int) -> Nodes:
         if not leader.fully_capable:
             raise Flaw("a removal was asked of a leader that is limited")
         alive = node.alive or node.taken
-        changed[at] = node._replace(standing=OUTSIDE, caught=True, alive=alive, taken=False)
+        changed[at] = node._replace(role=OUTSIDE, caught=True, alive=alive, taken=False)
     else:
         raise Flaw(f"{step.kind} is not part of this world")
     joined = step.kind is StepKind.ADMIT and admitted_as == VOTER
@@ -296,6 +296,6 @@ def lockable(nodes: Nodes, desired: int) -> int:
     if any(node.refused & BITS[StepKind.LOCK] for node in nodes):
         return locked_votes(nodes)
     kept = sum(
-        n.colour == GREEN and n.standing == VOTER and n.lock != FREE and not n.votes for n in nodes
+        n.colour == GREEN and n.role == VOTER and n.lock != FREE and not n.votes for n in nodes
     )
     return min(desired - kept, sum(node.votes for node in nodes))
