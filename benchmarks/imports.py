@@ -59,8 +59,8 @@ class Measured:
 def measure(command: str) -> Section:
     """All functions, in turns with their counterparts."""
     with tempfile.TemporaryDirectory() as folder:
-        packages = package(page.ROOT, Path(folder) / "packages")
-        found = [_of(spec, packages[spec.name], Path(folder) / spec.name) for spec in SPECS]
+        code = _unpacked(Path(folder))
+        found = [_of(spec, code) for spec in SPECS]
     head = (
         "function",
         "clients",
@@ -90,11 +90,8 @@ def measure_tls(command: str) -> Section:
     """One function, up to its first observation of etcd."""
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
-        with zipfile.ZipFile(package(page.ROOT, folder / "packages")[tls_start.STATE]) as archive:
-            archive.extractall(folder / "code")
-        plain, tls = tls_start.measure(
-            folder, lambda code, env: _seconds(code, folder / "code", env)
-        )
+        unpacked = _unpacked(folder)
+        plain, tls = tls_start.measure(folder, lambda code, env: _seconds(code, unpacked, env))
     said = (
         f"{tls_start.STATE}: {plain * 1000:.0f} ms without TLS, {tls * 1000:.0f} ms with it, "
         f"which is {tls / plain:.2f}"
@@ -112,9 +109,13 @@ def clients(spec: FunctionSpec) -> tuple[str, ...]:
     return tuple(sorted(_CLIENTS.get(prefix, prefix) for prefix in prefixes))
 
 
-def _of(spec: FunctionSpec, zipped: Path, folder: Path) -> Measured:
-    with zipfile.ZipFile(zipped) as archive:
-        archive.extractall(folder)
+def _unpacked(folder: Path) -> Path:
+    with zipfile.ZipFile(package(page.ROOT, folder / "functions.zip")) as archive:
+        archive.extractall(folder / "code")
+    return folder / "code"
+
+
+def _of(spec: FunctionSpec, folder: Path) -> Measured:
     names = clients(spec)
     texts = (
         _OURS.format(module=module(spec.name)),

@@ -11,13 +11,11 @@ from pathlib import Path
 
 from benchmarks import page
 from benchmarks.page import Section
-from infra.packaging.packages import needs, needs_layer
 from quorumshift.function_specs import PACKAGES
-from quorumshift.names import kebab
 
 TIMES = 3
 SYNTH_SECONDS, PACKAGE_SECONDS = 10.0, 20.0
-MOST_BYTES, MOST_BYTES_WITH_GRPC = 1_500_000, 4_000_000
+MOST_BYTES, MOST_BYTES_WITH_LAYER = 1_500_000, 4_000_000
 
 
 def measure(command: str) -> Section:
@@ -29,28 +27,23 @@ def measure(command: str) -> Section:
         ]
         made = [Path(folder) / f"package-{number}" for number in range(TIMES)]
         alike = len({_bytes(one) for one in made}) == 1
-        sizes = {state: _size(made[0] / "functions" / f"{kebab(state)}.zip") for state in PACKAGES}
+        size = _size(made[0] / "functions.zip")
         layer = max(_size(file) for file in made[0].glob("libraries-*.zip"))
-    speak = {state for state, needed in needs(page.ROOT).items() if needs_layer(needed)}
-    with_grpc = max(sizes[state] for state in speak) + layer
     rows = [
         ("synthesis of the templates, s", page.spread(synths)),
         ("make package, s", page.spread(packagings)),
-        ("packages made", f"{len(sizes)} functions, layers for 2 processors"),
+        ("packages made", f"one for {len(PACKAGES)} functions, layers for 2 processors"),
         ("the same bytes each time", "yes" if alike else "no"),
-        ("package of a function, kB", page.spread([size / 1000 for size in sizes.values()])),
-        (
-            f"what speaks gRPC ({len(speak)} functions), largest, with its layer, kB",
-            f"{with_grpc / 1000:,.1f}",
-        ),
+        ("the functions' zip, kB", f"{size / 1000:,.1f}"),
+        ("with the larger layer, kB", f"{(size + layer) / 1000:,.1f}"),
         ("load average of the machine", f"{os.getloadavg()[0]:.1f}"),
     ]
     goals = {
         f"synthesis at most {SYNTH_SECONDS:g} s": max(synths) <= SYNTH_SECONDS,
         f"make package at most {PACKAGE_SECONDS:g} s": max(packagings) <= PACKAGE_SECONDS,
         "the same bytes each time": alike,
-        "each package at most 1.5 MB": max(sizes.values()) <= MOST_BYTES,
-        "what speaks gRPC at most 4 MB": with_grpc <= MOST_BYTES_WITH_GRPC,
+        "the zip at most 1.5 MB": size <= MOST_BYTES,
+        "with its layer at most 4 MB": size + layer <= MOST_BYTES_WITH_LAYER,
     }
     return Section(
         page.section(command, rows), tuple(goal for goal, met in goals.items() if not met)

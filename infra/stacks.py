@@ -16,7 +16,7 @@ from constructs import Construct
 from infra.deployment.stack import DeploymentStack
 from infra.network import NetworkStack, is_needed
 from infra.packaging import libraries, packages
-from infra.packaging.artifacts import Artifacts
+from infra.packaging.packages import Artifacts
 from infra.resources import NetworkResources, ServiceResources, TrafficResources
 from infra.service.stack import ServiceStack
 from quorumshift import bundle
@@ -108,12 +108,11 @@ class LambdaPackages:
         self._layers: dict[str, Path] = {}
 
     def code(self, configuration: Configuration) -> Path:
-        """The folder of the functions' packages."""
+        """The functions' zip."""
         certificates = configuration.database.certificates
         if certificates not in self._code:
-            target = self._folder / f"code-{len(self._code)}"
-            packages.package(ROOT, target, certificates)
-            self._code[certificates] = target
+            target = self._folder / f"code-{len(self._code)}.zip"
+            self._code[certificates] = packages.package(ROOT, target, certificates)
         return self._code[certificates]
 
     def layer(self, configuration: Configuration) -> Path | None:

@@ -11,6 +11,9 @@ from pathlib import Path
 
 _PACKAGE = Path(__file__).resolve().parent
 _INSIDE = _PACKAGE / "_bundle"
+NOT_FOR_LAMBDA = ("adopt", "cli", "doctor", "launcher", "probe", "report", "starter")
+"""The subpackages that stay out of the functions' zip. An import contract keeps handlers from
+importing them."""
 
 
 def root() -> Path:
@@ -21,6 +24,18 @@ def root() -> Path:
 def sources() -> Path:
     """The folder that holds this package."""
     return _PACKAGE.parent
+
+
+def function_sources(root: Path) -> dict[str, Path]:
+    """Name in the functions' zip → file. ``root``: the folder that holds ``tasks``."""
+    package = root / _PACKAGE.name if (root / _PACKAGE.name).is_dir() else _PACKAGE
+    left_out = {*NOT_FOR_LAMBDA, _INSIDE.name}
+    return {
+        file.relative_to(folder.parent).as_posix(): file
+        for folder in (root / "tasks", package)
+        for file in folder.rglob("*.py")
+        if file.relative_to(folder).parts[0] not in left_out
+    }
 
 
 def importable() -> None:

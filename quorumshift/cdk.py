@@ -20,7 +20,7 @@ use_bundled_node()  # unless the app has imported the CDK before, with a Node of
 
 from constructs import Construct  # noqa: E402 # as the next
 
-from infra.packaging.artifacts import Artifacts  # noqa: E402 # as above
+from infra.packaging.packages import Artifacts  # noqa: E402 # as above
 from infra.stacks import WORKFLOWS, LambdaPackages, add_stacks  # noqa: E402 # as above
 
 

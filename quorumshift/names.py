@@ -1,7 +1,6 @@
 """What everything is called: functions, their files, and the AWS resources of a service.
 
-The states of the state machines stand in ``quorumshift/states.py``, which no function's package
-holds.
+The states of the state machines stand in ``quorumshift/states.py``.
 """
 
 from __future__ import annotations

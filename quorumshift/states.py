@@ -3,8 +3,6 @@
 Names, chapters, reports, the console's texts and the tests are derived from this table. A state is
 written in three more places: in its workflow (``workflows/``), in its handler (``tasks/``), and
 with what it is allowed to do in ``quorumshift/function_specs.py``.
-
-No function of Lambda needs this table, so no function's package holds it.
 """
 
 from __future__ import annotations

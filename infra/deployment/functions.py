@@ -17,11 +17,9 @@ from aws_cdk import aws_sqs as sqs
 from constructs import Construct
 
 from infra import resources as imported_resources
-from infra.packaging import packages
 from infra.permissions.grants import NETWORK_INTERFACES, TRACING, Grants, allow, not_by_its_code
 from infra.permissions.roles import accept, exact_role
 from infra.resources import NetworkResources
-from quorumshift import bundle
 from quorumshift.config import Configuration
 from quorumshift.config.keys import CODEDEPLOY, TRANSFER
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
@@ -51,12 +49,10 @@ from quorumshift.names import (
     WAKE,
     WATCHDOG,
     Names,
-    kebab,
     module,
 )
 from quorumshift.states import CREATE_DEPLOYMENT, SAVE_SNAPSHOT
 
-ROOT = bundle.root()
 LONGEST_SECONDS = 900
 _RUNTIME = lambda_.Runtime.PYTHON_3_12
 _ARCHITECTURES = {"arm64": lambda_.Architecture.ARM_64, "x86_64": lambda_.Architecture.X86_64}
@@ -97,14 +93,14 @@ class _Shared:
     ``names``: of the service's resources.
     ``grants``: makes the statements of roles.
     ``inside``: the network of functions that reach nodes.
-    ``code``: the folder of the packages.
+    ``code``: the functions' zip.
     ``architecture``: the processor.
     ``environment``: the variables.
     ``own``: function → its variables, where they differ.
     ``brings_hooks``: whether each deployment gives the service our hooks and its rules.
     ``brings_alarms``: whether each deployment adds our alarms to those of an adopted group.
     ``settle_seconds``: how long a function may wait for the cluster.
-    ``layers``: function → its layers.
+    ``layers``: the layer of libraries, if the service needs one.
     ``of_nodes``: more actions for functions that reach nodes.
     ``webhook``: the secret with Slack's webhook, or empty.
     ``reserves``: whether functions get reserved concurrency.
@@ -125,7 +121,7 @@ class _Shared:
     brings_hooks: bool
     brings_alarms: bool
     settle_seconds: float
-    layers: Mapping[str, Sequence[lambda_.ILayerVersion]]
+    layers: Sequence[lambda_.ILayerVersion]
     of_nodes: tuple[str, ...]
     webhook: str
     reserves: bool
@@ -139,9 +135,9 @@ class _Shared:
 class Functions(Construct):
     """``by_name``: name of the state or hook, or the function's own → function.
 
-    ``code``: the folder of the packages. ``snapshots``: the bucket for snapshots, or empty.
-    ``libraries``: the zip file of the layer, which only the functions get that import one of its
-    libraries. ``own``: function → its variables, where they are not ``environment``.
+    ``code``: the functions' zip. ``snapshots``: the bucket for snapshots, or empty.
+    ``libraries``: the zip of the layer. ``own``: function → its variables, where they are not
+    ``environment``.
     """
 
     def __init__(
@@ -180,7 +176,7 @@ class Functions(Construct):
             # time.
             configuration.raft.settle_deadline_seconds
             + 2 * configuration.raft.stabilisation_seconds,
-            {} if libraries is None else self._layers(names, libraries, configuration),
+            [] if libraries is None else [self._layer(names, libraries, configuration)],
             READ_SECRET if configuration.secrets_of_functions else (),
             configuration.notifications.slack_secret,
             configuration.functions.reserve,
@@ -209,10 +205,11 @@ class Functions(Construct):
             [imported_resources.security_group(self, "Group", network.functions)],
         )
 
-    def _layers(
+    def _layer(
         self, names: Names, libraries: Path, configuration: Configuration
-    ) -> dict[str, list[lambda_.ILayerVersion]]:
-        layer = lambda_.LayerVersion(
+    ) -> lambda_.ILayerVersion:
+        """Every function gets it: one that talks to no node may still construct a node's client."""
+        return lambda_.LayerVersion(
             self,
             "Libraries",
             layer_version_name=f"{names.root}-libraries",
@@ -221,8 +218,6 @@ class Functions(Construct):
             compatible_architectures=[_ARCHITECTURES[configuration.functions.architecture]],
             compatible_runtimes=[_RUNTIME],
         )
-        needs = packages.needs(ROOT)
-        return {state: [layer] for state in needs if packages.needs_layer(needs[state])}
 
     def _function(self, spec: FunctionSpec, common: _Shared) -> lambda_.Function:
         group = f"/aws/lambda/{common.names.function(spec.name)}"
@@ -241,8 +236,8 @@ class Functions(Construct):
             description=spec.description,
             runtime=_RUNTIME,
             architecture=common.architecture,
-            code=lambda_.Code.from_asset(str(common.code / f"{kebab(spec.name)}.zip")),
-            layers=common.layers.get(spec.name, []),
+            code=lambda_.Code.from_asset(str(common.code)),
+            layers=common.layers,
             handler=f"{module(spec.name)}.handler",
             memory_size=spec.memory,
             timeout=Duration.seconds(self._timeout(spec, common.settle_seconds)),

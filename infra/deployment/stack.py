@@ -29,8 +29,7 @@ from infra.deployment.monitoring import (
 )
 from infra.deployment.state_machines import GitHubRole, StateMachines
 from infra.deployment.storage import BootstrapTable, SnapshotBucket
-from infra.packaging.artifacts import Artifacts
-from infra.packaging.packages import DATABASE_CA
+from infra.packaging.packages import DATABASE_CA, Artifacts
 from infra.permissions.grants import Arns, Grants
 from infra.resources import NetworkResources, ServiceResources, TrafficResources, stack_properties
 from quorumshift.config import Configuration

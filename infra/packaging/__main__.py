@@ -1,6 +1,7 @@
 """``python -m infra.packaging`` writes the packages for Lambda to ``build/``, without Docker.
 
-``build/functions/<function>.zip`` is the same for every processor.
+``build/functions.zip`` holds all functions, for every processor. ``build/functions/<function>.zip``
+are copies of it, for scripts that upload one file for each function.
 ``build/libraries-<processor>.zip`` is the layer for services that use gRPC or PostgreSQL.
 """
 
@@ -15,6 +16,8 @@ from pathlib import Path
 
 from infra.packaging import libraries, packages
 from quorumshift import bundle
+from quorumshift.function_specs import PACKAGES
+from quorumshift.names import kebab
 
 ROOT = bundle.root()
 
@@ -22,7 +25,11 @@ ROOT = bundle.root()
 def build(target: Path) -> list[Path]:
     """Write all packages to ``target`` and return them. Raises ``CannotBuild``."""
     shutil.rmtree(target / "functions", ignore_errors=True)
-    written = list(packages.package(ROOT, target / "functions").values())
+    (target / "functions").mkdir(parents=True)
+    code = packages.package(ROOT, target / "functions.zip")
+    written = [code]
+    for name in PACKAGES:
+        written.append(shutil.copyfile(code, target / "functions" / f"{kebab(name)}.zip"))
     for architecture in libraries.PLATFORMS:
         with tempfile.TemporaryDirectory(prefix="quorumshift-layer-") as folder:
             layer = libraries.build(ROOT, Path(folder) / "layer", architecture)

@@ -1,60 +1,49 @@
-"""The packages for Lambda: one for each function, with its handler and the modules that it imports.
+"""The zip that all Lambda functions share. Each loads only the modules that it imports.
 
 The same sources always give the same bytes: names are sorted, times and modes are fixed. Nothing is
-compressed, because compressors differ between machines, and the largest package has only half a
-megabyte.
+compressed, because compressors differ between machines.
 """
 
 from __future__ import annotations
 
 import zipfile
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 
-from infra.packaging.imports import Closure, closure, locate
+from quorumshift import bundle
 from quorumshift.config.certificates import read_certificates
-from quorumshift.function_specs import PACKAGES
-from quorumshift.names import kebab, module
 
 DATABASE_CA = "database-ca.pem"
-"""The name of the database's certificates in a package."""
-RUNTIME = frozenset({"botocore"})
-"""The third-party libraries that Lambda's Python runtime contains."""
-_REGISTRY = "registry"
-"""The part of the wiring that talks to the database."""
+"""The name of the database's certificates in the zip."""
 _EPOCH = (1980, 1, 1, 0, 0, 0)  # the earliest time that a zip file can store
 _REGULAR_FILE = 0o100644 << 16
 _UNIX = 3
 
 
-def package(root: Path, target: Path, certificates: str = "") -> dict[str, Path]:
-    """Write the package of every function to the folder ``target``. Returns function → zip file.
+@dataclass(frozen=True, slots=True)
+class Artifacts:
+    """The files that functions and state machines are deployed from.
+
+    ``code``: the functions' zip.
+    ``workflows``: the folder with the rendered state machines.
+    ``libraries``: the zip of the layer, or ``None`` if the service needs none.
+    """
+
+    code: Path
+    workflows: Path
+    libraries: Path | None = None
+
+
+def package(root: Path, target: Path, certificates: str = "") -> Path:
+    """Write the functions' zip to the file ``target`` and return it.
 
     ``certificates``: the file that functions need to connect to the database.
     """
-    target.mkdir(parents=True, exist_ok=True)
-    written = {}
-    pem = read_certificates(Path(certificates)).encode() if certificates else b""
-    for state in PACKAGES:
-        needed = closure(root, module(state))
-        files: dict[str, Path | bytes] = {
-            file.as_posix(): locate(root, file) for file in needed.files
-        }
-        if certificates and _REGISTRY in needed.wired:
-            files[DATABASE_CA] = pem
-        written[state] = target / f"{kebab(state)}.zip"
-        write_zip(written[state], files)
-    return written
-
-
-def needs(root: Path) -> dict[str, Closure]:
-    """Function → what it imports."""
-    return {state: closure(root, module(state)) for state in PACKAGES}
-
-
-def needs_layer(closure: Closure) -> bool:
-    """Whether a function imports a library that is neither in Lambda's runtime nor ours."""
-    return bool(closure.libraries - RUNTIME)
+    files: dict[str, Path | bytes] = {**bundle.function_sources(root)}
+    if certificates:
+        files[DATABASE_CA] = read_certificates(Path(certificates)).encode()
+    return write_zip(target, files)
 
 
 def write_zip(

@@ -9,12 +9,11 @@ from typing import Any
 
 import pytest
 
-from infra.packaging.packages import DATABASE_CA, needs, needs_layer
+from infra.packaging.packages import DATABASE_CA
 from quorumshift.config.settings import Settings
 from quorumshift.function_specs import PACKAGES, SPECS
-from quorumshift.names import SLACK, Names, kebab
+from quorumshift.names import SLACK, Names
 from tests.infra.template import Template, as_list
-from tests.synthesized import ROOT
 
 NAMES = Names("snaketron-prod")
 DATABASE = "arn:aws:secretsmanager:us-east-1:123456789012:secret:snaketron-prod/database"
@@ -179,17 +178,15 @@ def test_the_functions_get_the_settings_of_the_registry(
     assert not [name for name in etcd if "DATABASE" in name or "DISCOVERY" in name]
 
 
-def test_functions_that_need_libraries_have_the_layer(
+def test_the_functions_of_a_service_that_needs_libraries_have_the_layer(
     snaketron: Template, template: Template, snaketron_assembly: Path
 ) -> None:
     ((layer, properties),) = snaketron.of("AWS::Lambda::LayerVersion").items()
     assert properties["CompatibleArchitectures"] == ["arm64"]
     assert properties["CompatibleRuntimes"] == ["python3.12"]
-    needed = needs(ROOT)
     for name, function in functions(snaketron).items():
-        state = next(each for each in PACKAGES if name.endswith("-" + kebab(each)))
         has = [snaketron.target(each) for each in function.get("Layers", [])]
-        assert has == ([layer] if needs_layer(needed[state]) else []), name
+        assert has == [layer], name
         assert function["Architectures"] == ["arm64"]
         assert function["Runtime"] == "python3.12"
     assets = json.loads((snaketron_assembly / "snaketron-prod-deployment.assets.json").read_text())

@@ -42,7 +42,7 @@ def test_every_file_that_loads_synthesizes(tmp_path):
     use_bundled_node()
     from aws_cdk import App
 
-    from infra.packaging.artifacts import Artifacts
+    from infra.packaging.packages import Artifacts
     from infra.stacks import WORKFLOWS, LambdaPackages, add_stacks
 
     (tmp_path / "layer" / "python").mkdir(parents=True)

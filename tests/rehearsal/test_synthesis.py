@@ -16,7 +16,6 @@ import trustme
 
 from quorumshift.domain.errors import InvalidConfiguration, QuorumshiftError
 from quorumshift_rehearsal import synthesis
-from tests.infra.packaging.packaged import sources
 
 ROOT = Path(__file__).parents[2]
 CONFIG = ROOT / "examples" / "etcd" / "quorumshift.toml"
@@ -124,12 +123,6 @@ def test_the_key_follows_the_sources(checkout: Path, changed: str) -> None:
     before = synthesis.content_key(CONFIG, {})
     (checkout / changed).write_bytes((checkout / changed).read_bytes() + b"\n")
     assert synthesis.content_key(CONFIG, {}) != before
-
-
-def test_the_key_follows_every_file_that_is_packaged() -> None:
-    packaged = {file.as_posix() for file in sources(ROOT)}
-    assert len(packaged) > 200
-    assert packaged - synthesis._sources().keys() == set()
 
 
 def test_an_assembly_of_sources_that_changed_meanwhile_is_not_kept(

@@ -19,9 +19,9 @@ from awsstage.testing.machines import ended, kinds
 from awsstage.testing.made import function_arn
 from awsstage.testing.plugin import Functions
 from awsstage.testing.service import until
+from quorumshift.bundle import function_sources
 from quorumshift.states import HANDOVER, tasks
 from quorumshift_rehearsal.synthesis import ROOT
-from tests.infra.packaging.packaged import sources
 from tests.sample import SETTINGS
 
 pytestmark = pytest.mark.slow
@@ -89,8 +89,8 @@ def package() -> bytes:
     """What goes to Lambda."""
     file = io.BytesIO()
     with zipfile.ZipFile(file, "w") as archive:
-        for path in sources(ROOT):
-            archive.write(ROOT / path, path)
+        for name, path in function_sources(ROOT).items():
+            archive.write(path, name)
     return file.getvalue()
 
 

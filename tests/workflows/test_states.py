@@ -8,15 +8,13 @@ from pathlib import Path
 
 import pytest
 
-from infra.packaging.packages import needs
-from quorumshift.function_specs import PACKAGES
 from quorumshift.states import DEPLOY, HANDOVER, STATES, State, StateType
 from tests.workflows.interpreter import type_of
 from workflows.rendered import machine
 
 ROOT = Path(__file__).parents[2]
 TABLE = Path("quorumshift/states.py")
-GRANTS = {Path("quorumshift/function_specs.py"), Path("infra/permissions/unused_grants.py")}
+GRANTS = {Path("quorumshift/function_specs.py")}
 WORKFLOWS = {Path("workflows/deploy.py"), Path("workflows/handover.py")}
 SOURCES = ("quorumshift", "tasks", "infra", "workflows", "packages/rehearsal", "benchmarks")
 OTHER_MEANINGS = {
@@ -65,8 +63,3 @@ def test_a_state_is_quoted_in_the_table_in_its_workflow_and_in_the_grants_alone(
         if name not in OTHER_MEANINGS
     }
     assert elsewhere == set(), "import a constant from quorumshift/states.py"
-
-
-def test_no_function_carries_the_table() -> None:
-    carried = needs(ROOT)
-    assert [name for name in PACKAGES if TABLE in carried[name].files] == []

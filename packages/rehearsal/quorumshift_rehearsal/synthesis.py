@@ -35,15 +35,7 @@ IN_USE_SECONDS = 7200
 """A process that has asked for an assembly may read it for so long."""
 DEADLINE_SECONDS = 300
 _UNFINISHED = "synth-"
-_APP = ("cdk.json", "infra/**/*.py", "tasks/**/*.py", "workflows/golden/*.json")
-_PACKAGE = (
-    "quorumshift/*.py",
-    *(
-        f"quorumshift/{one}/**/*.py"
-        for one in ("adapters", "config", "domain", "engines", "ports", "servers", "usecases")
-    ),
-)
-"""A little more than the functions import: to find out just that takes longer than all hashing."""
+_APP = ("cdk.json", "infra/**/*.py", "workflows/golden/*.json")
 
 
 def assembly(config_path: Path, overrides: Mapping[str, Any], say: Callable[[str], None]) -> Path:
@@ -115,13 +107,8 @@ def cache_folder() -> Path:
 def _sources() -> dict[str, Path]:
     """The files that an assembly is made from, by their names below :data:`ROOT` or beside the
     product."""
-    beside = ROOT if (ROOT / "quorumshift").is_dir() else bundle.sources()
-    return {
-        file.relative_to(base).as_posix(): file
-        for base, patterns in ((ROOT, _APP), (beside, _PACKAGE))
-        for pattern in patterns
-        for file in base.glob(pattern)
-    }
+    app = {file.relative_to(ROOT).as_posix(): file for one in _APP for file in ROOT.glob(one)}
+    return app | bundle.function_sources(ROOT)
 
 
 def _add(digest: Any, part: bytes) -> None:

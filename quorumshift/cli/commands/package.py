@@ -12,8 +12,8 @@ from quorumshift.cli.installation import CODES, run_module
 def add_to(verb: Any) -> None:
     """Add what the verb does, and its options."""
     verb.description = (
-        "Write a package for each function and, for each processor, a layer with the libraries "
-        "that some functions need. No Docker is needed."
+        "Write one zip for all functions and, for each processor, a layer with the libraries "
+        "that some services need. No Docker is needed."
     )
     verb.epilog = CODES
     verb.add_argument(

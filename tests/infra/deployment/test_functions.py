@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 
-from infra.packaging.imports import closure
 from infra.permissions.grants import WITHOUT_RESOURCE
 from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS
 from quorumshift.config import load
@@ -166,8 +165,12 @@ NOT_CALLED = {
     "iam:PassRole",
     PASS_TO_ECS,
 }
-BY_THE_KEEPER = {"ecs:UpdateService"}
-"""It calls this, and the others need it only for the scalable target."""
+CALLED_ELSEWHERE = {"codedeploy:GetDeploymentConfig", "ecs:UpdateService"}
+"""Of those: the commands call the first, and the periodic reconciler the second."""
+
+
+NOT_THE_FUNCTIONS = {"doctor", "executions", "history", "listener_guard"}
+"""Adapters of the commands, and of the custom resource."""
 
 
 def test_what_the_adapters_call_is_granted_and_nothing_else() -> None:
@@ -176,12 +179,11 @@ def test_what_the_adapters_call_is_granted_and_nothing_else() -> None:
     granted.update(*COMPARE_METRICS.values())
     assert {
         action_of(each) for each in granted - NOT_CALLED
-    } == called_by_adapters() - BY_THE_KEEPER
+    } == called_by_adapters() - CALLED_ELSEWHERE
 
 
 def called_by_adapters() -> set[str]:
-    """IAM actions of the calls in what the functions carry of quorumshift/adapters, read from the
-    source; the other adapters are the commands'."""
+    """IAM actions of the calls in the functions' adapters, read from the source."""
     services = {"autoscaling": "application-autoscaling", "elbv2": "elasticloadbalancing"}
     services |= {"stepfunctions": "states"}
     services |= {
@@ -193,11 +195,11 @@ def called_by_adapters() -> set[str]:
     }
     calls = re.compile(rf"\b(?:self\._|(?=cloudwatch\.))({'|'.join(services)})\.([a-z_]+)\b(?!\.)")
     found = set()
-    carried = {file for spec in SPECS for file in closure(ROOT, module(spec.name)).files}
-    for file in carried:
-        if file.parts[1] not in ("adapters", "engines", "servers"):
+    folders = (ROOT / "quorumshift" / name for name in ("adapters", "engines", "servers"))
+    for file in (file for folder in folders for file in folder.rglob("*.py")):
+        if file.stem in NOT_THE_FUNCTIONS:
             continue
-        for client, operation in calls.findall((ROOT / file).read_text(encoding="utf-8")):
+        for client, operation in calls.findall(file.read_text(encoding="utf-8")):
             name = "".join(word.title() for word in operation.split("_"))
             found.add(f"{services[client]}:{name}")
     return found

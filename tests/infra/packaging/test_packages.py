@@ -1,49 +1,45 @@
-"""Each package for Lambda contains exactly the imports of its function."""
+"""The functions' zip: it is complete and reproducible, and handlers load little of it."""
 
 from __future__ import annotations
 
-import hashlib
+import filecmp
 import json
 import os
+import re
 import subprocess
 import sys
 import time
+import tomllib
 import zipfile
 from pathlib import Path
 
 import pytest
 
 from awsstage.testing.isolation import NO_ACCOUNT
-from infra.packaging.imports import closure
-from infra.packaging.packages import DATABASE_CA, needs, needs_layer, package, zip_folder
+from infra.packaging.packages import DATABASE_CA, package, zip_folder
+from quorumshift.bundle import NOT_FOR_LAMBDA
 from quorumshift.function_specs import FUNCTIONS, PACKAGES
-from quorumshift.names import kebab, module
+from quorumshift.names import module
 from quorumshift.wiring import Wiring
 from quorumshift_rehearsal.database.authority import ca_file
-from tests.infra.packaging.packaged import sources
 from tests.sample import SETTINGS, SNAKETRON
 from tests.synthesized import ROOT
 
 MOST_BYTES = 1_500_000
-IMPORT = """
-import importlib, sys
-package, name, allowed, service, *parts = sys.argv[1:]
-allowed = set(allowed.split(","))
-sys.path[:] = [package, *sys.path]
+ISOLATED = """
+import sys
+package, allowed, code = sys.argv[1:]
+allowed = {"quorumshift", "tasks", *allowed.split(",")}
+sys.path.insert(0, package)
 
 class Only:
     def find_spec(self, name, path=None, target=None):
         top = name.partition(".")[0]
         if top not in sys.stdlib_module_names and top not in allowed:
-            raise ImportError(f"{name} is neither in the package nor in Lambda's Python")
+            raise ImportError(f"{name} must not be loaded here")
 
 sys.meta_path.insert(0, Only())
-assert callable(importlib.import_module(name).handler)
-from tasks.wiring import client, wiring
-for part in parts:
-    getattr(wiring(), part)
-if service:
-    client(service).meta
+exec(code)
 for name, module in list(sys.modules.items()):
     if name.partition(".")[0] in ("quorumshift", "tasks"):
         assert module.__file__.startswith(package), module.__file__
@@ -61,93 +57,71 @@ LIBRARIES = (
 
 
 @pytest.fixture(scope="module")
-def packages(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Path]:
-    return package(ROOT, tmp_path_factory.mktemp("packages"))
+def zipped(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return package(ROOT, tmp_path_factory.mktemp("package") / "functions.zip")
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("state", PACKAGES)
-def test_a_package_contains_all_imports_of_its_handler(
-    packages: dict[str, Path], state: str, tmp_path: Path
-) -> None:
-    needed = needs(ROOT)[state]
-    parts = sorted(needed.wired & vars(Wiring).keys() - {"__init__"})
-    speaks_to_aws = "botocore" in needed.libraries
-    settings = SNAKETRON if needs_layer(needed) else SETTINGS
-    allowed = (
-        *("quorumshift", "tasks"),
-        *(BOTOCORE if speaks_to_aws else ()),
-        *(LIBRARIES if needs_layer(needed) else ()),
-    )
-    service = "sns" if speaks_to_aws else ""
-    arguments = (str(packages[state]), module(state), ",".join(allowed), service, *parts)
+def run_from(zipped: Path, code: str, allowed=(), settings=SETTINGS) -> None:
+    """Run ``code`` with the zip, the standard library and the ``allowed`` libraries alone."""
     done = subprocess.run(
-        [sys.executable, "-I", "-c", IMPORT, *arguments],
+        [sys.executable, "-I", "-c", ISOLATED, zipped, ",".join(allowed), code],
         capture_output=True,
         text=True,
-        cwd=tmp_path,
+        cwd=zipped.parent,
         env={**NO_ACCOUNT, **settings.environment(), "AWS_DEFAULT_REGION": "us-east-1"},
         check=False,
     )
     assert done.returncode == 0, done.stderr
 
 
-def test_a_package_contains_only_the_imports_of_its_handler(
-    packages: dict[str, Path],
-) -> None:
-    for state, file in packages.items():
-        inside = set(zipfile.ZipFile(file).namelist())
-        assert inside == {each.as_posix() for each in closure(ROOT, module(state)).files}
-        handlers = {f"{module(each).replace('.', '/')}.py" for each in PACKAGES}
-        assert inside & handlers == {f"{module(state).replace('.', '/')}.py"}
-        assert file.name == f"{kebab(state)}.zip"
-        assert file.stat().st_size <= MOST_BYTES
+@pytest.mark.slow
+def test_every_handler_imports_from_the_zip_and_loads_no_library(zipped: Path) -> None:
+    run_from(zipped, "\n".join(f"from {module(name)} import handler" for name in PACKAGES))
 
 
-def test_packages_differ_by_what_their_functions_use(packages: dict[str, Path]) -> None:
-    def inside(state: str) -> set[str]:
-        return set(zipfile.ZipFile(packages[state]).namelist())
+@pytest.mark.slow
+@pytest.mark.parametrize(("settings", "layer"), [(SETTINGS, ()), (SNAKETRON, LIBRARIES)])
+def test_handlers_are_wired_from_the_zip_and_their_services_layer(zipped, settings, layer) -> None:
+    handlers = "".join(file.read_text("utf-8") for file in (ROOT / "tasks").rglob("*.py"))
+    parts = sorted(set(re.findall(r"\.([a-z]\w*)", handlers)) & vars(Wiring).keys())
+    assert len(parts) > 10
+    code = f"""
+from tasks.wiring import client, wiring
+for part in {parts}:
+    getattr(wiring(), part)
+client("sns").meta
+"""
+    run_from(zipped, code, (*BOTOCORE, *layer), settings)
 
-    assert "quorumshift/servers/snaketron/registry.py" not in inside("CreateDeployment")
-    assert "quorumshift/adapters/aws/codebuild.py" not in inside("Observe")
-    assert "quorumshift/adapters/aws/codebuild.py" in inside("StartBuild")
-    everything = {file.as_posix() for file in sources(ROOT)}
-    outside = (
-        "packages",
-        "quorumshift/cli",
-        "quorumshift/report",
-        "infra",
-        "tests",
+
+def test_the_zip_is_small_and_no_handler_may_import_what_it_lacks(zipped: Path) -> None:
+    assert zipped.stat().st_size <= MOST_BYTES
+    lacking = {f"quorumshift.{name}" for name in NOT_FOR_LAMBDA}
+    inside = {".".join(name.split("/")[:2]) for name in zipfile.ZipFile(zipped).namelist()}
+    assert not inside & lacking
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
+    assert any(
+        contract.get("source_modules") == ["tasks"]
+        and lacking <= set(contract["forbidden_modules"])
+        for contract in project["tool"]["importlinter"]["contracts"]
     )
-    assert not [file for file in everything if file.startswith(outside)]
 
 
-def test_only_functions_that_reach_nodes_or_the_database_need_the_layer() -> None:
-    without = {state for state, needed in needs(ROOT).items() if not needs_layer(needed)}
-    assert without >= {"ValidateRequest", "Plan", "CreateDeployment", "NotifySucceeded"}
-    assert not without & {"Observe", "Act", "BeforeInstall", "VerifyRaft", "Watchdog"}
-
-
-def test_the_same_sources_give_the_same_bytes(packages: dict[str, Path], tmp_path: Path) -> None:
-    before = {state: file.read_bytes() for state, file in packages.items()}
-    done = subprocess.run(
+def test_the_same_sources_give_the_same_bytes(zipped: Path, tmp_path: Path) -> None:
+    subprocess.run(
         [
             sys.executable,
             "-c",
             "import os, sys; os.umask(0o077); sys.path.insert(0, sys.argv[1])\n"
             "from pathlib import Path; from infra.packaging.packages import package\n"
-            "package(Path(sys.argv[1]), Path(sys.argv[2]))",
+            "package(Path(sys.argv[1]), Path('again.zip'))",
             str(ROOT),
-            str(tmp_path / "again"),
         ],
         cwd=tmp_path,
         env={**os.environ, "TZ": "Asia/Tokyo", "PYTHONHASHSEED": "1"},
-        check=False,
+        check=True,
     )
-    assert done.returncode == 0
-    for state, content in before.items():
-        again = (tmp_path / "again" / f"{kebab(state)}.zip").read_bytes()
-        assert hashlib.sha256(again).digest() == hashlib.sha256(content).digest(), state
+    assert filecmp.cmp(tmp_path / "again.zip", zipped, shallow=False)
 
 
 def test_a_zip_file_does_not_depend_on_time_or_user(tmp_path: Path) -> None:
@@ -167,26 +141,19 @@ def test_a_zip_file_does_not_depend_on_time_or_user(tmp_path: Path) -> None:
     assert first.external_attr >> 16 == 0o100644
 
 
-def test_the_assembly_holds_each_functions_own_package(
-    cloud_assembly: Path, packages: dict[str, Path]
-) -> None:
+def test_all_functions_are_deployed_from_the_zip(cloud_assembly: Path, zipped: Path) -> None:
     document = json.loads((cloud_assembly / "sample-deployment.template.json").read_text())
     assets = json.loads((cloud_assembly / "sample-deployment.assets.json").read_text())["files"]
-    seen = set()
-    for resource in document["Resources"].values():
-        if resource["Type"] != "AWS::Lambda::Function":
-            continue
-        properties = resource["Properties"]
-        state = next(each for each in PACKAGES if properties["Handler"].startswith(module(each)))
-        key = properties["Code"]["S3Key"].removesuffix(".zip")
-        deployed = cloud_assembly / assets[key]["source"]["path"]
-        assert deployed.read_bytes() == packages[state].read_bytes()
-        seen.add(state)
-    assert seen == set(FUNCTIONS)
+    keys = [
+        resource["Properties"]["Code"]["S3Key"].removesuffix(".zip")
+        for resource in document["Resources"].values()
+        if resource["Type"] == "AWS::Lambda::Function"
+    ]
+    assert keys == [keys[0]] * len(FUNCTIONS)
+    assert filecmp.cmp(cloud_assembly / assets[keys[0]]["source"]["path"], zipped, shallow=False)
 
 
-def test_only_functions_that_reach_the_database_have_its_certificates(tmp_path: Path) -> None:
-    made = package(ROOT, tmp_path / "packages", str(ca_file()))
-    archive = zipfile.ZipFile(made["Observe"])
-    assert archive.read(DATABASE_CA) == ca_file().read_bytes()
-    assert DATABASE_CA not in zipfile.ZipFile(made["CreateDeployment"]).namelist()
+def test_the_databases_certificates_are_in_the_zip(zipped: Path, tmp_path: Path) -> None:
+    made = package(ROOT, tmp_path / "functions.zip", str(ca_file()))
+    assert zipfile.ZipFile(made).read(DATABASE_CA) == ca_file().read_bytes()
+    assert DATABASE_CA not in zipfile.ZipFile(zipped).namelist()

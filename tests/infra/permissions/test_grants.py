@@ -10,12 +10,11 @@ import pytest
 
 from awsstage.core.calls import Call
 from benchmarks.grants import RECORD, SCENARIOS, read, text
-from infra.packaging.packages import needs
-from infra.permissions.unused_grants import OWN, unused
 from quorumshift.function_specs import FUNCTIONS
-from quorumshift.names import Names, snake
+from quorumshift.names import Names
 from quorumshift_rehearsal.used_actions import used_actions
-from tests.infra.deployment.test_functions import NOT_CALLED, ROOT, functions
+from tests.infra.deployment.test_functions import functions
+from tests.infra.permissions.unused_grants import OWN, unused
 from tests.infra.template import Template
 
 WRITES_ITS_LOG = {"logs:CreateLogStream", "logs:PutLogEvents"}
@@ -40,8 +39,6 @@ def granted(template: Template, state: str) -> set[str]:
 
 
 NAMES = Names("snaketron-prod")
-BY_LAMBDA = {"lambda:InvokeFunction", "sqs:SendMessage"}
-"""Lambda itself does this with the function's role, for an event that has failed."""
 
 
 def test_every_scenario_has_a_record_of_existing_functions() -> None:
@@ -62,7 +59,7 @@ def problems(may: set[str], did: set[str], reasons: set[str]) -> list[str]:
     said = {
         "was seen to use what it is not granted; grant it in function_specs.py": did - may,
         "is granted what no rehearsal used; take it away, or say which path needs it in "
-        "infra/permissions/unused_grants.py": may - did - reasons,
+        "tests/infra/permissions/unused_grants.py": may - did - reasons,
         "has a reason for what it is not granted; take the reason away": reasons - may,
         "has a reason for what it was seen to use; take the reason away": reasons & did,
     }
@@ -101,14 +98,3 @@ def test_calls_are_recorded_by_function_with_iam_names() -> None:
     assert found["AfterAllowTraffic"] == ["states:StartExecution"]
     assert set(found) == set(FUNCTIONS)
     assert sum(map(len, found.values())) == 3
-
-
-@pytest.mark.parametrize("state", FUNCTIONS)
-def test_what_is_granted_for_a_rare_path_can_be_called_from_the_functions_package(
-    state: str,
-) -> None:
-    files = [(ROOT / file).read_text(encoding="utf-8") for file in needs(ROOT)[state].files]
-    source = "\n".join(files)
-    for action in set(OWN.get(state, ())) - NOT_CALLED - BY_LAMBDA:
-        operation = snake(action.partition(":")[2])
-        assert f".{operation}" in source, f"nothing in the package of {state} calls {operation}"
