@@ -32,8 +32,8 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers, Waits
     from quorumshift.adapters.nodes.security import Access
     from quorumshift.adapters.slack import SlackNotifier
+    from quorumshift.config.checks import OwnCheck
     from quorumshift.config.settings import Settings
-    from quorumshift.config.tables.checks import OwnCheck
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.cluster.policy import Capabilities, Policy
     from quorumshift.domain.deployment.marks import StopRequest

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.config.tables.checks import analysis_minutes
+from quorumshift.config.checks import analysis_minutes
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.budgets import (
     EVENTS_A_LOOK,

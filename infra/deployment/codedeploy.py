@@ -12,7 +12,7 @@ from infra.permissions.grants import Arns, allow
 from infra.permissions.roles import exact_role
 from infra.resources import ServiceResources, TrafficResources
 from quorumshift.config import Configuration
-from quorumshift.config.tables.adopt import Adopt
+from quorumshift.config.adopt import Adopt
 from quorumshift.domain.deployment.appspec import ROLLBACK_EVENTS
 from quorumshift.names import HOOKS, Names
 

@@ -21,7 +21,7 @@ from infra.permissions.roles import exact_role
 from infra.resources import NetworkResources, TargetGroupNames, TrafficResources
 from infra.service.ecs_service import rebalancing, track
 from quorumshift.config import Configuration
-from quorumshift.config.tables.adopt import Adopt
+from quorumshift.config.adopt import Adopt
 from quorumshift.domain.deployment.strategy import BLUE_GREEN, stages_of_hooks
 from quorumshift.names import HOOKS
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from quorumshift import bundle
-from quorumshift.config.certificates import read_certificates
+from quorumshift.files import read_certificates
 
 DATABASE_CA = "database-ca.pem"
 """The name of the database's certificates in the zip."""

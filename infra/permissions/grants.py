@@ -12,8 +12,8 @@ from typing import Any
 from aws_cdk import ArnFormat, Stack
 
 from infra.resources import balancer_name
+from quorumshift.config.adopt import Adopt
 from quorumshift.config.settings import bootstrap_table, evidence_group
-from quorumshift.config.tables.adopt import Adopt
 from quorumshift.domain.cluster.replacement import TAG as REPLACEMENT_TAG
 from quorumshift.domain.deployment.marks import TAG as SUSPENDED_TAG
 from quorumshift.domain.handover.lock_record import TAG as LOCK_TAG

@@ -31,7 +31,7 @@ from infra.resources import NetworkResources, ServiceResources
 from infra.service.load_balancing import LoadBalancing
 from quorumshift.config import Configuration, Service
 from quorumshift.config.keys import ARM64
-from quorumshift.config.tables.service import INCLUDED_DISK_GIB
+from quorumshift.config.service import INCLUDED_DISK_GIB
 from quorumshift.domain.request.images import private_registry
 from quorumshift.names import Names
 

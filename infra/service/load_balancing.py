@@ -29,7 +29,7 @@ from infra.permissions.roles import accept, exact_role
 from infra.resources import NetworkResources, TargetGroupNames, TrafficResources, balancer_name
 from quorumshift import bundle
 from quorumshift.config import Configuration
-from quorumshift.config.tables.load_balancer import GRPC_HEALTH_METHOD
+from quorumshift.config.load_balancer import GRPC_HEALTH_METHOD
 from quorumshift.names import Names
 
 TLS_POLICY = elb.SslPolicy.TLS13_12_RES_PQ

@@ -19,7 +19,7 @@ from h2.exceptions import H2Error
 
 from quorumshift.adapters.deadline import Deadline
 from quorumshift.adapters.http_probe import HttpProbe, no_answer
-from quorumshift.config.tables.load_balancer import GRPC_TRIAL_METHOD
+from quorumshift.config.settings import GRPC_TRIAL_METHOD
 from quorumshift.ports.traffic import Reply
 
 UNUSABLE = (OSError, ValueError, H2Error)

@@ -11,12 +11,13 @@ from collections.abc import Iterator, Mapping
 
 from quorumshift.adopt.obstacles import SECRETS_MANAGER, to_do
 from quorumshift.adopt.running_service import RunningService
-from quorumshift.config.keys import ECS, ETCD_PEER_PORT, ETCD_PORT
-from quorumshift.config.tables.deployment import LONGEST_DEADLINE, OWN_ALARMS, Deployment
-from quorumshift.config.variables import looks_secret
+from quorumshift.config.deployment import LONGEST_DEADLINE, OWN_ALARMS, Deployment
+from quorumshift.config.keys import ECS
+from quorumshift.config.service import looks_secret
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
 from quorumshift.domain.handover.ending_voters import DEPARTURE_SECONDS
 from quorumshift.domain.releases import FORMAT
+from quorumshift.servers.etcd.config import ETCD_PEER_PORT, ETCD_PORT
 
 _LONGEST_WAIT_BY_ECS = 1380
 _LONGEST_GRACE = 3600

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorumshift.adopt.running_service import RunningService
-from quorumshift.config.tables.deployment import OWN_ALARMS
-from quorumshift.config.tables.load_balancer import passes_success, passes_success_only
-from quorumshift.config.variables import looks_secret
+from quorumshift.config.deployment import OWN_ALARMS
+from quorumshift.config.load_balancer import passes_success, passes_success_only
+from quorumshift.config.service import looks_secret
 from quorumshift.domain.deployment.appspec import TOO_MANY_ALARMS
 from quorumshift.domain.deployment.existing_service import LEFT_BEHIND, SHARED_LISTENER
 from quorumshift.domain.errors import InvalidRequest

@@ -6,11 +6,11 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from quorumshift.config.keys import ETCD_PORT
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
 from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
 from quorumshift.domain.request.images import EcrRegistry, private_registry, repository_of
 from quorumshift.names import HOOKS, Names, kebab
+from quorumshift.servers.etcd.config import ETCD_PORT
 
 _LONGEST_NAME = 25
 _SIDECAR = re.compile(

@@ -10,7 +10,7 @@ from typing import Any
 
 from quorumshift import registry
 from quorumshift.cli.service import Cluster, Service
-from quorumshift.config.tables.deployment import Deployment
+from quorumshift.config.deployment import Deployment
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.progress import Alarm

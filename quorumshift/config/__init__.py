@@ -1,4 +1,7 @@
-"""``quorumshift.toml``: one service and how it is deployed.
+"""Declares, reads and checks ``quorumshift.toml``: one service and how it is deployed.
+
+``keys`` explains how a key is declared. ``service``, ``raft``, ``deployment``, ``load_balancer``,
+``checks``, ``pipeline`` and ``adopt`` hold the tables with their rules, ``reading`` loads a file.
 
 The public names are imported on first use, because a Lambda function needs ``settings`` alone.
 """
@@ -7,11 +10,10 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from quorumshift.config.adopt import Adopt
+    from quorumshift.config.checks import OwnCheck
     from quorumshift.config.configuration import Configuration
-    from quorumshift.config.reading import checked, load, override
-    from quorumshift.config.tables.adopt import Adopt
-    from quorumshift.config.tables.checks import OwnCheck
-    from quorumshift.config.tables.deployment import (
+    from quorumshift.config.deployment import (
         Alarms,
         Deployment,
         Functions,
@@ -19,18 +21,11 @@ if TYPE_CHECKING:
         Schedule,
         Trial,
     )
-    from quorumshift.config.tables.load_balancer import LoadBalancer
-    from quorumshift.config.tables.raft import Database, Discovery, Raft
-    from quorumshift.config.tables.service import (
-        Build,
-        Environment,
-        GitHub,
-        GivenNames,
-        Images,
-        Rehearsal,
-        Scaling,
-        Service,
-    )
+    from quorumshift.config.load_balancer import LoadBalancer
+    from quorumshift.config.pipeline import Build, GitHub, Images
+    from quorumshift.config.raft import Database, Discovery, Raft
+    from quorumshift.config.reading import checked, load, override
+    from quorumshift.config.service import Environment, GivenNames, Rehearsal, Scaling, Service
 
 __all__ = [
     "Adopt",
@@ -59,20 +54,11 @@ __all__ = [
     "override",
 ]
 
-_MODULES = (
-    ".configuration",
-    ".reading",
-    ".tables.adopt",
-    ".tables.checks",
-    ".tables.deployment",
-    ".tables.load_balancer",
-    ".tables.raft",
-    ".tables.service",
-)
+_MODULES = "configuration reading adopt checks deployment load_balancer pipeline raft service"
 
 
 def __getattr__(name: str) -> Any:
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    modules = (import_module(each, __name__) for each in _MODULES)
+    modules = (import_module(f"{__name__}.{each}") for each in _MODULES.split())
     return next(getattr(each, name) for each in modules if hasattr(each, name))

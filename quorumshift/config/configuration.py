@@ -1,13 +1,14 @@
-"""The whole of ``quorumshift.toml``: a key exists in these dataclasses or not at all."""
+"""Declares the whole of ``quorumshift.toml``, and what follows from several of its tables."""
 
 from __future__ import annotations
 
 from dataclasses import asdict, dataclass, field
+from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import ECS
-from quorumshift.config.tables.adopt import Adopt
-from quorumshift.config.tables.checks import OwnCheck
-from quorumshift.config.tables.deployment import (
+from quorumshift import registry
+from quorumshift.config.adopt import Adopt
+from quorumshift.config.checks import OwnCheck
+from quorumshift.config.deployment import (
     Alarms,
     Deployment,
     Functions,
@@ -15,23 +16,16 @@ from quorumshift.config.tables.deployment import (
     Schedule,
     Trial,
 )
-from quorumshift.config.tables.load_balancer import (
-    GRPC_TRIAL_METHOD,
-    REDIRECTING_PORT,
-    LoadBalancer,
-)
-from quorumshift.config.tables.raft import Database, Discovery, Raft
-from quorumshift.config.tables.service import (
-    Build,
-    Environment,
-    GitHub,
-    GivenNames,
-    Images,
-    Rehearsal,
-    Scaling,
-    Service,
-)
+from quorumshift.config.keys import FROM_DATABASE
+from quorumshift.config.load_balancer import REDIRECTING_PORT, LoadBalancer
+from quorumshift.config.pipeline import Build, GitHub, Images
+from quorumshift.config.raft import Database, Discovery, Raft
+from quorumshift.config.service import Environment, GivenNames, Rehearsal, Scaling, Service
+from quorumshift.config.settings import GRPC_TRIAL_METHOD
 from quorumshift.names import Names
+
+if TYPE_CHECKING:
+    from quorumshift.engines.base import Engine
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,29 +57,26 @@ class Configuration:
     @property
     def created_for_ecs(self) -> bool:
         """Whether the stack of deployments creates the service, with its rules and hooks."""
-        return self._always_of_ecs and not self.adopt.service
+        return self._engine.hooks_in_service(self) and not self.adopt.service
 
     @property
     def adopted_from_ecs(self) -> bool:
-        """Whether somebody else has created the service for ECS's own deployments."""
-        return self._always_of_ecs and self.adopt.service
+        """Whether the service's owner has created it for ECS's own deployments."""
+        return self._engine.hooks_in_service(self) and self.adopt.service
 
     @property
     def brings_hooks(self) -> bool:
-        """Whether each deployment gives the service our hooks, because no stack does."""
-        return self.deployment.engine == ECS and not self.created_for_ecs
-
-    @property
-    def _always_of_ecs(self) -> bool:
-        return self.deployment.engine == ECS and not self.deployment.moved_from_codedeploy
+        """See ``Engine.brings_hooks``."""
+        return self._engine.brings_hooks(self)
 
     @property
     def brought_alarms(self) -> list[str] | None:
-        """The alarms that each deployment adds to those of an adopted deployment group. ``None``:
-        CodeDeploy deploys with no such group."""
-        if not self.adopt.deployment_group or self.deployment.engine == ECS:
-            return None
-        return [*self.names.alarms, *self.alarms.own]
+        """See ``Engine.brought_alarms``."""
+        return self._engine.brought_alarms(self)
+
+    @property
+    def _engine(self) -> Engine:
+        return registry.engine(self.deployment.engine)
 
     @property
     def redirecting_port(self) -> int | None:
@@ -135,12 +126,12 @@ class Configuration:
     @property
     def registry(self) -> Database:
         """The database in which the functions read the nodes' Raft ids. Its defaults where the
-        nodes tell their ids themselves: then the functions have no access to any database."""
-        return self.database if self.discovery.kind == "postgres" else Database()
+        nodes report their ids themselves: then the functions have no access to any database."""
+        return self.database if self.discovery.kind == FROM_DATABASE else Database()
 
     @property
     def secrets_of_functions(self) -> tuple[str, ...]:
-        """The secrets without which the functions cannot ask the nodes: names or ARNs."""
+        """The secrets without which the functions cannot query the nodes: names or ARNs."""
         return tuple(filter(None, (self.registry.secret_of_functions, self.raft.secret)))
 
     @property

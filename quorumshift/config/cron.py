@@ -21,13 +21,7 @@ _WEEKDAYS = {
 
 @dataclass(frozen=True, slots=True)
 class _Field:
-    """One of the six fields.
-
-    ``what``: its name and place, for people.
-    ``low``: the lowest number that it may have.
-    ``high``: the highest.
-    ``names``: names for these numbers.
-    """
+    """One of the six fields: its label in errors, its range, and the names of its numbers."""
 
     what: str
     low: int
@@ -44,7 +38,12 @@ _YEARS = _Field("years (field 6)", 1970, 2199, {})
 
 
 def check_cron(expression: str) -> None:
-    """Raises ``ValueError`` with the rule if EventBridge Scheduler would refuse the expression."""
+    """Raise ``ValueError`` with the rule if EventBridge Scheduler would refuse the expression."""
+    if expression.startswith("rate("):
+        raise ValueError(
+            "must be cron(…) with six fields: rate(…) would deploy at the moment the schedule is "
+            "created"
+        )
     found = _FORM.fullmatch(expression.strip())
     fields = found[1].upper().split() if found else []
     if len(fields) != 6:

@@ -1,95 +1,156 @@
-"""What the value of a key in ``quorumshift.toml`` may be."""
+"""Declares the keys of ``quorumshift.toml``.
+
+A table is a dataclass, and a key is a field that :func:`keyword` makes. The field has the key's
+default and the rule for its value; the docstring below it becomes docs/configuration.md. A rule for
+several keys is in the function ``check`` of the table's module. A server kind or an engine adds its
+keys and rules with :class:`OwnKeys`.
+"""
 
 from __future__ import annotations
 
-import types
-from collections.abc import Callable, Iterable
-from dataclasses import MISSING, Field, dataclass, field, replace
-from typing import Any
+import re
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import MISSING, Field, field, fields
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+if TYPE_CHECKING:
+    from quorumshift.config.configuration import Configuration
+    from quorumshift.config.raft import Raft
+    from quorumshift.config.schema import Origin
+
+# Of each choice, the first word is the default.
+LEARNERS, TRANSFER = OPTIONAL = ("learners", "transfer")
+"""The capabilities that a server may lack (``raft.without``)."""
+CODEDEPLOY, ECS = ENGINES = ("codedeploy", "ecs")
+X86_64, ARM64 = ARCHITECTURES = ("x86_64", "arm64")
+FROM_NODES, FROM_DATABASE = DISCOVERIES = ("ecs", "postgres")
+"""Where the functions read the nodes' Raft ids (``discovery.kind``)."""
+VERIFY_FULL, TLS_OFF = TLS = ("verify-full", "off")
+"""Check certificate and name, or send everything unencrypted."""
 
 VARIABLE = r"[A-Za-z_][A-Za-z0-9_]*"
 """The name of an environment variable."""
 _SECRET_NAME = r"[A-Za-z0-9/_+=.@!-]{1,512}"
 SECRET = rf"{_SECRET_NAME}|arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:\d{{12}}:secret:{_SECRET_NAME}"
 """The name or the ARN of a secret."""
-NAME = {
-    "pattern": r"[a-z][a-z0-9-]{0,23}[a-z0-9]",
-    "says": "2 to 25 of a-z, 0-9 and -, a letter first",
-}
-COMMAND = {
-    "pattern": r"[^\x00]*",
-    "says": "a word of the command, which no shell reads",
-    "repeats": True,
-}
 PORT = {"least": 1, "most": 65535}
 _PATH = r"/[A-Za-z0-9._~/:@+,;=%-]*(\?[A-Za-z0-9._~/:@+,;=&%-]+)?"
 PATH = {"pattern": _PATH, "says": "a path that starts with /, with its query if it has one"}
 OPTIONAL_PATH = {"pattern": f"|{_PATH}", "says": f"{PATH['says']}; or empty"}
-TIME_ZONE = {"pattern": r"[A-Za-z0-9_+/-]{1,50}", "says": "a time zone"}
-OPTIONAL_SECRET = {
-    "pattern": f"|{SECRET}",
-    "says": "the name or the ARN of a secret in Secrets Manager, or empty",
-}
 
 
-@dataclass(frozen=True, slots=True)
-class KeyRule:
-    """What a value may be."""
+class KeyRule(NamedTuple):
+    """The rule for a key's value, or for each item of a list or table."""
 
     least: float | None = None
-    """The smallest number."""
     most: float | None = None
-    """The largest number."""
     pattern: str | None = None
     """A regular expression that the whole text must match."""
     says: str | None = None
-    """The same in words; for a number, if a later rule allows less than these limits."""
+    """The allowed values in words, for errors and the reference page."""
+    choices: Callable[[], Iterable[str]] | None = None
+    """Returns the allowed words, if they are known only when a file is read."""
     numbers: bool = False
     """Whether a text may also be written as a number."""
     names: str | None = None
     """A regular expression for the names in a table."""
     repeats: bool = False
     """Whether a list may have the same item twice."""
-    choices: Callable[[], Iterable[str]] | None = None
-    """Returns the allowed words, if they are known only when a file is read."""
+    verbatim: bool = False
+    """Whether the text goes to the user's own program, and so is neither trimmed nor limited."""
+    any_spaces: bool = False
+    """Whether unusual spaces inside the text are part of it, as in the name of a file."""
+    dates: bool = False
+    """Whether an item may be a date of TOML, and a single item needs no list."""
+    clean: Callable[[str], str] | None = None
+    """Returns the canonical form of a text, as it was typed or pasted."""
+    check: Callable[[Any], object] | None = None
+    """Raises ``ValueError`` with the rest of a sentence that begins with the key."""
 
 
-def rule_of(declared: Field[Any]) -> KeyRule:
-    """Return the rule of a key, with its current choices."""
-    rule: KeyRule = declared.metadata["rule"]
-    return replace(rule, **one_of(rule.choices())) if rule.choices else rule
+class OwnKeys(NamedTuple):
+    """What a server kind or an engine adds to the configuration. Keys are ``table.key``."""
+
+    table: type[Any] | None = None
+    """The dataclass of its own table, ``[raft.<name>]`` or ``[deployment.<name>]``. Its values are
+    in ``raft.options`` or ``deployment.options``, and in the functions' settings."""
+    exclusive: Mapping[str, str] = MappingProxyType({})
+    """Key of a shared table → why it is refused with a kind or engine that does not list it."""
+    defaults: Mapping[str, Any] = MappingProxyType({})
+    """Key of a shared table → its value if the file does not have it."""
+    check: Callable[[Configuration, Origin], None] = lambda *_: None
+    """Checks its rules for several keys together."""
+    check_readable: Callable[[Raft, Origin], None] = lambda *_: None
+    """Checks the rules without which the nodes cannot even be queried."""
+    plain_variables: tuple[str, ...] = ()
+    """The server's environment variables that are named like secrets, and are none."""
 
 
 def key(default: Any = MISSING, **rule: Any) -> Any:
-    """A dataclass field that stands for a key. Without a default the file must have the key."""
+    """Declare a key; ``rule`` has fields of :class:`KeyRule`. Without a default it is required."""
     metadata = {"rule": KeyRule(**rule)}
     if isinstance(default, dict):
-        frozen = types.MappingProxyType(dict(default))
+        frozen = MappingProxyType(dict(default))
         return field(default_factory=lambda: frozen, metadata=metadata)
     return field(default=default, metadata=metadata)
 
 
 def keyword(default: Any, **rule: Any) -> Any:
-    """A :func:`key` that Python gives by name only. The released keys keep their positions."""
-    return field(default=default, metadata={"rule": KeyRule(**rule)}, kw_only=True)
+    """Declare a key that Python gives by name only, so that released keys keep their positions."""
+    declared = key(default, **rule)
+    declared.kw_only = True
+    return declared
+
+
+def keys_of(table: Any) -> dict[str, Field[Any]]:
+    """Return the keys of a table or its class, by name."""
+    return {one.name: one for one in fields(table) if "rule" in one.metadata}
+
+
+def rule_of(declared: Field[Any]) -> KeyRule:
+    """Return the rule of a key, with its current choices."""
+    rule: KeyRule = declared.metadata["rule"]
+    return rule._replace(**one_of(rule.choices())) if rule.choices else rule
 
 
 def one_of(allowed: Iterable[str]) -> dict[str, Any]:
-    """The rule that the value is one of these words."""
+    """Return the rule that the value is one of these words."""
     *others, last = allowed
-    return {"pattern": "|".join(allowed), "says": f"{', '.join(others)} or {last}"}
+    return {"pattern": "|".join((*others, last)), "says": f"{', '.join(others)} or {last}"}
 
 
-# Values that a description may choose from; the first of each is the default.
+def clean_host(text: str) -> str:
+    """Return a DNS name in small letters, and without the root's dot."""
+    return text.lower().removesuffix(".") or text
 
 
-LEARNERS, TRANSFER = OPTIONAL = ("learners", "transfer")
-"""What a Raft of one's own may lack; by default it has both."""
-CODEDEPLOY, ECS = ENGINES = ("codedeploy", "ecs")
-"""Who replaces the tasks: AWS CodeDeploy, or Amazon ECS itself."""
-X86_64, ARM64 = ARCHITECTURES = ("x86_64", "arm64")
-DISCOVERIES = ("ecs", "postgres")
-VERIFY_FULL, TLS_OFF = TLS = ("verify-full", "off")
-"""Check certificate and name, or send everything unencrypted."""
-ETCD_PORT, ETCD_PEER_PORT = 2379, 2380
-"""The ports that etcd registered: for clients, and for other members."""
+def check_secret(secret: str) -> None:
+    """Raise ``ValueError`` if this name or ARN of a secret would fail later.
+
+    AWS reads a name that ends like an ARN as an ARN (AWS Secrets Manager User Guide, "Finding a
+    secret from a partial ARN"), and access to an ARN without its end cannot be granted.
+    """
+    is_arn, has_suffix = secret.startswith("arn:"), re.search(r"-[A-Za-z0-9]{6}$", secret)
+    if "rds!" in secret:  # how the names of the secrets that Amazon RDS manages begin
+        raise ValueError(
+            "must be a secret of your own: RDS changes the password in this one every seven days, "
+            "and a running task never gets the new one"
+        )
+    if is_arn and not has_suffix:
+        raise ValueError(
+            "must be the whole ARN, with the hyphen and the six characters at its end, or only the "
+            f'name: "{secret.rpartition(":")[2]}"'
+        )
+    if has_suffix and not is_arn:
+        raise ValueError(
+            "must be the whole ARN, because the secret's name ends with a hyphen and six "
+            f'characters: AWS would read "{secret}" as the end of an ARN'
+        )
+
+
+OPTIONAL_SECRET = {
+    "pattern": f"|{SECRET}",
+    "says": "the name or the ARN of a secret in Secrets Manager, or empty",
+    "check": check_secret,
+}

@@ -1,25 +1,38 @@
-"""Reads ``quorumshift.toml``, of this or an earlier format, into a ``Configuration``."""
+"""Loads ``quorumshift.toml``, of this or an earlier format, into a ``Configuration``.
+
+``schema`` reads each value by its key's rule. Then :func:`_check` runs the other rules:
+those of the server kind and the engine, and those in each table's module.
+"""
 
 from __future__ import annotations
 
 import functools
 import logging
 import os
-from collections.abc import Mapping
-from dataclasses import fields, replace
+from collections.abc import Iterator, Mapping
+from dataclasses import Field, is_dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from quorumshift.config.check_rules import check_readable
+from quorumshift.config import adopt, checks, deployment, load_balancer, raft, service
 from quorumshift.config.configuration import Configuration
-from quorumshift.config.rules import check
-from quorumshift.config.schema import Origin, read_section, read_tables, sections
-from quorumshift.config.tables.raft import Raft
+from quorumshift.config.keys import OwnKeys, keys_of, rule_of
+from quorumshift.config.raft import Raft
+from quorumshift.config.schema import (
+    SELECTORS,
+    Origin,
+    read_section,
+    read_tables,
+    rooms,
+    sections,
+    spelled_as,
+)
+from quorumshift.config.settings import PREFIX, Settings
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.domain.handover.locks import SHORTEST_MINUTES
 from quorumshift.domain.releases import FORMAT, VERSION
 from quorumshift.domain.text import one_line
-from quorumshift.files import BadFile, NoSuchFile, read_toml
+from quorumshift.files import BadFile, NoSuchFile, plain_spaces, read_toml
 
 KEY = "format"
 _LOG = logging.getLogger(__name__)
@@ -35,56 +48,10 @@ _RAISED = (
     ),
 )
 """Table, key, the values that only format 1 allowed, what they count as, and why."""
-
-
-def take_format(tables: dict[str, Any], origin: Origin) -> int | None:
-    """Remove the key from ``tables``, and return its value. ``None``: the file has none.
-
-    Raises ``InvalidConfiguration`` for a newer format, before any of its keys can be called
-    unknown.
-    """
-    found = tables.pop(KEY, None)
-    if found is not None and (type(found) is not int or found < 1):
-        origin.refuse(KEY, f"must be a whole number from 1; write {KEY} = {FORMAT}")
-    if found is not None and found > FORMAT:
-        origin.refuse(
-            KEY,
-            f"is {found}, and quorumshift {VERSION} reads formats up to {FORMAT}; install the "
-            "newer quorumshift that this file is for",
-        )
-    return found
-
-
-def upgrade(tables: dict[str, Any], origin: Origin) -> None:
-    """Change the tables of a file without a format so that today's rules take what format 1
-    allowed. Warns of each change."""
-    balancer = tables.setdefault("load_balancer", {})
-    if isinstance(balancer, dict) and not balancer.keys() & _ABOUT_HTTPS:
-        balancer["plain_http"] = True
-        _warn(
-            f"{origin.place('load_balancer')}: the listeners speak PLAIN HTTP, which everybody on "
-            f"the way can read and change, because the file has no {KEY} and no certificate. Give "
-            "load_balancer.certificate and host, or confirm it with load_balancer.plain_http = true"
-        )
-    for table, key, old, new, why in _RAISED:
-        values, dotted = tables.get(table), f"{table}.{key}"
-        value = values.get(key) if isinstance(values, dict) else None
-        if type(value) is int and value in old and dotted not in origin.overridden:
-            tables[table][key] = new
-            _warn(f"{origin.place(dotted)}: {dotted} = {value} counts as {new}: {why}; write {new}")
-
-
 _ABOUT_HTTPS = {"certificate", "host", "plain_http", "grpc"}
 """A file with one of these keys is not of format 1."""
-
-
-@functools.cache  # a command may read its file many times
-def _warn(text: str) -> None:
-    """On standard error, unless the program has configured logging."""
-    _LOG.warning("WARNING: %s", one_line(text))
-
-
-# Reads `quorumshift.toml` into the tables of `config.tables`.
+_FUNCTION_VARIABLES_BYTES = 4096
+"""Lambda quotas, "Function environment variables"."""
 
 
 def load(path: Path | str, overrides: Mapping[str, Any] | None = None) -> Configuration:
@@ -96,22 +63,40 @@ def load(path: Path | str, overrides: Mapping[str, Any] | None = None) -> Config
     text, tables = _parsed(path)
     origin = Origin(str(path), text, frozenset(overrides or ()))
     override(tables, overrides or {})
-    if take_format(tables, origin) is None:
-        upgrade(tables, origin)
+    if _take_format(tables, origin) is None:
+        _upgrade(tables, origin)
+    _add_defaults(tables)
     configuration = _placed(read_tables(Configuration, tables, origin), path.parent)
-    check(configuration, origin)
+    _check(configuration, origin)
     return configuration
 
 
 def load_raft(path: Path) -> Raft:
-    """Only ``[raft]``, to ask nodes: it need not be enough for a deployment. Raises like
+    """Read only ``[raft]``, to query nodes: it need not suffice for a deployment. Raises like
     :func:`load`."""
     text, tables = _parsed(path)
-    origin = Origin(str(path), text, frozenset())
-    take_format(tables, origin)
-    raft: Raft = read_section(Raft, "raft", tables, origin)
-    check_readable(raft, origin)
-    return raft
+    origin = Origin(str(path), text)
+    _take_format(tables, origin)
+    _add_defaults(tables)
+    found: Raft = read_section(Raft, "raft", tables, origin)
+    rooms("raft")[found.dialect].check_readable(found, origin)
+    return found
+
+
+def checked(configuration: Configuration) -> Configuration:
+    """Return the same configuration, after all rules for a file were checked. Raises
+    ``InvalidConfiguration``."""
+    tables = {
+        name: _plain(getattr(configuration, field))
+        for name, (field, _) in sections(Configuration).items()
+    }
+    for table, selector in SELECTORS.items():
+        if options := getattr(configuration, table).options:
+            tables[table][tables[table][selector]] = _plain(options)
+    origin = Origin("configuration")
+    found = read_tables(Configuration, tables, origin)
+    _check(found, origin)
+    return found
 
 
 def _parsed(path: Path) -> tuple[str, dict[str, Any]]:
@@ -133,31 +118,6 @@ def override(tables: dict[str, Any], overrides: Mapping[str, Any]) -> None:
         section[name] = value
 
 
-def checked(configuration: Configuration) -> Configuration:
-    """The same configuration, after all rules for a file were checked. Raises
-    ``InvalidConfiguration``."""
-    tables: dict[str, Any] = {}
-    for name, (where, _) in sections(Configuration).items():
-        table = getattr(configuration, where)
-        several = isinstance(table, tuple)
-        tables[name] = [_table(each) for each in table] if several else _table(table)
-    origin = Origin("configuration", "", frozenset())
-    found = read_tables(Configuration, tables, origin)
-    check(found, origin)
-    return found
-
-
-def _table(described: Any) -> dict[str, Any]:
-    return {each.name: _plain(getattr(described, each.name)) for each in fields(described)}
-
-
-def _plain(value: Any) -> Any:
-    """The value as TOML has it: a list or a table."""
-    if isinstance(value, tuple):
-        return list(value)
-    return dict(value) if isinstance(value, Mapping) else value
-
-
 def _placed(configuration: Configuration, folder: Path) -> Configuration:
     """Make paths absolute. In the file they are relative to it."""
     database = configuration.database
@@ -168,3 +128,144 @@ def _placed(configuration: Configuration, folder: Path) -> Configuration:
         file = folder / os.path.expanduser(database.ca_file.replace("\\", "/"))
     ca_file = os.path.realpath(file)
     return replace(configuration, database=replace(database, ca_file=ca_file))
+
+
+def _plain(value: Any) -> Any:
+    """Return the value as ``tomllib`` would give it."""
+    if is_dataclass(value):
+        return {name: _plain(getattr(value, name)) for name in keys_of(value)}
+    if isinstance(value, tuple):
+        return [_plain(each) for each in value]
+    return dict(value) if isinstance(value, Mapping) else value
+
+
+def _add_defaults(tables: dict[str, Any]) -> None:
+    """Add the defaults of the selected server kind and engine. The reader reports any mistake."""
+    for table, selector in SELECTORS.items():
+        known, values = rooms(table), tables.get(table)
+        typed = values.get(selector) if isinstance(values, dict) else None
+        chosen = spelled_as(known, plain_spaces(str(typed or next(iter(known)))).strip())
+        for dotted, value in known.get(chosen, OwnKeys()).defaults.items():
+            section, name = dotted.split(".")
+            if isinstance(tables.setdefault(section, {}), dict):
+                tables[section].setdefault(name, value)
+
+
+def _check(configuration: Configuration, origin: Origin) -> None:
+    """Raise ``InvalidConfiguration`` for the first rule that is broken."""
+    kind, engine = (_selected(table, configuration, origin) for table in SELECTORS)
+    for dotted, declared, value in _keys(configuration):
+        if check := rule_of(declared).check:
+            try:
+                check(value)
+            except ValueError as error:
+                origin.refuse(dotted, str(error))
+    kind.check_readable(configuration.raft, origin)
+    for rules in (service, checks, raft, kind, deployment, engine, adopt, load_balancer):
+        rules.check(configuration, origin)
+    _check_function_variables(configuration, origin)
+
+
+def _selected(table: str, configuration: Configuration, origin: Origin) -> OwnKeys:
+    """Return the keys of the selected server kind or engine, and refuse those of the others."""
+    known, selector = rooms(table), SELECTORS[table]
+    own = known[getattr(getattr(configuration, table), selector)]
+    for dotted, declared, value in _keys(configuration):
+        owners = [name for name in known if dotted in known[name].exclusive]
+        if owners and dotted not in own.exclusive and value != declared.default:
+            names = " or ".join(f'"{name}"' for name in owners)
+            why = known[owners[0]].exclusive[dotted]
+            origin.refuse(dotted, f"needs {table}.{selector} = {names}: {why}")
+    return own
+
+
+def _keys(configuration: Configuration) -> Iterator[tuple[str, Field[Any], Any]]:
+    """Yield name, declaration and value of each key, and of each item of a list or table."""
+    tables = {name: getattr(configuration, at) for name, (at, _) in sections(Configuration).items()}
+    tables |= {f"checks[{number}]": one for number, one in enumerate(tables.pop("checks"), 1)}
+    for table, selector in SELECTORS.items():
+        if options := tables[table].options:
+            tables[f"{table}.{getattr(tables[table], selector)}"] = options
+    for table, values in tables.items():
+        for name, declared in keys_of(values).items():
+            dotted, value = f"{table}.{name}", getattr(values, name)
+            if isinstance(value, Mapping):
+                yield from ((f"{dotted}.{one}", declared, value[one]) for one in value)
+            else:
+                items = value if isinstance(value, tuple) else (value,)
+                yield from ((dotted, declared, one) for one in items)
+
+
+def _check_function_variables(configuration: Configuration, origin: Origin) -> None:
+    """Check that the settings fit into Lambda. The ARNs are known only in the account, and count
+    with their shortest length, so nothing is refused that would fit."""
+    names, account = configuration.names, "us-east-1:123456789012"
+    variables = Settings.of(
+        configuration,
+        deploy=f"arn:aws:states:{account}:stateMachine:{names.deploy}",
+        handover=f"arn:aws:states:{account}:stateMachine:{names.handover}",
+        topic=f"arn:aws:sns:{account}:{names.topic}",
+        repository=f"{account}.dkr.ecr.amazonaws.com/{names.repository}",
+        listener=f"arn:aws:elasticloadbalancing:{account}:listener/app/a/{'0' * 33}",
+        test_url="http://a.us-east-1.elb.amazonaws.com",
+    ).environment()
+    size = sum(len(f"{name}{value}".encode()) for name, value in variables.items())
+    if size > _FUNCTION_VARIABLES_BYTES:
+        lengths = {
+            "deployment.freeze": len(configuration.deployment.freezes),
+            "images.allow": len(" ".join(configuration.images.allow)),
+            "checks": len(str(configuration.checks)),
+            f"raft.{configuration.raft.dialect}": len(variables.get(f"{PREFIX}RAFT_OPTIONS", "")),
+            "raft.http": len(str(dict(configuration.raft.http))),
+            "service.health_path": len(configuration.service.health_path),
+            "service.trial_path": len(configuration.service.trial_path),
+            "service.websocket_path": len(configuration.service.websocket_path),
+        }
+        origin.refuse(
+            max(lengths, key=lengths.__getitem__),
+            f"is too long: the functions' settings have at least {size:,} bytes, and Lambda takes "
+            f"{_FUNCTION_VARIABLES_BYTES:,}; shorten it",
+        )
+
+
+def _take_format(tables: dict[str, Any], origin: Origin) -> int | None:
+    """Remove the key from ``tables``, and return its value. ``None``: the file has none.
+
+    Raises ``InvalidConfiguration`` for a newer format, before any of its keys can be called
+    unknown.
+    """
+    found = tables.pop(KEY, None)
+    if found is not None and (type(found) is not int or found < 1):
+        origin.refuse(KEY, f"must be a whole number from 1; write {KEY} = {FORMAT}")
+    if found is not None and found > FORMAT:
+        origin.refuse(
+            KEY,
+            f"is {found}, and quorumshift {VERSION} reads formats up to {FORMAT}; install the "
+            "newer quorumshift that this file is for",
+        )
+    return found
+
+
+def _upgrade(tables: dict[str, Any], origin: Origin) -> None:
+    """Change the tables of a file without a format so that today's rules take what format 1
+    allowed. Warns of each change."""
+    balancer = tables.setdefault("load_balancer", {})
+    if isinstance(balancer, dict) and not balancer.keys() & _ABOUT_HTTPS:
+        balancer["plain_http"] = True
+        _warn(
+            f"{origin.place('load_balancer')}: the listeners speak PLAIN HTTP, which everybody on "
+            f"the way can read and change, because the file has no {KEY} and no certificate. Give "
+            "load_balancer.certificate and host, or confirm it with load_balancer.plain_http = true"
+        )
+    for table, key, old, new, why in _RAISED:
+        values, dotted = tables.get(table), f"{table}.{key}"
+        value = values.get(key) if isinstance(values, dict) else None
+        if type(value) is int and value in old and dotted not in origin.overridden:
+            tables[table][key] = new
+            _warn(f"{origin.place(dotted)}: {dotted} = {value} counts as {new}: {why}; write {new}")
+
+
+@functools.cache  # a command may read its file many times
+def _warn(text: str) -> None:
+    """On standard error, unless the program has configured logging."""
+    _LOG.warning("WARNING: %s", one_line(text))

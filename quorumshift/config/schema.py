@@ -1,4 +1,7 @@
-"""Reads TOML tables into dataclasses whose fields are made with ``config.keys.key``.
+"""Reads TOML tables into the dataclasses that ``config.keys`` declares.
+
+Every error names file, line, key, the value and what is allowed. ``tomllib`` reports no positions,
+so the line of a key is found by searching the text.
 
 Spaces around a value and the case of a fixed word carry no meaning. What goes to the user's own
 program, its variables and commands, stays as it is.
@@ -8,109 +11,23 @@ from __future__ import annotations
 
 import dataclasses
 import datetime
-import functools
 import json
 import re
 import types
 import typing
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
-from quorumshift.config.keys import KeyRule, rule_of
+from quorumshift import registry
+from quorumshift.config.keys import KeyRule, OwnKeys, keys_of, rule_of
 from quorumshift.domain.errors import InvalidConfiguration
-from quorumshift.domain.request.freeze import clean_freeze
 from quorumshift.domain.text import one_line
 from quorumshift.files import MOST_LEVELS, plain_spaces
 
-CODEDEPLOY_DEFAULTS = tuple(
-    f"CodeDeployDefault.ECS{name}"
-    for name in (
-        "AllAtOnce",
-        "Linear10PercentEvery1Minutes",
-        "Linear10PercentEvery3Minutes",
-        "Canary10Percent5Minutes",
-        "Canary10Percent15Minutes",
-    )
-)
-"""All that CodeDeploy has for ECS (its User Guide, "Predefined deployment configurations")."""
-_VARIABLES = "service.environment."
-_NAMED_ELSEWHERE = ("alarms.own", "database.ca_file")
-"""Any character may be inside these names."""
-
-
-def is_verbatim(dotted: str, rule: KeyRule) -> bool:
-    """Whether the value is a variable of the container, or a word of a command."""
-    return rule.repeats or dotted.startswith(_VARIABLES)
-
-
-def cleaned(text: str, dotted: str, rule: KeyRule) -> str:
-    """The clean form of a value of the key ``dotted``."""
-    if is_verbatim(dotted, rule):
-        return text
-    if dotted in _NAMED_ELSEWHERE:
-        return text.strip().strip("\u200b\ufeff")
-    text = plain_spaces(text).strip()
-    if own := _FORMS.get(dotted):
-        return own(text)
-    if rule.pattern and re.fullmatch(r"[\w|-]+", rule.pattern):  # a choice of words
-        return _spelled_as(rule.pattern.split("|"), text)
-    return text
-
-
-def is_time_zone(name: str) -> bool:
-    """Whether IANA's database has it. This machine's own names, such as ``localtime``, mean nothing
-    to AWS."""
-    return name == "UTC" or name in _zones()
-
-
-@functools.cache
-def _zones() -> frozenset[str]:
-    from importlib.resources import files  # most services have no use for it
-
-    return frozenset(files("tzdata").joinpath("zones").read_text("utf-8").split()) - {"Factory"}
-
-
-def _spelled_as(words: Iterable[str], text: str) -> str:
-    return next((word for word in words if word.lower() == text.lower()), text)
-
-
-def _zone(text: str) -> str:
-    name = re.sub("^(posix|right)/", "", text).replace(" ", "_")
-    return name if is_time_zone(name) else _spelled_as(_zones(), name)
-
-
-def _host(text: str) -> str:
-    return text.lower().removesuffix(".") or text
-
-
-def _traffic(text: str) -> str:
-    if ":" in text:  # a strategy of ECS
-        return text.lower().replace(" ", "")
-    return _spelled_as(CODEDEPLOY_DEFAULTS, text)
-
-
-_FORMS: dict[str, Callable[[str], str]] = {
-    "deployment.config": _traffic,
-    "deployment.freeze": clean_freeze,
-    "deployment.freeze_time_zone": _zone,
-    "discovery.cloud_map": _host,
-    "load_balancer.host": _host,
-    "raft.voters": str.lower,
-    "schedule.expression": lambda text: re.sub(r"(?i)^cron\s*\(", "cron(", text),
-    "schedule.time_zone": _zone,
-}
-
-
-# Turns TOML tables into dataclasses whose fields are made with `config.keys.key`.
-#
-# Every error names file, line, key, the value and what is allowed. `tomllib` does not tell
-# positions, so the line of a key is found by searching the text.
-
-
-T = TypeVar("T")
-
+SELECTORS = {"raft": "dialect", "deployment": "engine"}
+"""Table → its key that selects a server kind or an engine."""
 _WORDS = {str: "a string", int: "a whole number", float: "a number", bool: "true or false"}
 MOST_CHARACTERS = 4096
 """Of a value, except for the container's variables and commands."""
@@ -123,16 +40,12 @@ _KEY = re.compile(rf"\s*+({_PART}(?:\s*+\.\s*+{_PART})*+)\s*+=")
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """Where the values came from.
-
-    ``path``: the file.
-    ``text``: its text.
-    ``overridden``: the keys that were given as options.
-    """
+    """Where the values came from, so that an error can name the place."""
 
     path: str
-    text: str
-    overridden: frozenset[str]
+    text: str = ""
+    overridden: frozenset[str] = frozenset()
+    """The keys that were given as options."""
 
     def refuse(self, dotted: str, problem: str) -> NoReturn:
         """Raise ``InvalidConfiguration`` with the position of ``table.key`` or ``table``."""
@@ -143,7 +56,7 @@ class Origin:
         raise InvalidConfiguration(f"{self.place(dotted)}: {name} {problem}")
 
     def place(self, dotted: str) -> str:
-        """``file:line`` of a key, or of its table if the key is missing, or only the file."""
+        """Return ``file:line`` of a key, or of its table if the key is missing, or the file."""
         lines = dict(_positions(self.text))
         wanted = dotted.split(".")[:MOST_LEVELS]
         while wanted:
@@ -180,7 +93,7 @@ def _positions(text: str) -> Iterator[tuple[str, int]]:
 
 
 def _shown(value: Any) -> str:
-    """A value nearly as TOML writes it, shortened to one line."""
+    """Return a value nearly as TOML writes it, shortened to one line."""
     text = one_line(json.dumps(value, default=str, ensure_ascii=False))
     return text if len(text) <= 60 else text[:57] + "..."
 
@@ -189,7 +102,14 @@ def _plain(dotted: str) -> str:
     return ".".join(part.strip().strip("\"'") for part in dotted.split("."))
 
 
-def read_tables(kind: type[T], tables: Mapping[str, Any], origin: Origin) -> T:
+def rooms(table: str) -> dict[str, OwnKeys]:
+    """Return name → keys of each server kind (``raft``) or each engine (``deployment``)."""
+    if table == "raft":
+        return {name: registry.server_kind(name).own_keys for name in registry.SERVERS}
+    return {name: registry.engine(name).own_keys for name in registry.ENGINES}
+
+
+def read_tables(kind: Any, tables: Mapping[str, Any], origin: Origin) -> Any:
     """Build ``kind``, a dataclass with one dataclass for each table, or a tuple of them."""
     known = sections(kind)
     for name in tables:
@@ -206,10 +126,7 @@ def read_tables(kind: type[T], tables: Mapping[str, Any], origin: Origin) -> T:
 def read_section(kind: Any, name: str, tables: Mapping[str, Any], origin: Origin) -> Any:
     """Build ``kind`` from the table of this name."""
     if typing.get_origin(kind) is not tuple:
-        values = tables.get(name, {})
-        if not isinstance(values, dict):
-            origin.refuse(name, f"must be a table, [{name}], not {_shown(values)}")
-        return _read_table(kind, name, values, origin)
+        return _read_table(kind, name, tables.get(name, {}), origin)
     several = tables.get(name, [])
     if not isinstance(several, list) or not all(isinstance(each, dict) for each in several):
         origin.refuse(name, f"must be tables, each [[{name}]], not {_shown(several)}")
@@ -222,8 +139,7 @@ def read_section(kind: Any, name: str, tables: Mapping[str, Any], origin: Origin
 
 
 def sections(kind: type[Any]) -> dict[str, tuple[str, Any]]:
-    """Table → field and dataclass, or tuple of a dataclass for a table that there may be several
-    of. A table has its field's name, unless the field's metadata says another."""
+    """Return table → its field's name and type. A table that may repeat has a tuple as its type."""
     hints = typing.get_type_hints(kind)
     return {
         field.metadata.get("table", field.name): (field.name, hints[field.name])
@@ -231,24 +147,32 @@ def sections(kind: type[Any]) -> dict[str, tuple[str, Any]]:
     }
 
 
-def _read_table(kind: Any, table: str, values: Mapping[str, Any], origin: Origin) -> Any:
-    hints = typing.get_type_hints(kind)
+def _read_table(kind: Any, table: str, values: Any, origin: Origin) -> Any:
+    if not isinstance(values, dict):
+        origin.refuse(table, f"must be a table, [{table}], not {_shown(values)}")
+    hints, keys, read = typing.get_type_hints(kind), keys_of(kind), {}
+    own_tables = {}
+    if table in SELECTORS:
+        own_tables = {name: own.table for name, own in rooms(table).items() if own.table}
+    known = [*keys, *own_tables]
     for name in values:
-        if name not in hints:
-            origin.refuse(f"{table}.{name}", f"is not known; [{table}] may have {', '.join(hints)}")
-    read = {}
-    for entry in dataclasses.fields(kind):
-        dotted = f"{table}.{entry.name}"
-        if entry.name in values:
-            rule = rule_of(entry)
-            read[entry.name] = _read(hints[entry.name], rule, values[entry.name], dotted, origin)
+        if name not in known:
+            origin.refuse(f"{table}.{name}", f"is not known; [{table}] may have {', '.join(known)}")
+    for name, entry in keys.items():
+        dotted, rule = f"{table}.{name}", rule_of(entry)
+        if name in values:
+            read[name] = _read(hints[name], rule, values[name], dotted, origin)
         elif entry.default is dataclasses.MISSING and entry.default_factory is dataclasses.MISSING:
-            origin.refuse(dotted, f"is missing; add it to [{table}]: {_allowed(str, entry)}")
+            allowed = rule.says or _WORDS.get(hints[name], "a list or a table")
+            origin.refuse(dotted, f"is missing; add it to [{table}]: {allowed}")
+    if selector := SELECTORS.get(table):
+        chosen = read.get(selector, keys[selector].default)
+        for name in rooms(table):
+            if name != chosen and values.get(name):
+                origin.refuse(f"{table}.{name}", f'needs {table}.{selector} = "{name}"')
+        if own := own_tables.get(chosen):
+            read["options"] = _read_table(own, f"{table}.{chosen}", values.get(chosen, {}), origin)
     return kind(**read)
-
-
-def _allowed(kind: Any, entry: dataclasses.Field[Any]) -> str:
-    return str(rule_of(entry).says or _WORDS[kind])
 
 
 def _read(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Origin) -> Any:
@@ -272,9 +196,9 @@ def _read(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Origin) -> 
 
 
 def _read_list(rule: KeyRule, value: Any, dotted: str, origin: Origin) -> tuple[str, ...]:
-    """A list of strings. The rule applies to each of them."""
+    """Read a list of strings. The rule applies to each of them."""
     wanted = f"must be a list of strings, each {rule.says or rule.pattern}"
-    if dotted == "deployment.freeze":  # TOML has dates of its own, and one time needs no list
+    if rule.dates:
         listed = value if isinstance(value, list) else [value]
         value = [str(one) if type(one) is datetime.date else one for one in listed]
     if not isinstance(value, list):
@@ -296,15 +220,28 @@ def _check_length(items: list[Any], dotted: str, origin: Origin) -> None:
 
 
 def _text(rule: KeyRule, text: str, dotted: str, origin: Origin) -> str:
-    """Its clean form. The length comes first, so that no pattern takes long."""
-    if len(text) > MOST_CHARACTERS and not is_verbatim(dotted, rule):
+    """Return the canonical form. The length is checked first, so that no pattern takes long."""
+    if len(text) > MOST_CHARACTERS and not rule.verbatim:
         origin.refuse(dotted, f"may have {MOST_CHARACTERS:,} characters, not {len(text):,}")
-    controls = "\0" if is_verbatim(dotted, rule) else "[\0-\x08\x0e-\x1f\x7f-\x9f]"
+    controls = "\0" if rule.verbatim else "[\0-\x08\x0e-\x1f\x7f-\x9f]"
     if not rule.repeats and (found := re.search(controls, text)):
         origin.refuse(dotted, f"must not contain the control character U+{ord(found[0]):04X}")
     if "${Token[" in text and origin.text:
         origin.refuse(dotted, "must not contain ${Token[, which the CDK takes for its own")
-    return cleaned(text, dotted, rule)
+    if rule.verbatim:
+        return text
+    if rule.any_spaces:
+        return text.strip().strip("\u200b\ufeff")
+    text = plain_spaces(text).strip()
+    if rule.clean:
+        return rule.clean(text)
+    is_choice = re.fullmatch(r"[\w|-]+", rule.pattern or "")
+    return spelled_as(is_choice[0].split("|"), text) if is_choice else text
+
+
+def spelled_as(words: Iterable[str], text: str) -> str:
+    """Return the word that differs from ``text`` only in case, or else ``text``."""
+    return next((word for word in words if word.lower() == text.lower()), text)
 
 
 def _read_mapping(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Origin) -> Any:
@@ -315,7 +252,7 @@ def _read_mapping(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Ori
             origin.refuse(
                 f"{dotted}.{name}", f"is not a name that is allowed here; allowed: {rule.names}"
             )
-    item = dataclasses.replace(rule, names=None)
+    item = rule._replace(names=None)
     return types.MappingProxyType(
         {name: _read(kind, item, each, f"{dotted}.{name}", origin) for name, each in value.items()}
     )

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from quorumshift.config.adopt import Adopt
 from quorumshift.config.configuration import Configuration
 from quorumshift.config.keys import ECS
-from quorumshift.config.tables.adopt import Adopt
-from quorumshift.config.tables.load_balancer import LoadBalancer
-from quorumshift.config.tables.raft import Raft
-from quorumshift.config.tables.service import Service
+from quorumshift.config.load_balancer import LoadBalancer
+from quorumshift.config.raft import Raft
+from quorumshift.config.service import Service
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
 from quorumshift.domain.deployment.strategy import stages_of_hooks

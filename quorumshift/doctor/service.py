@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from quorumshift.config.variables import looks_secret
+from quorumshift.config.service import looks_secret
 from quorumshift.doctor.checks import Checklist, Group, because, listed
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.facts import ClusterFacts, Container, Definition, Facts, ServiceFacts

@@ -4,11 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from quorumshift.config.tables.load_balancer import (
-    GRPC_HEALTH_METHOD,
-    passes_success,
-    passes_success_only,
-)
+from quorumshift.config.load_balancer import GRPC_HEALTH_METHOD, passes_success, passes_success_only
 from quorumshift.doctor.checks import Checklist, Group, because, listed
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.facts import Facts, Listener, ServiceFacts, TargetGroup

@@ -9,8 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from quorumshift.config.keys import OwnKeys
+
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
+    from quorumshift.config import Configuration
     from quorumshift.ports.deployments import (
         AlarmReader,
         DeploymentRecords,
@@ -53,6 +56,24 @@ class Engine:
     """The value of ``deployment.engine``."""
 
     # Configuration
+
+    @property
+    def own_keys(self) -> OwnKeys:
+        """Its keys, defaults and rules, which its module ``config`` declares."""
+        return OwnKeys()
+
+    def hooks_in_service(self, configuration: Configuration) -> bool:
+        """Whether hooks and listener rules have been part of the ECS service since its creation."""
+        return False
+
+    def brings_hooks(self, configuration: Configuration) -> bool:
+        """Whether each deployment gives the service our hooks, because no stack does."""
+        return False
+
+    def brought_alarms(self, configuration: Configuration) -> list[str] | None:
+        """Return the alarms that each deployment adds to those of an adopted deployment group.
+        ``None``: it deploys with no such group."""
+        return None
 
     # Running
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 
-from quorumshift.config.tables import admin_api
 from quorumshift.doctor.checks import Checklist, Group, because, listed
 from quorumshift.doctor.raft import check_health, check_nodes
 from quorumshift.domain.cluster.matching import combine
@@ -21,6 +20,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
 from quorumshift.ports.raft import AskedRaft
 from quorumshift.ports.system import Clock
+from quorumshift.servers.http import config as admin_api
 
 NOBODY = "9007199254740881"
 """The Raft id of no member, which may be a number or a text."""

@@ -6,6 +6,8 @@ what it needs when it is called.
 
 from __future__ import annotations
 
+from quorumshift.config.keys import OwnKeys
+
 
 class ServerKind:
     """Everything that depends on ``raft.dialect``."""
@@ -14,6 +16,11 @@ class ServerKind:
     """The value of ``raft.dialect``."""
 
     # Configuration
+
+    @property
+    def own_keys(self) -> OwnKeys:
+        """Its keys, defaults and rules, which its module ``config`` declares."""
+        return OwnKeys()
 
     # Running
 

@@ -28,7 +28,7 @@ def _http(settings: Settings, _registry: NodeRegistry | None, access: Access | N
 
     can = dialect(settings.dialect, settings.raft_without)
     if settings.raft_http:
-        from quorumshift.config.tables.admin_api import AdminApi
+        from quorumshift.servers.http.config import AdminApi
         from quorumshift.servers.http.mapped import MappedRaft
 
         api = AdminApi(settings.raft_http, settings.raft_without)

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from quorumshift.config.tables.checks import OwnCheck
+from quorumshift.config.checks import OwnCheck
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.deployment.analysis import (
     BASELINE_SECONDS,

@@ -10,7 +10,7 @@ from typing import Any
 from hypothesis import strategies as st
 
 from quorumshift.config import Configuration, load
-from quorumshift.config.keys import KeyRule, rule_of
+from quorumshift.config.keys import KeyRule, keys_of, rule_of
 from quorumshift.config.schema import sections
 from quorumshift.domain.errors import InvalidConfiguration
 from tests.config.files import ROOT
@@ -50,7 +50,7 @@ VALUES = {
     f"{table}.{key.name}": _values(typing.get_type_hints(kind)[key.name], rule_of(key))
     for table, (_, kind) in sections(Configuration).items()
     if dataclasses.is_dataclass(kind)
-    for key in dataclasses.fields(kind)
+    for key in keys_of(kind).values()
 }
 CHANGES = st.sampled_from(sorted(VALUES)).flatmap(lambda key: st.tuples(st.just(key), VALUES[key]))
 

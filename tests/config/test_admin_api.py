@@ -9,7 +9,6 @@ import pytest
 
 from quorumshift.config import checked, load
 from quorumshift.config.settings import RESOURCES, Settings
-from quorumshift.config.tables.admin_api import KEYS
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.control import raft_control
 from quorumshift.servers.http.mapped import MappedRaft
@@ -45,7 +44,6 @@ def test_what_cannot_be_handed_over_is_never_deployed(write: Any, name: str) -> 
         ('"http"', '"etcd"', ':8: raft.http needs raft.dialect = "http"'),
         ("#/raft/term", "term", ":12: raft.http.term must be like"),
         ("never", "newer", "raft.http.newer is not a name that is allowed"),
-        ("never", "newer", f"allowed: {'|'.join(KEYS)}"),
         ("/admin/state", "/a" * 400, "raft.http may have 1300 characters"),
     ],
 )

@@ -211,7 +211,7 @@ def test_a_service_of_ecs_is_adopted_with_its_groups_and_the_roles_of_its_hooks(
         True,
         False,
     )
-    assert "adopt.hook_roles is for an existing service with" in refusal(write(keys))
+    assert "adopt.hook_roles needs deployment.engine" in refusal(write(keys))
     fewer = without(without(ALL, "blue_target_group"), "green_target_group")
     assert "needs adopt.blue_target_group" in refusal(write(fewer, before=by_ecs))
 

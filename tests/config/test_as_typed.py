@@ -13,8 +13,8 @@ import trustme
 
 from quorumshift import config
 from quorumshift.config import Configuration, load
-from quorumshift.config.certificates import read_certificates
 from quorumshift.config.schema import sections
+from quorumshift.files import read_certificates
 from tests.config.files import ROOT, SMALLEST, refusal
 from tests.config.generated import FILES
 

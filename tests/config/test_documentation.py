@@ -7,13 +7,13 @@ import re
 import typing
 
 from quorumshift.config import Configuration, Service
-from quorumshift.config.keys import KeyRule, rule_of
+from quorumshift.config.keys import KeyRule, keys_of, rule_of
 from quorumshift.config.schema import Origin, read_tables, sections
 
 FIELDS = {
     f"{table}.{field.name}": field
     for table, (_, kind) in sections(Configuration).items()
-    for field in dataclasses.fields(next(iter(typing.get_args(kind)), kind))  # it may be a tuple
+    for field in keys_of(next(iter(typing.get_args(kind)), kind)).values()  # it may be a tuple
 }
 RULES: dict[str, KeyRule] = {key: rule_of(field) for key, field in FIELDS.items()}
 
@@ -125,6 +125,6 @@ def test_a_table_takes_only_names_of_its_kind() -> None:
         "database.environment": variables,
         "adopt.secrets": variables,
         "service.capacity_providers": providers,
-        "raft.http": [],
+        "raft.http": [*variables, "a-b", "1st"],
         "checks.metrics": ["time"],
     }

@@ -204,7 +204,7 @@ def test_a_mistake_is_named_with_its_line(
         ),
         ("[raft]\npeer_port = 8080\n", 4, ["raft.peer_port", "service.port"]),
         ("[raft]\npeer_port = 2379\n", 4, ["raft.peer_port", "raft.port"]),
-        ('[discovery]\nkind = "postgres"\n', 4, ["discovery.kind", 'must be "ecs"', '"etcd"']),
+        ('[discovery]\nkind = "postgres"\n', 4, ['kind needs raft.dialect = "snaketron"']),
         ('[raft]\ntls_name = "etcd"\n', 4, ["raft.tls_name", 'raft.tls = "verify-full"']),
         ('[raft]\nsecret = "etcd-client"\n', 4, ["raft.secret", "the whole ARN"]),
         ('[raft]\ndialect = "snaketron"\ntls = "verify-full"\n', 5, ["raft.tls", '= "etcd"']),
@@ -222,7 +222,7 @@ def test_a_mistake_is_named_with_its_line(
             ["database.region", "is missing", "column"],
         ),
         (
-            '[database]\nreader_secret = "s"\n',
+            '[database]\nreader_secret = "s"\n[raft]\ndialect = "snaketron"\n',
             4,
             ["database.reader_secret", 'discovery.kind = "postgres"'],
         ),

@@ -15,7 +15,7 @@ from unittest import mock
 
 from botocore.exceptions import ClientError
 
-from quorumshift.config.tables.checks import OwnCheck
+from quorumshift.config.checks import OwnCheck
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.report.timeline import record

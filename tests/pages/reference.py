@@ -21,8 +21,8 @@ from infra.permissions.grants import WITHOUT_RESOURCE
 from quorumshift.cli.errors import code_of
 from quorumshift.cli.main import parser
 from quorumshift.config import Configuration
-from quorumshift.config.keys import PORT, KeyRule, rule_of
-from quorumshift.config.schema import MOST_CHARACTERS, MOST_ITEMS, sections
+from quorumshift.config.keys import PORT, KeyRule, keys_of, rule_of
+from quorumshift.config.schema import MOST_CHARACTERS, MOST_ITEMS, SELECTORS, rooms, sections
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.releases import FORMAT
@@ -144,7 +144,7 @@ def _allowed(rule: KeyRule) -> str:
 def _keys(table: str, kind: type[Any]) -> Iterator[str]:
     meanings = (docstrings(Policy) if table == "raft" else {}) | docstrings(kind)
     before = ""
-    for field in dataclasses.fields(kind):
+    for field in keys_of(kind).values():
         assert field.name in meanings, f"{table}.{field.name} needs a docstring below it"
         allowed = _allowed(rule_of(field))
         short = "as above" if allowed == before and allowed.count(" ") > 2 else allowed
@@ -153,11 +153,19 @@ def _keys(table: str, kind: type[Any]) -> Iterator[str]:
         yield f"- `{field.name}`{f' ({form})' if form else ''}: {_markdown(meanings[field.name])}"
 
 
+def _tables() -> Iterator[tuple[str, type[Any]]]:
+    """Yield each table, and after it those of its server kinds or engines."""
+    for table, (_, hint) in sections(Configuration).items():
+        yield table, next(iter(typing.get_args(hint)), hint)  # a tuple, for a table that repeats
+        for name, own in rooms(table).items() if table in SELECTORS else ():
+            if own.table:
+                yield f"{table}.{name}", own.table
+
+
 def configuration() -> str:
     """docs/configuration.md."""
     parts = []
-    for table, (_, hint) in sections(Configuration).items():
-        kind = next(iter(typing.get_args(hint)), hint)  # a tuple, for a table that repeats
+    for table, kind in _tables():
         heading, _, about = _markdown(inspect.getdoc(kind) or "").partition(": ")
         parts += [f"## {heading}", about[:1].upper() + about[1:], "\n".join(_keys(table, kind))]
     return _page(

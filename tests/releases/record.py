@@ -12,7 +12,6 @@ got in simulated deployments, and an answer of ``Observe``.
 from __future__ import annotations
 
 import argparse
-import dataclasses
 import inspect
 import json
 import lzma
@@ -29,6 +28,7 @@ import quorumshift.config
 from quorumshift.cli.documents import DOCUMENTS, schema
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.main import parser
+from quorumshift.config.keys import keys_of
 from quorumshift.config.schema import sections
 from quorumshift.domain import errors
 from quorumshift.domain.request.request import KEYS
@@ -108,7 +108,7 @@ def _python() -> Promises:
             position = "" if one.kind is one.KEYWORD_ONLY else f"@{place}"
             yield f"python {name}", one.name + position
     for table, (_, hint) in sections(quorumshift.config.Configuration).items():
-        for field in dataclasses.fields(getattr(hint, "__args__", [hint])[0]):
+        for field in keys_of(getattr(hint, "__args__", [hint])[0]).values():
             yield f"table {table}", field.name
 
 

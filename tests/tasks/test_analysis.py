@@ -6,7 +6,7 @@ from contextlib import suppress
 
 import pytest
 
-from quorumshift.config.tables.checks import OwnCheck
+from quorumshift.config.checks import OwnCheck
 from quorumshift.domain.deployment.analysis import METRICS, Analysis, Comparison, Share, judge
 from quorumshift.domain.deployment.progress import HookResult, at_step
 from quorumshift.domain.errors import Transient

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorumshift.config.tables.checks import OwnCheck, analysis_minutes
+from quorumshift.config.checks import OwnCheck, analysis_minutes
 from quorumshift.domain.deployment.budgets import EVENTS_A_LOOK, pace
 from quorumshift.domain.deployment.marks import mark_for, read_mark
 from quorumshift.domain.errors import (

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from quorumshift.adapters.grpc import GrpcProbe
-from quorumshift.config.tables.checks import OwnCheck
+from quorumshift.config.checks import OwnCheck
 from quorumshift.ports.traffic import LoadSeen, Reply
 from tests.crash.scripted import B1, B2, B3, G1, G2, G3, GREEN
 from tests.sample import DEFINITION, DIGEST, REPOSITORY, SETTINGS

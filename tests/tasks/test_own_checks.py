@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 from botocore.exceptions import ReadTimeoutError
 
-from quorumshift.config.tables.checks import OwnCheck
+from quorumshift.config.checks import OwnCheck
 from quorumshift.ports.traffic import StatusSeen
 from tests.adapters.aws.api import refusal
 from tests.crash.scripted import DEPLOYMENT, DOWN, deployed

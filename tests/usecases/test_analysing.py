@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.config.tables.checks import OwnCheck
+from quorumshift.config.checks import OwnCheck
 from quorumshift.domain.deployment.analysis import Analysis, Metric, Series, Share, has_passed
 from quorumshift.domain.deployment.poll import DeploymentObservation
 from quorumshift.domain.deployment.progress import Deployment, HookResult, Progress, Traffic

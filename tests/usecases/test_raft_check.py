@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from quorumshift.config.tables.admin_api import AdminApi
 from quorumshift.doctor.diagnose import Group
 from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import Transient
 from quorumshift.probe.raft_check import NOBODY, RaftCheck
+from quorumshift.servers.http.config import AdminApi
 from tests.adapters.raft.memory_cluster import SETTLED, MemoryCluster, MemoryNode
 from tests.adapters.raft.memory_raft import MemoryRaft
 from tests.domain.strategies import NEITHER

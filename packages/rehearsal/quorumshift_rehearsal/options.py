@@ -13,8 +13,8 @@ import tomli_w
 from awsstage.cloudwatch.metrics import STATISTICS
 from awsstage.core.preflight import CannotStart
 from quorumshift.config import Configuration, OwnCheck, load, override
+from quorumshift.config.checks import function_name
 from quorumshift.config.keys import ECS, TLS_OFF
-from quorumshift.config.tables.checks import function_name
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.analysis import BALANCER, parse_metric
 from quorumshift.files import BadFile, read_text, read_toml

@@ -12,10 +12,11 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from quorumshift.cli.errors import ExitCode, add_debug, ended, say
 from quorumshift.cli.signals import answer_with
-from quorumshift.config.keys import ETCD_PEER_PORT, OPTIONAL
-from quorumshift.config.tables.admin_api import PAGE, AdminApi
+from quorumshift.config.keys import OPTIONAL
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import InvalidRequest, MissingResource
+from quorumshift.servers.etcd.config import ETCD_PEER_PORT
+from quorumshift.servers.http.config import PAGE, AdminApi
 
 if TYPE_CHECKING:
     from quorumshift.adapters.nodes.security import Access

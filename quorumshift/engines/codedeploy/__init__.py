@@ -6,11 +6,13 @@ import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
+from quorumshift.config.keys import OwnKeys
 from quorumshift.engines.base import Engine, Hook
 from quorumshift.names import HOOKS, kebab
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
+    from quorumshift.config import Configuration
     from quorumshift.ports.deployments import (
         AlarmReader,
         DeploymentRecords,
@@ -26,6 +28,17 @@ class CodeDeploy(Engine):
     name = "codedeploy"
 
     # Configuration
+
+    @property
+    def own_keys(self) -> OwnKeys:
+        from quorumshift.engines.codedeploy.config import KEYS
+
+        return KEYS
+
+    def brought_alarms(self, configuration: Configuration) -> list[str] | None:
+        if not configuration.adopt.deployment_group:
+            return None
+        return [*configuration.names.alarms, *configuration.alarms.own]
 
     # Running
 

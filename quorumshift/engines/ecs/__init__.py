@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from quorumshift.config.keys import OwnKeys
 from quorumshift.engines.base import Engine, Hook
 
 if TYPE_CHECKING:
+    from quorumshift.config import Configuration
     from quorumshift.engines.base import TaskSets
     from quorumshift.ports.deployments import (
         AlarmReader,
@@ -22,6 +24,18 @@ class Ecs(Engine):
     name = "ecs"
 
     # Configuration
+
+    @property
+    def own_keys(self) -> OwnKeys:
+        from quorumshift.engines.ecs.config import KEYS
+
+        return KEYS
+
+    def hooks_in_service(self, configuration: Configuration) -> bool:
+        return not configuration.deployment.moved_from_codedeploy
+
+    def brings_hooks(self, configuration: Configuration) -> bool:
+        return not configuration.created_for_ecs
 
     # Running
 

@@ -25,13 +25,13 @@ from dataclasses import replace
 
 from quorumshift.adapters.nodes.calls import LOOK_AGAIN, READ_THE_LOG, endpoint, has_port, url_host
 from quorumshift.adapters.nodes.http import JsonResponse
-from quorumshift.config.keys import ETCD_PEER_PORT, ETCD_PORT
 from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import Change, Changes
 from quorumshift.servers.dialects import ETCD
 from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift.servers.etcd.config import ETCD_PEER_PORT, ETCD_PORT
 from quorumshift.servers.etcd.nodes import EtcdNodes
 from quorumshift.servers.etcd.view import EtcdStatus, Peers, read_members
 from quorumshift.servers.statuses import NoStatus, refuse_if_leader, shows, voters_of

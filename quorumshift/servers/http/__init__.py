@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from quorumshift.config.keys import OwnKeys
 from quorumshift.servers.base import ServerKind
 
 
@@ -9,6 +10,12 @@ class Http(ServerKind):
     name = "http"
 
     # Configuration
+
+    @property
+    def own_keys(self) -> OwnKeys:
+        from quorumshift.servers.http.config import KEYS
+
+        return KEYS
 
     # Running
 

@@ -22,9 +22,9 @@ from quorumshift.adapters.nodes.calls import (
     stalls,
 )
 from quorumshift.adapters.nodes.security import Access
-from quorumshift.config.tables.admin_api import FACTS, AdminApi
 from quorumshift.domain.cluster.observation import Membership, RaftView
 from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.servers.http.config import FACTS, AdminApi
 from quorumshift.servers.http.control import (
     STRANGERS,
     TOKEN,

@@ -5,12 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from quorumshift.config.adopt import Adopt
 from quorumshift.config.configuration import Configuration
-from quorumshift.config.tables.adopt import Adopt
-from quorumshift.config.tables.deployment import Notifications, Schedule
-from quorumshift.config.tables.load_balancer import LoadBalancer
-from quorumshift.config.tables.raft import Database, Discovery
-from quorumshift.config.tables.service import Build, GitHub, Service
+from quorumshift.config.deployment import Notifications, Schedule
+from quorumshift.config.load_balancer import LoadBalancer
+from quorumshift.config.pipeline import Build, GitHub
+from quorumshift.config.raft import Database, Discovery
+from quorumshift.config.service import Service
 from quorumshift.doctor.checks import Fact
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.facts import (

@@ -11,10 +11,11 @@ from hypothesis import strategies as st
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecr import EcrImages
-from quorumshift.config.tables.adopt import Adopt
-from quorumshift.config.tables.checks import OwnCheck
-from quorumshift.config.tables.deployment import Deployment
-from quorumshift.config.tables.service import Images, Scaling
+from quorumshift.config.adopt import Adopt
+from quorumshift.config.checks import OwnCheck
+from quorumshift.config.deployment import Deployment
+from quorumshift.config.pipeline import Images
+from quorumshift.config.service import Scaling
 from quorumshift.doctor import diagnose as doctor
 from quorumshift.doctor.diagnose import Check, CheckState, Fact, Facts, diagnose
 from quorumshift.doctor.expected import Expected

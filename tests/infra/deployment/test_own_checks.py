@@ -8,9 +8,8 @@ from typing import Any
 
 import pytest
 
-from quorumshift.config.check_rules import MOST_CHARACTERS
+from quorumshift.config.checks import MOST_CHARACTERS, OwnCheck
 from quorumshift.config.settings import Settings
-from quorumshift.config.tables.checks import OwnCheck
 from quorumshift.function_specs import FUNCTIONS
 from tests.infra.deployment.test_functions import functions, role
 from tests.infra.template import Template, merged

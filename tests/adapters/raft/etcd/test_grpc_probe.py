@@ -11,7 +11,8 @@ from h2.events import RequestReceived
 
 from awsstage.core.block import take_block
 from quorumshift.adapters.grpc import GrpcProbe
-from quorumshift.config.tables.load_balancer import GRPC_HEALTH_METHOD, GRPC_TRIAL_METHOD
+from quorumshift.config.load_balancer import GRPC_HEALTH_METHOD
+from quorumshift.config.settings import GRPC_TRIAL_METHOD
 from tests.adapters.raft.etcd.cluster import CLIENT, Authority, EtcdBench
 from tests.adapters.raft.etcd.strangers import listening
 

@@ -6,7 +6,7 @@ from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 from quorumshift.config.reading import load_raft
-from quorumshift.config.tables.admin_api import AdminApi
+from quorumshift.servers.http.config import AdminApi
 from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
 from quorumshift.servers.http.mapped import MappedRaft
 from tests.adapters.raft.http.cluster import PATIENCE, PORT, Answer, HttpBench

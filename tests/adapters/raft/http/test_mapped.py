@@ -12,9 +12,9 @@ import pytest
 
 from awsstage.core.block import take_block
 from quorumshift.cli.main import main
-from quorumshift.config.tables.admin_api import AdminApi
 from quorumshift.domain.cluster.observation import Membership, RaftRole
 from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.servers.http.config import AdminApi
 from quorumshift.servers.http.control import HttpRaft
 from quorumshift.servers.http.mapped import MappedRaft
 from tests.adapters.raft.http.admin_api import COMPLETE, EXAMPLES

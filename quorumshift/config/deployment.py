@@ -1,27 +1,72 @@
-"""The tables that say how the service is deployed, when, and who is told.
-
-Their docstrings become docs/configuration.md.
-"""
+"""Declares and checks the tables that say how and when the service is deployed."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import functools
+import re
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
-from quorumshift.config.keys import (
-    OPTIONAL_SECRET,
-    TIME_ZONE,
-    key,
-    keyword,
-    one_of,
-)
+from quorumshift.config.checks import analysis_minutes
+from quorumshift.config.cron import check_cron
+from quorumshift.config.keys import OPTIONAL_SECRET, key, keyword, one_of
+from quorumshift.config.schema import spelled_as
 from quorumshift.domain.deployment.approval import APPROVALS
-from quorumshift.domain.deployment.strategy import DAY_MINUTES
+from quorumshift.domain.deployment.strategy import DAY_MINUTES, minutes_in_all
+from quorumshift.domain.request.freeze import clean_freeze, parse_freeze
 
+if TYPE_CHECKING:
+    from quorumshift.config.configuration import Configuration
+    from quorumshift.config.schema import Origin
+
+PREDEFINED_CONFIGS = tuple(
+    f"CodeDeployDefault.ECS{name}"
+    for name in (
+        "AllAtOnce",
+        "Linear10PercentEvery1Minutes",
+        "Linear10PercentEvery3Minutes",
+        "Canary10Percent5Minutes",
+        "Canary10Percent15Minutes",
+    )
+)
+"""Released values of ``deployment.config`` (CodeDeploy User Guide, "Predefined deployment
+configurations")."""
 LONGEST_DEADLINE = 7200
-"""In minutes."""
+"""The largest ``deadline_minutes``."""
 OWN_ALARMS = 4
-"""CodeDeploy watches ten, and each target group has three of ours."""
+"""The most ``alarms.own``: CodeDeploy watches ten, and each target group has three of ours."""
+
+
+@functools.cache
+def _zones() -> frozenset[str]:
+    """Return IANA's time zones. A machine's own, such as ``localtime``, mean nothing to AWS."""
+    from importlib.resources import files  # most services use only UTC
+
+    return frozenset(files("tzdata").joinpath("zones").read_text("utf-8").split()) - {"Factory"}
+
+
+def _clean_zone(text: str) -> str:
+    name = re.sub("^(posix|right)/", "", text).replace(" ", "_")
+    return name if name == "UTC" or name in _zones() else spelled_as(_zones(), name)
+
+
+def _clean_config(text: str) -> str:
+    is_strategy = ":" in text
+    return text.lower().replace(" ", "") if is_strategy else spelled_as(PREDEFINED_CONFIGS, text)
+
+
+def _clean_cron(text: str) -> str:
+    return re.sub(r"(?i)^cron\s*\(", "cron(", text)
+
+
+def _check_email(address: str) -> None:
+    if re.search(r"^mailto:|[<>,;]", address):
+        raise ValueError("must be one bare address, such as ops@example.com")
+
+
+def _time_zone() -> Any:
+    return key("UTC", pattern=r"[A-Za-z0-9_+/-]{1,50}", says="a time zone", clean=_clean_zone)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +81,7 @@ class Deployment:
         "CodeDeployDefault.ECSLinear10PercentEvery1Minutes",
         pattern=r"[A-Za-z0-9_.:%/+=,@-]{1,100}",
         says="the name of a CodeDeploy configuration, or a strategy of ECS",
+        clean=_clean_config,
     )
     """How traffic moves, unless a request says otherwise."""
     termination_wait_minutes: int = key(5, least=0, most=2880)
@@ -57,12 +103,19 @@ class Deployment:
     approve: tuple[str, ...] = key((), **one_of(APPROVALS))
     """Where each deployment waits for an approval, unless a request says otherwise."""
     freeze: tuple[str, ...] = key(
-        (), pattern=r"[A-Za-z0-9: -]{1,60}", says="a span of weekdays or of dates (YYYY-MM-DD)"
+        (),
+        pattern=r"[A-Za-z0-9: -]{1,60}",
+        says="a span of weekdays or of dates (YYYY-MM-DD)",
+        dates=True,
+        clean=clean_freeze,
+        check=parse_freeze,
     )
     """When nothing new is deployed, such as ``Fri 16:00 - Mon 06:00``, ``2026-12-24`` or
     ``2026-12-23 12:00 - 2027-01-02 08:00``. A rollback is always allowed."""
-    freeze_time_zone: str = key("UTC", **TIME_ZONE)
+    freeze_time_zone: str = _time_zone()
     """The time zone of ``freeze``."""
+    options: Any = field(default=None, kw_only=True)
+    """The engine's own table, ``[deployment.<engine>]``, if it has one."""
 
     @property
     def minutes_after_traffic(self) -> int:
@@ -106,7 +159,9 @@ class Alarms:
     """The length of one measurement; a multiple of 60."""
     evaluation_periods: int = key(2, least=1, most=10)
     """Measurements in a row that raise the alarm."""
-    own: tuple[str, ...] = key((), pattern=r".{1,255}", says="the name of a CloudWatch alarm")
+    own: tuple[str, ...] = key(
+        (), pattern=r".{1,255}", says="the name of a CloudWatch alarm", any_spaces=True
+    )
     """Up to four existing alarms that stop a deployment too. They must not fire without data."""
 
 
@@ -115,7 +170,12 @@ class Notifications:
     """``[notifications]``: the topic gets a message when a deployment begins, rolls back and ends,
     and when an execution fails or an event is not delivered."""
 
-    email: str = key("", pattern=r"|[^@\s]+@[^@\s]+\.[^@\s]+", says="an e-mail address, or empty")
+    email: str = key(
+        "",
+        pattern=r"|[^@\s]+@[^@\s]+\.[^@\s]+",
+        says="an e-mail address, or empty",
+        check=_check_email,
+    )
     """Subscribed to the topic; its owner must confirm."""
     alarms: bool = key(False)
     """Whether an alarm sends a message of its own."""
@@ -132,9 +192,9 @@ class Schedule:
 
     enabled: bool = key(False)
     """Whether it fires."""
-    expression: str = key("cron(0 4 ? * MON-FRI *)")
+    expression: str = key("cron(0 4 ? * MON-FRI *)", clean=_clean_cron, check=check_cron)
     """``cron(…)`` of EventBridge Scheduler. ``rate(…)`` would deploy the moment it is created."""
-    time_zone: str = key("UTC", **TIME_ZONE)
+    time_zone: str = _time_zone()
     """The time zone of ``expression``."""
     window_minutes: int = key(0, least=0, most=1440)
     """The deployment starts some time in this window; 0: at once."""
@@ -149,3 +209,50 @@ class Functions:
     reserve: bool = key(True)
     """Reserve two concurrent executions for each hook and the watchdog, and one for ``recover``, so
     that only one runs. A new account may have too few; ``doctor`` reports that."""
+
+
+def check(configuration: Configuration, origin: Origin) -> None:
+    """Raise ``InvalidConfiguration`` for the first rule of these tables that is broken."""
+    _check_zones(configuration, origin)
+    _check_alarms(configuration, origin)
+    _check_deadline(configuration, origin)
+
+
+def _check_zones(configuration: Configuration, origin: Origin) -> None:
+    deployment = configuration.deployment
+    zones = {"schedule.time_zone": configuration.schedule.time_zone}
+    # Earlier releases took this machine's own zone, which does no harm without a freeze.
+    if deployment.freeze or deployment.freeze_time_zone != "localtime":
+        zones["deployment.freeze_time_zone"] = deployment.freeze_time_zone
+    for name, zone in zones.items():
+        if zone != "UTC" and zone not in _zones():
+            origin.refuse(
+                name, f'must be a time zone such as "UTC" or "Europe/Berlin", not "{zone}"'
+            )
+
+
+def _check_alarms(configuration: Configuration, origin: Origin) -> None:
+    own, period = configuration.alarms.own, configuration.alarms.period_seconds
+    if len(own) > OWN_ALARMS:
+        problem = f"must name at most {OWN_ALARMS} alarms, not {len(own)}"
+        origin.refuse("alarms.own", f"{problem}: CodeDeploy takes ten, and six are made for you")
+    for alarm in own:
+        if found := re.fullmatch(r"arn:aws[a-z-]*:cloudwatch:[a-z0-9-]+:\d{12}:alarm:(.+)", alarm):
+            origin.refuse("alarms.own", f'must have the name "{found[1]}", not the alarm\'s ARN')
+    if period % 60:  # load balancers send their metrics once a minute
+        origin.refuse("alarms.period_seconds", f"must be a multiple of 60, not {period}")
+
+
+def _check_deadline(configuration: Configuration, origin: Origin) -> None:
+    deployment = configuration.deployment
+    wait, deadline = deployment.minutes_after_traffic, deployment.deadline_minutes
+    moves = minutes_in_all(deployment.config)
+    compares = analysis_minutes(configuration.checks)
+    if (needed := moves + compares + wait) >= deadline:
+        origin.refuse(
+            "deployment.deadline_minutes",
+            f"must be more than {needed}, not {deadline}: deployment.config takes {moves} "
+            f"minutes until green has all users, and then the old tasks stay for {wait} "
+            "(termination_wait_minutes and bake_minutes)"
+            + (f"; the checks of metrics may take {compares} more" if compares else ""),
+        )

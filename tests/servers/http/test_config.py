@@ -6,7 +6,7 @@ import tomllib
 
 import pytest
 
-from quorumshift.config.tables.admin_api import KEYS, PAGE, AdminApi
+from quorumshift.servers.http.config import _FORMS, PAGE, AdminApi
 from tests.config.files import ROOT
 
 EXAMPLE = (ROOT / "examples" / "admin-apis" / "complete.toml").read_text()
@@ -19,7 +19,7 @@ def api(**changed: str) -> AdminApi:
 
 
 def test_the_page_shows_a_table_with_every_key_that_is_enough() -> None:
-    assert (set(COMPLETE), list(api().mistakes()), api().gaps()) == (set(KEYS), [], ())
+    assert (set(COMPLETE), list(api().mistakes()), api().gaps()) == (set(_FORMS), [], ())
     assert EXAMPLE[EXAMPLE.index("[raft]") :] in (ROOT / PAGE).read_text()
 
 

@@ -1,6 +1,7 @@
-"""``[raft.http]``: where an admin API that exists already has what the dialect ``http`` needs.
+"""Claims the keys of the configuration that serve a team's own Raft, and checks their rules.
 
-docs/your-own-raft.md explains the keys. With any gap, no member list could be confirmed.
+``[raft.http]`` maps an existing admin API to the calls that a handover needs; docs/your-own-raft.md
+explains its keys.
 """
 
 from __future__ import annotations
@@ -9,27 +10,33 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
-from quorumshift.config.keys import LEARNERS, TRANSFER
+from quorumshift.config.checks import MOST_CHARACTERS, length_of
+from quorumshift.config.keys import LEARNERS, TRANSFER, OwnKeys
 from quorumshift.domain.text import and_list
+
+if TYPE_CHECKING:
+    from quorumshift.config.configuration import Configuration
+    from quorumshift.config.raft import Raft
+    from quorumshift.config.schema import Origin
 
 PAGE = "docs/your-own-raft.md"
 _OF_ONE_MOMENT = ("id", "term", "leader", "last_index", "applied_index", "members", "committed")
 FACTS = (*_OF_ONE_MOMENT, "cluster")
-"""What a node tells."""
+"""What a node reports."""
 _OF_A_MEMBER = ("member_id", "member_address", "member_votes")
 _CHANGES = ("admit", "promote", "remove", "transfer")
 _TO_READ = ("status", "leader", "last_index", "applied_index", "members", *_OF_A_MEMBER)
 _TO_HAND_OVER = {
     "id": "a new task at the address of a lost voter would be taken for that voter",
-    "cluster": "a task that founded a cluster of its own would be taken for the service's",
+    "cluster": "a task that bootstrapped a cluster of its own would be taken for a member",
     "term": "nobody can tell whether the leader has been replaced",
     "committed": "the member list may be one that never comes into force",
     "admit": "nodes join when they like, and cannot be brought back for a rollback",
     "promote": "new nodes vote before anybody has tried them, or never",
-    "remove": "the old votes would stay when their tasks end",
+    "remove": "the old votes would stay when their tasks stop",
     "transfer": "leadership cannot be moved to a new voter",
 }
 """Key → what would go wrong without it."""
@@ -47,19 +54,20 @@ _FORMS = {
     ),
     "never": (r"[45]\d\d( [45]\d\d)*", 'HTTP statuses, such as "400 409"'),
 }
-KEYS = tuple(_FORMS)
 
 
 @dataclass(frozen=True, slots=True)
 class AdminApi:
-    """``table``: as the file has it. Only :meth:`mistakes` may be asked of one that has any."""
+    """The table ``[raft.http]``. The other methods require that it has no :meth:`mistakes`."""
 
     table: Mapping[str, str]
     without: tuple[str, ...] = ()
     """What the Raft lacks (``raft.without``): its call is not needed."""
 
     def mistakes(self) -> Iterator[tuple[str, str]]:
-        """Each key that is missing or malformed, and the rest of a sentence about it."""
+        """Yield each key that is missing or malformed, and the rest of a sentence about it."""
+        for name in sorted(self.table.keys() - _FORMS.keys()):
+            yield name, f"is not a name that is allowed here; allowed: {'|'.join(_FORMS)}"
         for name, (pattern, form) in _FORMS.items():
             text = self.table.get(name)
             if text is None:
@@ -76,7 +84,7 @@ class AdminApi:
                     yield name, "has a body that is not JSON"
 
     def gaps(self) -> tuple[str, ...]:
-        """Why no handover through this API is safe; empty: it is."""
+        """Return the reasons why a handover through this API is unsafe; empty: it is safe."""
         covered = {*self.table, *(_CALL_OF[one] for one in self.without)}
         found = [f"no `{key}`: {why}" for key, why in _TO_HAND_OVER.items() if key not in covered]
         if apart := [
@@ -91,11 +99,11 @@ class AdminApi:
         return tuple(found)
 
     def path(self, fact: str) -> str:
-        """Where a node is asked for this."""
+        """Return the path at which a node reports this fact."""
         return self.table[fact].partition("#")[0] or self.table["status"]
 
     def pick(self, name: str, answer: Any) -> Any:
-        """What this key's pointer (RFC 6901) points at. Raises ``ValueError``."""
+        """Return what this key's pointer (RFC 6901) points at. Raises ``ValueError``."""
         for part in self.table[name].partition("#/")[2].split("/"):
             step = part.replace("~1", "/").replace("~0", "~")
             if isinstance(answer, list):
@@ -108,7 +116,7 @@ class AdminApi:
         return answer
 
     def request(self, change: str, raft_id: str, address: str) -> tuple[str, str, dict[str, Any]]:
-        """Method, path and body of a change of this node. Raises ``ValueError``."""
+        """Return method, path and body of a membership change. Raises ``ValueError``."""
         method, _, rest = self.table[change].partition(" ")
         path, _, body = rest.partition(" ")
         values = {"id": raft_id, "address": address}
@@ -119,3 +127,52 @@ class AdminApi:
     def means_never(self, status: int) -> bool:
         """Whether a change that is answered with this HTTP status need not be tried again."""
         return str(status) in self.table.get("never", "").split()
+
+
+def _check_readable(raft: Raft, origin: Origin) -> None:
+    if raft.http:
+        for name, problem in AdminApi(raft.http).mistakes():
+            origin.refuse(f"raft.http.{name}", f"{problem} ({PAGE})")
+
+
+def _check(configuration: Configuration, origin: Origin) -> None:
+    raft = configuration.raft
+    if raft.http:
+        _check_admin_api(configuration, origin)
+    # Without a spare vote, every deployment would move all users to green and then roll back.
+    count = configuration.service.desired_count
+    voters, least = raft.policy.wanted_voters(count) or count, 2 * raft.tolerance + 2
+    if raft.without and voters < least:
+        origin.refuse(
+            "raft.without",
+            f"needs at least {least} voters for a tolerance of {raft.tolerance}, not {voters}: "
+            "during a handover one vote does not count. Raise service.desired_count",
+        )
+
+
+def _check_admin_api(configuration: Configuration, origin: Origin) -> None:
+    raft = configuration.raft
+    if gaps := AdminApi(raft.http, raft.without).gaps():
+        origin.refuse(
+            "raft.http",
+            f"is not enough for a safe handover: {'; '.join(gaps)}. Only `quorumshift raft check` "
+            f"can use it; {PAGE} says what to do",
+        )
+    room = MOST_CHARACTERS - sum(map(length_of, configuration.checks))
+    if (length := len(json.dumps(dict(raft.http)))) > room:
+        origin.refuse(
+            "raft.http",
+            f"may have {room} characters, not {length}: it shares the 4 KB of a function's "
+            "environment variables with [[checks]]. Shorten one of them",
+        )
+
+
+KEYS = OwnKeys(
+    exclusive={
+        "raft.without": "the capabilities of the other server kinds are known",
+        "raft.tls": "the other server kinds connect without TLS",
+        "raft.secret": "the other server kinds take no credentials",
+    },
+    check=_check,
+    check_readable=_check_readable,
+)

@@ -1,28 +1,41 @@
-"""The tables about the Raft cluster. Their docstrings become docs/configuration.md."""
+"""Declares and checks the tables about the Raft cluster.
+
+Some of these keys serve one server kind only, and are declared here because they are released
+parameters of these classes. The kind's own ``config`` module claims them and has their rules.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
 from quorumshift.config.keys import (
     DISCOVERIES,
-    ETCD_PEER_PORT,
-    ETCD_PORT,
     OPTIONAL,
     OPTIONAL_SECRET,
     PORT,
     TLS,
     TLS_OFF,
     VARIABLE,
+    VERIFY_FULL,
+    clean_host,
     key,
     keyword,
     one_of,
 )
-from quorumshift.config.tables.admin_api import KEYS
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.handover.locks import SHORTEST_MINUTES
+from quorumshift.files import BadFile, NoSuchFile, read_certificates
 
+if TYPE_CHECKING:
+    from quorumshift.config.configuration import Configuration
+    from quorumshift.config.schema import Origin
+
+_SHARED_PORTS = {("raft.port", "service.port"), ("raft.bootstrap_port", "raft.recovery_port")}
+"""The pairs of keys that may name the same port."""
 _POLICY = Policy()
 
 
@@ -38,10 +51,10 @@ class Raft:
         says="learners or transfer (without removal the old votes would stay for ever)",
     )
     """What a Raft of your own lacks."""
-    port: int = key(ETCD_PORT, **PORT)
+    port: int = key(2379, **PORT)
     """Where a node reports its Raft status. It may equal ``service.port``; then whoever reaches the
     load balancer reaches the membership API too."""
-    peer_port: int = key(ETCD_PEER_PORT, **PORT)
+    peer_port: int = key(2380, **PORT)
     """Where the nodes talk to each other."""
     recovery_port: int = key(0, least=0, most=65535)
     """Where a task can be asked to restart its member (docs/recovery.md); 0: nowhere."""
@@ -63,7 +76,7 @@ class Raft:
     """JSON with any of ``ca``, ``certificate`` and ``key`` (PEM, no passphrase); ``username`` and
     ``password`` (etcd, role ``root``); ``token`` (``http``, bearer). Without ``ca``, the system's
     authorities are trusted. You create the secret; it is read again every five minutes."""
-    http: Mapping[str, str] = key({}, names="|".join(KEYS))
+    http: Mapping[str, str] = key({})
     """Maps an existing admin API to the dialect ``http`` (docs/your-own-raft.md)."""
     waits_with: str = key(
         "",
@@ -76,7 +89,11 @@ class Raft:
     tolerance: int = key(_POLICY.tolerance, least=0, most=4)
     minimum_voters: int = key(_POLICY.minimum_voters, least=1, most=9)
     voters: str = key(
-        _POLICY.voters, pattern="all|odd|[1-9]", says='"all", "odd" or 1 to 9', numbers=True
+        _POLICY.voters,
+        pattern="all|odd|[1-9]",
+        says='"all", "odd" or 1 to 9',
+        numbers=True,
+        clean=str.lower,
     )
     trailing_entries: int = key(_POLICY.trailing_entries, least=0, most=1_000_000)
     stabilisation_seconds: float = key(_POLICY.stabilisation_seconds, least=0, most=300)
@@ -90,6 +107,8 @@ class Raft:
     reconcile: bool = key(_POLICY.reconcile)
     snapshot_days: int = key(0, least=0, most=3650)
     """Save a snapshot of etcd before each deployment, and keep it so long; 0: save none."""
+    options: Any = field(default=None, kw_only=True)
+    """The server kind's own table, ``[raft.<dialect>]``, if it has one."""
 
     @property
     def recovery_ports(self) -> tuple[int, ...]:
@@ -109,7 +128,7 @@ class Raft:
 
     @property
     def policy(self) -> Policy:
-        """The keys that the domain decides by."""
+        """The keys on which the handover's decisions depend."""
         return Policy(**{one.name: getattr(self, one.name) for one in fields(Policy)})
 
 
@@ -124,6 +143,7 @@ class Discovery:
         "",
         pattern=r"|(?=.{1,227}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z]([a-z0-9-]{0,61}[a-z0-9])?",
         says="a domain name in small letters, such as orders.internal, or empty",
+        clean=clean_host,
     )
     """A private DNS namespace that the stacks create. ``<name>.<namespace>`` resolves to up to
     eight healthy tasks, blue and green, and the container has that name in ``QUORUMSHIFT_PEERS``.
@@ -145,7 +165,7 @@ class Database:
     ``secret``."""
     tls: str = key(TLS[0], **one_of(TLS))
     """How the functions connect."""
-    ca_file: str = key("")
+    ca_file: str = key("", any_spaces=True)
     """A file (PEM or DER) with the authorities to trust, relative to the configuration. Empty:
     the system's, which lack those of RDS."""
     region: str = key("", pattern=r"|[A-Za-z0-9._-]{1,50}", says="up to 50 letters, or empty")
@@ -167,3 +187,65 @@ class Database:
     def secret_of_functions(self) -> str:
         """The secret that the functions sign in with."""
         return self.reader_secret or self.secret
+
+
+def check(configuration: Configuration, origin: Origin) -> None:
+    """Raise ``InvalidConfiguration`` for the first rule of these tables that is broken."""
+    _check_policy(configuration, origin)
+    _check_connections(configuration, origin)
+    _check_database(configuration, origin)
+
+
+def _check_policy(configuration: Configuration, origin: Origin) -> None:
+    count, raft = configuration.service.desired_count, configuration.raft
+    if raft.minimum_voters > count:
+        origin.refuse(
+            "raft.minimum_voters",
+            f"must be at most service.desired_count ({count}), not {raft.minimum_voters}",
+        )
+    if raft.tolerance > (count - 1) // 2:
+        origin.refuse(
+            "raft.tolerance",
+            f"must be at most {(count - 1) // 2}, not {raft.tolerance}: "
+            f"{count} voters do not survive more failures",
+        )
+    if (minutes := raft.lock_minutes) < SHORTEST_MINUTES:
+        origin.refuse(
+            "raft.lock_minutes",
+            f"must be {SHORTEST_MINUTES} to 2,880, not {minutes}: a deployment waits an hour for "
+            "the handover, and only the handover renews locks in that hour; if it dies, a shorter "
+            "lock would end too early to protect the votes",
+        )
+
+
+def _check_connections(configuration: Configuration, origin: Origin) -> None:
+    service, raft = configuration.service, configuration.raft
+    taken = {service.health[0]: "service.health_port", service.port: "service.port"}
+    for name in ("port", "peer_port", "recovery_port", "bootstrap_port"):
+        where, port = f"raft.{name}", getattr(raft, name)
+        if port and port in taken and (where, taken[port]) not in _SHARED_PORTS:
+            origin.refuse(where, f"must differ from {taken[port]}, which is {port} too")
+        taken[port] = where
+    if raft.tls_name and raft.tls == TLS_OFF:
+        origin.refuse("raft.tls_name", f'needs raft.tls = "{VERIFY_FULL}", which checks the name')
+
+
+def _check_database(configuration: Configuration, origin: Origin) -> None:
+    """Check what holds with every server kind: any container may get variables from a database."""
+    database = configuration.database
+    if database.environment and not database.secret:
+        origin.refuse(
+            "database.environment", "takes its values from database.secret, which is missing"
+        )
+    if not (file := database.certificates):
+        return
+    try:
+        read_certificates(Path(file))
+    except NoSuchFile:
+        origin.refuse(
+            "database.ca_file",
+            f"names {file}, which does not exist; put the certificates (PEM) of the database's "
+            "authority there, or remove the key to trust the system's authorities",
+        )
+    except BadFile as error:
+        origin.refuse("database.ca_file", f"names {file}: {error.located}")

@@ -14,11 +14,11 @@ from quorumshift.config import (
     Discovery,
     Environment,
     GitHub,
-    OwnCheck,
     Raft,
     Service,
 )
-from quorumshift.config.tables.checks import function_name
+from quorumshift.config.adopt import Adopt
+from quorumshift.config.checks import OwnCheck, analysis_minutes, function_name
 from quorumshift.domain.deployment.appspec import Capacity
 
 ORDERS = Configuration(Service("orders"))
@@ -102,3 +102,20 @@ def test_the_subject_of_a_job_is_written_as_github_writes_it() -> None:
 )  # fmt: skip
 def test_an_environment_is_protected_unless_its_name_says_otherwise(name, kept):
     assert Environment(name).is_kept is kept
+
+
+# What the doctor looks for, of all that is adopted.
+
+
+def test_all_that_is_given_is_looked_for_but_the_dns_name_and_secrets() -> None:
+    adopt = Adopt(vpc="vpc-1", cluster=True, load_balancer_dns_name="a.example", secrets={"A": "a"})
+    assert adopt.looked_for == ("vpc", "cluster")
+
+
+# What follows from `[[checks]]`.
+
+
+def test_the_votes_wait_for_the_slowest_check_of_metrics() -> None:
+    quick, slow = (OwnCheck("a", holds="green.t < 1", minutes=many) for many in (1, 5))
+    assert analysis_minutes((quick, slow)) == 13
+    assert analysis_minutes((OwnCheck("b", path="/"),)) == 0

@@ -1,0 +1,118 @@
+"""Declares and checks ``[[checks]]``: the team's own checks of a new version."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from quorumshift.config.keys import OPTIONAL_PATH, key
+from quorumshift.domain.deployment.checks import LATE_MINUTES
+
+if TYPE_CHECKING:
+    from quorumshift.config.configuration import Configuration
+    from quorumshift.config.schema import Origin
+
+_MOST = 5
+MOST_CHARACTERS = 1300
+"""Of all paths, functions, conditions and metrics: the environment variables of a function may have
+4 KB in all."""
+_MOST_SECONDS = 60
+"""For all of them together: the function that runs them has less than two minutes."""
+_FUNCTION = r"[A-Za-z0-9_-]{1,64}(:[A-Za-z0-9_-]{1,128})?"
+
+
+@dataclass(frozen=True, slots=True)
+class OwnCheck:
+    """``[[checks]]``: up to five checks of your own, each a path, a function or a comparison of
+    metrics (docs/checks.md)."""
+
+    name: str = key(
+        pattern=r"[A-Za-z0-9][A-Za-z0-9 ._-]{0,39}",
+        says="up to 40 of A-Z, a-z, 0-9, space, ., _ and -",
+    )
+    """Shown when it fails."""
+    path: str = key("", **OPTIONAL_PATH)
+    """Requested from green through the test listener."""
+    status: int = key(0, least=0, most=599)
+    """What ``path`` must answer; 0: any of 200 to 299."""
+    function: str = key(
+        "",
+        pattern=rf"|{_FUNCTION}|arn:aws[a-z-]*:lambda:[a-z0-9-]+:\d{{12}}:function:{_FUNCTION}",
+        says="the name or the ARN of a Lambda function, or empty",
+    )
+    """Invoked with a JSON event."""
+    seconds: int = key(10, least=1, most=60)
+    """The timeout, with all retries; at most 60 for all checks together."""
+    holds: str = key("", pattern=r".{0,300}", says="one line of up to 300 characters")
+    """What must be true of ``metrics``, minute by minute."""
+    metrics: Mapping[str, str] = key({}, names=r"[a-z][a-z0-9_]*")  # it makes a field
+    """A name in ``holds`` → ``NAMESPACE METRIC STATISTIC``, then any ``DIMENSION=VALUE``."""
+    minutes: int = key(2, least=1, most=5)
+    """So many good minutes in a row pass, and so many bad ones fail."""
+
+
+def analysis_minutes(checks: tuple[OwnCheck, ...]) -> int:
+    """How long the votes may wait for the metrics, once green has all users."""
+    return max((own.minutes + LATE_MINUTES for own in checks if own.holds), default=0)
+
+
+def function_name(function: str) -> str:
+    """The name of a function that is given by its name or its ARN, without the alias."""
+    return function.rpartition(":function:")[2].partition(":")[0]
+
+
+def length_of(own: OwnCheck) -> int:
+    """Return how many of ``MOST_CHARACTERS`` a check takes."""
+    return len(json.dumps([own.path + own.function + own.holds, dict(own.metrics)]))
+
+
+def check(configuration: Configuration, origin: Origin) -> None:
+    """Raise ``InvalidConfiguration`` for the first rule of these tables that is broken."""
+    checks = configuration.checks
+    names = [own.name for own in checks]
+    for number, own in enumerate(checks, 1):
+        where = f"checks[{number}]"
+        if sum(map(bool, (own.path, own.function, own.holds))) != 1:
+            origin.refuse(where, "must have one of path, function and holds")
+        if own.status and not own.path:
+            origin.refuse(f"{where}.status", "needs path: a function answers in JSON")
+        if 0 < own.status < 100:
+            origin.refuse(f"{where}.status", f"must be 0, or 100 to 599, not {own.status}")
+        if own.name in names[: number - 1]:
+            origin.refuse(f"{where}.name", f'must differ: there is another check "{own.name}"')
+        _check_metrics(own, where, origin)
+    if len(checks) > _MOST:
+        origin.refuse("checks", f"may be there {_MOST} times, not {len(checks)}")
+    together = sum(own.seconds for own in checks if not own.holds)
+    if together > _MOST_SECONDS:
+        problem = f"must be at most {_MOST_SECONDS} for all checks together, not {together}"
+        origin.refuse(f"checks[{len(checks)}].seconds", f"{problem}: they run one by one")
+    if (length := sum(map(length_of, checks))) > MOST_CHARACTERS:
+        problem = f"may have {MOST_CHARACTERS:,} characters in all, not {length:,}"
+        origin.refuse("checks", f"{problem}: they must fit into a function's environment")
+
+
+def _check_metrics(own: OwnCheck, where: str, origin: Origin) -> None:
+    # Not at the top: every function imports this module.
+    from quorumshift.domain.deployment.analysis import Condition, parse_metric
+
+    try:
+        names = Condition(own.holds).names if own.holds else []
+    except ValueError as error:
+        origin.refuse(f"{where}.holds", f"cannot be read: {error}")
+    used = {name.partition(".")[2] for name in names}
+    for name in sorted(used - own.metrics.keys()):
+        origin.refuse(f"{where}.holds", f'uses {name}; add metrics.{name} = "…"')
+    namespaces = set()
+    for name, text in own.metrics.items():
+        if name not in used:
+            origin.refuse(f"{where}.metrics.{name}", "is not used in holds")
+        try:
+            namespaces.add(parse_metric(text).namespace)
+        except ValueError as error:
+            origin.refuse(f"{where}.metrics.{name}", f"cannot be read: {error}")
+    if "FILL" in own.holds and len(namespaces) > 1:
+        why = "the others may come later, and would be filled in meanwhile"
+        origin.refuse(f"{where}.holds", f"may use FILL only with metrics of one namespace: {why}")

@@ -1,0 +1,54 @@
+"""Claims the keys of the configuration that serve ECS's own deployments, and checks them."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from quorumshift.config.keys import OwnKeys
+from quorumshift.domain.deployment.strategy import DAY_MINUTES, parse_strategy
+
+if TYPE_CHECKING:
+    from quorumshift.config.configuration import Configuration
+    from quorumshift.config.schema import Origin
+
+_HANDOVER_MINUTES = 60
+
+
+def _check(configuration: Configuration, origin: Origin) -> None:
+    deployment, adopt = configuration.deployment, configuration.adopt
+    if deployment.hook_minutes != DAY_MINUTES and not configuration.created_for_ecs:
+        why = "is only for a service that the stacks create for ECS; leave it out"
+        origin.refuse("deployment.hook_minutes", why)
+    try:
+        parse_strategy(deployment.config)
+    except ValueError as error:
+        origin.refuse("deployment.config", str(error))
+    longest = deployment.hook_minutes - _HANDOVER_MINUTES
+    if deployment.termination_wait_minutes > longest:
+        waits = "a day" if deployment.hook_minutes == DAY_MINUTES else "deployment.hook_minutes"
+        origin.refuse(
+            "deployment.termination_wait_minutes",
+            f'must be up to {longest:,} with deployment.engine = "ecs", not '
+            f"{deployment.termination_wait_minutes:,}: ECS waits {waits} for a hook, which also "
+            "needs an hour for the votes",
+        )
+    if adopt.hook_roles and not configuration.brings_hooks:
+        origin.refuse("adopt.hook_roles", "is for an existing service; remove the key")
+    if adopt.deployment_group and configuration.adopted_from_ecs:
+        origin.refuse(
+            "adopt.deployment_group",
+            "is for a service that CodeDeploy deploys; remove the key, or set "
+            "deployment.moved_from_codedeploy if the service moves to ECS",
+        )
+
+
+KEYS = OwnKeys(
+    exclusive={
+        "deployment.bake_minutes": "otherwise use deployment.termination_wait_minutes",
+        "deployment.moved_from_codedeploy": "a service never goes back to CodeDeploy",
+        "deployment.hook_minutes": "it is only for a service that the stacks create for ECS",
+        "adopt.hook_roles": "ECS assumes them for an existing service's own hooks",
+        "adopt.deployment_group": "it belongs to CodeDeploy",
+    },
+    check=_check,
+)
