@@ -17,7 +17,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour, R
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import Plan, PlanDecision, Step, StepKind
-from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift.registry import server_kind
 from quorumshift_rehearsal.faults.matrix import before_the_handover
 
 VOTERS = 9
@@ -119,7 +119,7 @@ def _reporting(seen: ClusterObservation, leader: str) -> ClusterObservation:
 
 
 def _plan(seen: ClusterObservation, goal: Colour) -> Plan:
-    return plan(seen, goal_for(seen, goal), EtcdRaft.dialect, _POLICY)
+    return plan(seen, goal_for(seen, goal), server_kind("etcd").capabilities(), _POLICY)
 
 
 def _times(pool: Pool, observations: list[ClusterObservation]) -> list[float]:

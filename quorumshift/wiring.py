@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import cached_property, partial
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from quorumshift import registry
@@ -44,8 +43,9 @@ if TYPE_CHECKING:
         DeploymentStarter,
         Evidence,
     )
-    from quorumshift.ports.raft import NodeRegistry, RaftControl
+    from quorumshift.ports.raft import RaftControl
     from quorumshift.ports.system import Clock, SentMessages
+    from quorumshift.servers.base import ServerKind
     from quorumshift.usecases.approvals import ApprovalGate, Approver
     from quorumshift.usecases.bootstrap import Bootstrapper
     from quorumshift.usecases.ending import Finalizer, TrafficMeter
@@ -62,8 +62,6 @@ if TYPE_CHECKING:
     from quorumshift.usecases.votes_first import HandoverGate
     from quorumshift.usecases.watching import DeploymentMonitor
 
-_PACKAGE = Path(__file__).resolve().parents[1]
-"""Where a function's package was unpacked."""
 _STOP_SECONDS = 3
 """How long a stop waits for each response of the log that records who requested it."""
 
@@ -114,12 +112,14 @@ class Wiring:
 
         return EcsService(*self.ecs_service, self.settings.container, self.engine.task_sets(self))
 
+    @property
+    def server_kind(self) -> ServerKind:
+        return registry.server_kind(self.settings.dialect)
+
     @cached_property
     def raft(self) -> RaftControl:
         """Reads and changes the Raft cluster."""
-        from quorumshift.servers.control import raft_control
-
-        return raft_control(self.settings, self.registry, self.access)
+        return self.server_kind.client(self.settings, self.access, self.client)
 
     @cached_property
     def access(self) -> Access:
@@ -138,26 +138,7 @@ class Wiring:
     @property
     def dialect(self) -> Capabilities:
         """What the service's kind of Raft can do."""
-        from quorumshift.servers.dialects import dialect
-
-        return dialect(self.settings.dialect, self.settings.raft_without)
-
-    @cached_property
-    def registry(self) -> NodeRegistry | None:
-        """The table in which the nodes register. ``None``: each node tells its own id."""
-        settings = self.settings
-        if settings.discovery != "postgres":
-            return None
-        from quorumshift.servers.snaketron.registry import PostgresRegistry
-        from quorumshift.servers.snaketron.secret import DatabaseSecret
-
-        return PostgresRegistry(
-            DatabaseSecret(self.client("secretsmanager"), settings.database_secret),
-            region=settings.database_region,
-            port=settings.raft_port,
-            tls=settings.database_tls,
-            ca_file=_PACKAGE / settings.database_ca if settings.database_ca else None,
-        )
+        return self.server_kind.capabilities(self.settings.raft_without)
 
     @cached_property
     def observer(self) -> Observer:
@@ -187,7 +168,6 @@ class Wiring:
     def definitions(self) -> EcsTaskDefinitions:
         """The revisions of the task definition."""
         from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
-        from quorumshift.servers.dialects import environment
 
         return EcsTaskDefinitions(
             self.client("ecs"),
@@ -195,7 +175,7 @@ class Wiring:
             self.settings.container,
             self.service.live,
             self.deployments.ended_well,
-            environment(self.settings.dialect, self.settings.raft_waits_with),
+            self.server_kind.environment(self.settings.raft_waits_with),
             self.service.digest,
         )
 
@@ -376,12 +356,10 @@ class Wiring:
 
     @cached_property
     def snapshots(self) -> Snapshots:
-        """Saves the data of the Raft cluster, which is etcd's."""
-        from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
+        """Saves the data of the Raft cluster."""
         from quorumshift.usecases.recovering import Snapshots
 
-        settings = self.settings
-        source = EtcdSnapshots(EtcdClient(settings.raft_port, self.access, grpc=settings.raft_grpc))
+        source = self.server_kind.snapshots(self.settings, self.access)
         return Snapshots(self.observer, source, self._saved, self.policy)
 
     @property

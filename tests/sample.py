@@ -6,6 +6,8 @@ from dataclasses import replace
 
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.ports.raft import RaftControl
+from quorumshift.wiring import Wiring
 
 ACCOUNT = "123456789012"
 
@@ -61,3 +63,8 @@ SNAKETRON = replace(
     database_secret="snaketron-prod/database",
     database_region="us-east-1",
 )
+
+
+def wired(settings: Settings) -> RaftControl:
+    """The client that the functions get with these settings, which need nothing of AWS."""
+    return Wiring(settings, {}.__getitem__).raft

@@ -16,7 +16,7 @@ from quorumshift.adapters.nodes.http import post
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import PlanDecision, Step, StepKind
-from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift.registry import server_kind
 
 _PATHS = {
     StepKind.ADMIT: "/v3/cluster/member/add",
@@ -35,7 +35,9 @@ class Script:
     def __init__(self, stage: Stage, goal: Colour) -> None:
         """Plan it from what is seen now. Raises ``Stuck`` when there is no path."""
         seen = stage.look()
-        planned = plan(seen, goal_for(seen, goal), EtcdRaft.dialect, stage.raft.policy)
+        planned = plan(
+            seen, goal_for(seen, goal), server_kind("etcd").capabilities(), stage.raft.policy
+        )
         if planned.decision is not PlanDecision.STEP:
             raise Stuck(f"no path to {goal}: {planned.sentence}")
         self.steps = [row.step for row in planned.path if row.step and row.step.kind in _PATHS]

@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from quorumshift.config import Configuration
+from quorumshift.registry import server_kind
 
 WANTED = Path(__file__).with_name("libraries.txt")
 """The dependency group ``functions``, as ``uv export`` writes it."""
@@ -35,9 +36,8 @@ class CannotBuild(Exception):
 
 def needs_libraries(configuration: Configuration) -> bool:
     """Whether the functions of the service need libraries that are not in Lambda's runtime."""
-    raft = configuration.raft
-    grpc = raft.grpc or raft.dialect == "snaketron" or configuration.load_balancer.grpc
-    return grpc or configuration.discovery.kind == "postgres"
+    kind = server_kind(configuration.raft.dialect)
+    return configuration.load_balancer.grpc or kind.needs_libraries(configuration)
 
 
 def build(root: Path, target: Path, architecture: str = "arm64") -> Path:

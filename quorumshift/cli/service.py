@@ -241,12 +241,12 @@ class Cluster:
 
     def __init__(self, service: Service) -> None:
         """Raises ``ObservationFailed``."""
-        from quorumshift.servers.dialects import dialect
+        from quorumshift.registry import server_kind
 
         raft = service.configuration.raft
         self._function = service.observe
         self.policy = raft.policy
-        self.dialect = dialect(raft.dialect, raft.without)
+        self.dialect = server_kind(raft.dialect).capabilities(raft.without)
 
     def look(self, deployment: str | None) -> ClusterState:
         """One look. Raises ``ObservationFailed``."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
 from quorumshift.domain.cluster.observation import RaftView
@@ -84,39 +83,6 @@ class SnapshotStore(Protocol):
 
     def read(self, location: str) -> Iterator[bytes]:
         """What was saved there, piece by piece. Raises ``SnapshotFailed`` and ``Transient``."""
-
-
-@dataclass(frozen=True, slots=True)
-class Server:
-    """A node's own entry in the service's registry.
-
-    ``raft_id``: the node's id in the Raft cluster, a decimal number.
-    ``address``: where the node is asked.
-    ``status``: what the node says it is doing, in its own word.
-    """
-
-    raft_id: str
-    address: str
-    status: str
-
-
-@dataclass(frozen=True, slots=True)
-class Registered:
-    """What the registry holds now.
-
-    ``servers``: the entries of nodes that are alive.
-    ``unknown``: what is wrong with other entries, one sentence each.
-    """
-
-    servers: tuple[Server, ...]
-    unknown: tuple[str, ...] = ()
-
-
-class NodeRegistry(Protocol):
-    """Where the service's nodes register themselves."""
-
-    def servers(self) -> Registered:
-        """Who is alive now. Raises ``MissingResource`` when another try cannot help."""
 
 
 # The bootstrap of a service's Raft cluster: its record, and the tasks' side of it.

@@ -6,7 +6,23 @@ what it needs when it is called.
 
 from __future__ import annotations
 
-from quorumshift.config.keys import OwnKeys
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
+from types import MappingProxyType
+from typing import TYPE_CHECKING
+
+from quorumshift.config.keys import LEARNERS, TRANSFER, OwnKeys
+
+if TYPE_CHECKING:
+    from quorumshift.adapters.aws.client import Client
+    from quorumshift.adapters.nodes.security import Access
+    from quorumshift.config.configuration import Configuration
+    from quorumshift.config.settings import Settings
+    from quorumshift.domain.cluster.policy import Capabilities
+    from quorumshift.ports.raft import RaftControl, SnapshotSource
+
+    AwsClients = Callable[[str], Client]
+    """Returns the client of an AWS service, by the service's name."""
 
 
 class ServerKind:
@@ -24,6 +40,40 @@ class ServerKind:
 
     # Running
 
+    full_capabilities: Capabilities
+    """What the server's Raft can do, before ``raft.without`` takes anything away."""
+    required_variables: Mapping[str, str] = MappingProxyType({})
+    """The container variables, with their values, without which a new node takes a vote by
+    itself."""
+
+    def capabilities(self, without: Collection[str] = ()) -> Capabilities:
+        """Return what the service's Raft can do. ``without``: ``raft.without``."""
+        found = self.full_capabilities
+        if LEARNERS in without:
+            found = replace(found, learners_at_a_time=0)
+        return replace(found, leadership_transfer=False) if TRANSFER in without else found
+
+    def environment(self, waits_with: str) -> Mapping[str, str]:
+        """Return the variables that every revision's container must have: ``required_variables``,
+        and ``raft.waits_with``, which is ``NAME=value`` or empty."""
+        variable, _, value = waits_with.partition("=")
+        return {**({variable: value} if variable else {}), **self.required_variables}
+
+    def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
+        """Return the client that reads the cluster and changes its members. It connects to nothing
+        until it is used."""
+        raise NotImplementedError
+
+    def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
+        """Return the source of the cluster's snapshots. Only a kind that accepts
+        ``raft.snapshot_days`` needs one."""
+        raise NotImplementedError
+
     # Provisioning
+
+    def needs_libraries(self, configuration: Configuration) -> bool:
+        """Whether the client imports libraries that Lambda's runtime lacks. The functions then get
+        the layer that ``infra/packaging/libraries.txt`` lists."""
+        return False
 
     # Doctor, probe and adoption

@@ -20,7 +20,7 @@ from quorumshift.cli.main import main, parser
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift.registry import server_kind
 from tests.domain import cases
 from tests.domain.strategies import fleet
 from tests.report.matching import fitting
@@ -53,7 +53,7 @@ def file_of(name: str) -> str:
 def usual(name: str) -> bool:
     """Whether the case asks what the repository's quorumshift.toml asks."""
     asked = cases.question("handover", name)
-    able = from_json(Capabilities, asked["dialect"]) == EtcdRaft.dialect
+    able = from_json(Capabilities, asked["dialect"]) == server_kind("etcd").capabilities()
     return able and USUAL.items() <= asked["policy"].items()
 
 

@@ -10,11 +10,10 @@ import pytest
 from quorumshift.config import checked, load
 from quorumshift.config.settings import RESOURCES, Settings
 from quorumshift.domain.errors import ChangeRefused
-from quorumshift.servers.control import raft_control
 from quorumshift.servers.http.mapped import MappedRaft
 from tests.adapters.raft.http.admin_api import COMPLETE, EXAMPLES
 from tests.config.files import SMALLEST, refusal
-from tests.sample import SETTINGS
+from tests.sample import SETTINGS, wired
 
 
 def described(name: str) -> str:
@@ -26,8 +25,8 @@ def test_the_table_reaches_the_functions(write: Any) -> None:
     written = Settings.of(checked(load(write(described("complete")))), **resources)
     settings = Settings.read(written.environment())
     assert settings.raft_http == COMPLETE
-    assert isinstance(raft_control(settings), MappedRaft)
-    assert not isinstance(raft_control(replace(settings, raft_http=None)), MappedRaft)
+    assert isinstance(wired(settings), MappedRaft)
+    assert not isinstance(wired(replace(settings, raft_http=None)), MappedRaft)
 
 
 @pytest.mark.parametrize("name", ["consul", "vault", "rqlite"])
@@ -57,7 +56,7 @@ def test_calls_that_the_raft_lacks_need_no_path(write: Any) -> None:
     assert "no `promote`" in refusal(file, {"raft.without": ["transfer"]})
     more = {"raft.without": ["learners", "transfer"], "service.desired_count": 5}
     resources = {name: getattr(SETTINGS, name) for name in RESOURCES}
-    raft = raft_control(Settings.of(load(file, more), **resources))
+    raft = wired(Settings.of(load(file, more), **resources))
     assert isinstance(raft, MappedRaft)
     assert (raft.dialect.learners_at_a_time, raft._api.gaps()) == (0, ())
     with pytest.raises(ChangeRefused, match="no such call"):

@@ -293,7 +293,7 @@ class World:
         raft = FaultyRaft(self.calls, self.raft.dialect, self.watcher.healthy_voters)
         places = {
             "tasks.wiring.client": client,
-            "quorumshift.servers.control.raft_control": lambda *_: raft,
+            "quorumshift.wiring.Wiring.raft": raft,
             "quorumshift.adapters.clock.SystemClock": lambda: Clock(self.functions),
             "quorumshift.adapters.http_probe.HttpProbe": lambda **_: FaultyProbe(self.calls),
             **self._shortcuts,

@@ -17,7 +17,7 @@ from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.planned import IterationDecision
 from quorumshift.domain.handover.turns import next_iteration
-from quorumshift.servers.dialects import dialect
+from quorumshift.registry import server_kind
 from quorumshift.servers.http.control import HttpRaft
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
@@ -60,7 +60,9 @@ def test_four_votes_move_and_what_blue_acknowledged_outlives_it(fleet: Fleet) ->
         fleet.kill(task)
 
     told = load(PYSYNCOBJ.configuration).raft
-    raft = HttpRaft(told.port, timeout=10, dialect=dialect(told.dialect, told.without))
+    raft = HttpRaft(
+        told.port, timeout=10, dialect=server_kind(told.dialect).capabilities(told.without)
+    )
     observer = Observer(ecs, raft, clock, PATIENT)
     locks = VoteLocks(observer, ecs, PATIENT)
     handover = Handover(observer, raft, locks, ecs, clock, PATIENT, end_task=end_task)

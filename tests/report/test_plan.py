@@ -15,9 +15,9 @@ from quorumshift.domain.data import from_json
 from quorumshift.domain.handover.forecast import PredictedOutcome, TaskLoss
 from quorumshift.domain.handover.prospect import PlanPreview, preview_handover
 from quorumshift.domain.handover.steps import StepKind
+from quorumshift.registry import server_kind
 from quorumshift.report.nodes import Nodes
 from quorumshift.report.plan import MEANINGS, WORDS, as_json, as_text, cell
-from quorumshift.servers.etcd.control import EtcdRaft
 from tests.domain import cases
 from tests.domain.strategies import ETCD, NEITHER, fleet
 
@@ -148,7 +148,12 @@ def test_the_keys_of_the_json_do_not_change() -> None:
 
 def test_the_page_in_the_docs_is_what_the_command_says() -> None:
     seen = from_json(ClusterObservation, json.loads((PAGES / "nobody-deploys.json").read_text()))
-    page = as_text(preview_handover(seen, Colour.GREEN, EtcdRaft.dialect, Policy()), 80) + "\n"
+    page = (
+        as_text(
+            preview_handover(seen, Colour.GREEN, server_kind("etcd").capabilities(), Policy()), 80
+        )
+        + "\n"
+    )
     shown, docs = (
         PAGES / "nobody-deploys.80.txt",
         Path(__file__).parents[2] / "docs" / "handover.md",

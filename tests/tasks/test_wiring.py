@@ -16,7 +16,7 @@ from awsstage.testing.isolation import NO_ACCOUNT
 from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS
 from quorumshift.adapters.aws.client import Client
 from quorumshift.config.settings import Settings, evidence_group
-from quorumshift.domain.errors import InvalidConfiguration, Transient
+from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.function_specs import FUNCTIONS, PACKAGES, PINGED
 from quorumshift.names import EVENT_HANDLERS, HOOKS, PING, RECOVER, SLACK, WAKE, module
 from quorumshift.servers.etcd.control import EtcdRaft
@@ -37,7 +37,7 @@ import importlib, json, sys
 for name in sys.argv[1:]:
     importlib.import_module(name)
 from tasks.wiring import wiring
-wiring().raft, wiring().registry, wiring().checks
+wiring().raft, wiring().checks
 print(json.dumps(sorted(sys.modules)))
 """
 
@@ -57,26 +57,22 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return seen
 
 
-def test_an_etcd_service_has_no_registry() -> None:
+def test_an_etcd_service_gets_etcds_client() -> None:
     wiring = Wiring(SETTINGS, tasks.wiring.client)
-    assert wiring.registry is None
     assert isinstance(wiring.raft, EtcdRaft)
 
 
 def test_snaketrons_registry_is_found_through_its_secret(asked: list[str]) -> None:
     wiring = Wiring(SNAKETRON, tasks.wiring.client)
     assert isinstance(wiring.raft, SnaketronRaft)
-    assert wiring.registry is not None
-    with pytest.raises(Transient, match=r"127\.0\.0\.1"):
-        wiring.registry.servers()
+    assert any("127.0.0.1" in doubt for doubt in wiring.raft.observe([]).unknown)
     assert set(asked) == {SNAKETRON.database_secret}
 
 
 def test_the_certificates_are_in_the_package(asked: list[str]) -> None:
     wiring = Wiring(replace(SNAKETRON, database_ca="not-packaged.pem"), tasks.wiring.client)
-    assert wiring.registry is not None
     with pytest.raises(InvalidConfiguration, match=f"{ROOT / 'not-packaged.pem'} cannot be used"):
-        wiring.registry.servers()
+        wiring.raft.observe([])
 
 
 def test_libraries_outside_of_lambda_are_only_loaded_if_needed() -> None:

@@ -10,7 +10,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.handover.planned import Iteration, IterationDecision
 from quorumshift.domain.handover.turns import next_iteration
-from quorumshift.servers.dialects import ETCD
+from quorumshift.servers.etcd import KIND
 from tests.domain.cluster_builder import cluster
 
 POLICY = Policy()
@@ -29,14 +29,20 @@ def with_founders(seen: ClusterObservation, *founders: str) -> ClusterObservatio
 
 def after(seconds: float, seen: ClusterObservation) -> Iteration:
     """The turn ``seconds`` after the first one, if nothing has moved."""
-    first = next_iteration(ClusterState(seen, False), Colour.GREEN, None, None, ETCD, POLICY)
+    first = next_iteration(
+        ClusterState(seen, False), Colour.GREEN, None, None, KIND.capabilities(), POLICY
+    )
     later = replace(seen, at=seen.at + seconds)
-    return next_iteration(ClusterState(later, False), Colour.GREEN, first, None, ETCD, POLICY)
+    return next_iteration(
+        ClusterState(later, False), Colour.GREEN, first, None, KIND.capabilities(), POLICY
+    )
 
 
 def test_the_others_vote_if_they_are_enough() -> None:
     seen = with_founders(cluster(green=("g1", "g2", "g3", "g4")), "g1")
-    planned = next_iteration(ClusterState(seen, False), Colour.GREEN, None, None, ETCD, POLICY)
+    planned = next_iteration(
+        ClusterState(seen, False), Colour.GREEN, None, None, KIND.capabilities(), POLICY
+    )
     assert planned.decision is IterationDecision.STEP
     assert planned.plan.path[-1].voters == ("g2", "g3", "g4")
 

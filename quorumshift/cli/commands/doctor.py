@@ -41,12 +41,12 @@ def run(options: argparse.Namespace) -> int:
 def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.doctor.diagnose import CheckState, Expected, diagnose
     from quorumshift.doctor.report import as_json, as_text, coloured
-    from quorumshift.servers.dialects import dialect, environment
+    from quorumshift.registry import server_kind
 
-    name = service.configuration.raft.dialect
-    needed = environment(name, service.configuration.raft.waits_with)
+    kind = server_kind(service.configuration.raft.dialect)
+    needed = kind.environment(service.configuration.raft.waits_with)
     file = str(options.config)
-    can = dialect(name, service.configuration.raft.without)
+    can = kind.capabilities(service.configuration.raft.without)
     expected = Expected(service.configuration, file, can, needed)
     groups = diagnose(expected, _facts(service, expected))
     put(options.output, as_json(groups), lambda: as_text(groups, coloured(), brief=not options.all))

@@ -81,7 +81,7 @@ class BadObservation(Exception):
 def _prospect(options: argparse.Namespace, service: Service) -> PlanPreview:
     from quorumshift.domain.cluster.observation import Colour
     from quorumshift.domain.handover.prospect import preview_handover
-    from quorumshift.servers.dialects import dialect
+    from quorumshift.registry import server_kind
 
     raft = service.configuration.raft
     irreversible = service.configuration.deployment.irreversible
@@ -92,7 +92,9 @@ def _prospect(options: argparse.Namespace, service: Service) -> PlanPreview:
         if deployment:
             irreversible = service.deployments.describe(deployment).irreversible
     goal = Colour(options.goal) if options.goal else look.goal
-    found = preview_handover(look.cluster, goal, dialect(raft.dialect, raft.without), raft.policy)
+    found = preview_handover(
+        look.cluster, goal, server_kind(raft.dialect).capabilities(raft.without), raft.policy
+    )
     is_next = found.imagined and found.safe and not (deployment or look.busy)
     return replace(
         found,

@@ -261,11 +261,11 @@ def _raft(options: argparse.Namespace, nodes: Nodes, api: AdminApi | None, acces
             )
         except ImportError:
             raise InvalidRequest("--grpc needs two libraries: pip install -U h2 protobuf") from None
-    from quorumshift.servers import dialects
+    from quorumshift.registry import server_kind
     from quorumshift.servers.http.control import HttpRaft
     from quorumshift.servers.http.mapped import MappedRaft
 
-    can = dialects.dialect(options.dialect, api.without if api else options.without)
+    can = server_kind(options.dialect).capabilities(api.without if api else options.without)
     if api:
         return MappedRaft(api, nodes.port, access, dialect=can)
     return HttpRaft(nodes.port, access, dialect=can)

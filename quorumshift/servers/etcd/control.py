@@ -26,10 +26,9 @@ from dataclasses import replace
 from quorumshift.adapters.nodes.calls import LOOK_AGAIN, READ_THE_LOG, endpoint, has_port, url_host
 from quorumshift.adapters.nodes.http import JsonResponse
 from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView
-from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import Change, Changes
-from quorumshift.servers.dialects import ETCD
+from quorumshift.servers.etcd import KIND
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.config import ETCD_PEER_PORT, ETCD_PORT
 from quorumshift.servers.etcd.nodes import EtcdNodes
@@ -55,8 +54,6 @@ class EtcdRaft(Changes):
     spells that address; etcd does not join as ``localhost`` if it was admitted as ``127.0.0.1``.
     """
 
-    dialect: Capabilities = ETCD
-
     def __init__(
         self,
         client: EtcdClient | None = None,
@@ -67,7 +64,7 @@ class EtcdRaft(Changes):
         spare: str = "",
         spare_host: str = "",
     ) -> None:
-        self.dialect = replace(ETCD, learners_in_all=max_learners)
+        self.dialect = replace(KIND.full_capabilities, learners_in_all=max_learners)
         peers: Peers = {(endpoint(spare)[0], peer_port): spare} if has_port(spare) else {}
         self._nodes = EtcdNodes(client or EtcdClient(ETCD_PORT), timeout, peers)
         self._peer_port = peer_port

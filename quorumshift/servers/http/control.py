@@ -44,7 +44,7 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import Change, Changes
-from quorumshift.servers.dialects import HTTP
+from quorumshift.servers.http import KIND
 from quorumshift.servers.statuses import (
     NodeStatus,
     NoStatus,
@@ -82,7 +82,7 @@ class HttpRaft(Changes):
         access: Access | None = None,
         timeout: float = 1.0,
         *,
-        dialect: Capabilities = HTTP,
+        dialect: Capabilities = KIND.full_capabilities,
     ) -> None:
         self.dialect = dialect
         self._port = port

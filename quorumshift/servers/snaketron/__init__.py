@@ -2,8 +2,24 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+from types import MappingProxyType
+from typing import TYPE_CHECKING
+
 from quorumshift.config.keys import OwnKeys
+from quorumshift.domain.cluster.policy import Capabilities, LimitedContract
 from quorumshift.servers.base import ServerKind
+
+if TYPE_CHECKING:
+    from quorumshift.adapters.nodes.security import Access
+    from quorumshift.config.configuration import Configuration
+    from quorumshift.config.settings import Settings
+    from quorumshift.ports.raft import RaftControl
+    from quorumshift.servers.base import AwsClients
+    from quorumshift.servers.snaketron.view import NodeRegistry
+
+_PACKAGE = Path(__file__).resolve().parents[3]
+"""Where a function's package was unpacked."""
 
 
 class Snaketron(ServerKind):
@@ -19,7 +35,48 @@ class Snaketron(ServerKind):
 
     # Running
 
+    # These are the capabilities of nodes with the extended contract (docs/snaketron.md). A node
+    # that has only the first contract says so in its report (``Report.capabilities``).
+    full_capabilities = Capabilities(
+        name=name,
+        learners_at_a_time=1,
+        leadership_transfer=True,
+        removal=True,
+        joins_need_every_voter=True,
+        learners_in_all=1,
+        limited_contract=LimitedContract(
+            name="SnakeTron's first contract",
+            lacks=("RequestRemoval", "RequestLeadershipTransfer"),
+            page="docs/snaketron.md",
+        ),
+    )
+    # Without it, each node requests its own promotion, and green votes before any traffic moves.
+    required_variables = MappingProxyType({"SNAKETRON_RAFT_PROMOTION": "orchestrated"})
+
+    def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
+        from quorumshift.servers.snaketron.control import SnaketronRaft
+
+        return SnaketronRaft(port=settings.raft_port, registry=self.node_registry(settings, aws))
+
+    def node_registry(self, settings: Settings, aws: AwsClients) -> NodeRegistry | None:
+        """Return the table in which the nodes register; ``None`` if each reports its own id."""
+        if settings.discovery != "postgres":
+            return None
+        from quorumshift.servers.snaketron.registry import PostgresRegistry
+        from quorumshift.servers.snaketron.secret import DatabaseSecret
+
+        return PostgresRegistry(
+            DatabaseSecret(aws("secretsmanager"), settings.database_secret),
+            region=settings.database_region,
+            port=settings.raft_port,
+            tls=settings.database_tls,
+            ca_file=_PACKAGE / settings.database_ca if settings.database_ca else None,
+        )
+
     # Provisioning
+
+    def needs_libraries(self, configuration: Configuration) -> bool:
+        return True
 
     # Doctor, probe and adoption
 

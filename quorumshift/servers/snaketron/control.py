@@ -12,11 +12,9 @@ from collections.abc import Sequence
 
 from quorumshift.domain.cluster.observation import RaftView
 from quorumshift.domain.cluster.policy import Capabilities
-from quorumshift.ports.raft import NodeRegistry
-from quorumshift.servers.snaketron import changes
-from quorumshift.servers.snaketron.dialect import DIALECT
+from quorumshift.servers.snaketron import KIND, changes
 from quorumshift.servers.snaketron.relay import run
-from quorumshift.servers.snaketron.view import SnaketronNodes
+from quorumshift.servers.snaketron.view import NodeRegistry, SnaketronNodes
 
 
 class SnaketronRaft:
@@ -29,7 +27,7 @@ class SnaketronRaft:
     extension.
     """
 
-    dialect: Capabilities = DIALECT
+    dialect: Capabilities = KIND.full_capabilities
 
     def __init__(
         self, port: int = 50051, timeout: float = 1.0, registry: NodeRegistry | None = None

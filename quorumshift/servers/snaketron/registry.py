@@ -12,9 +12,9 @@ from typing import Any
 from quorumshift.adapters.deadline import Deadline
 from quorumshift.config.keys import TLS
 from quorumshift.domain.errors import InvalidConfiguration, MissingResource
-from quorumshift.ports.raft import Registered, Server
 from quorumshift.servers.snaketron.postgres import Session, SignInRefused, translated
 from quorumshift.servers.snaketron.secret import Credentials
+from quorumshift.servers.snaketron.view import Registered, Server
 
 VERIFY_FULL, OFF = TLS
 

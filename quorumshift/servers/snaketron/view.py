@@ -13,6 +13,7 @@ import ipaddress
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from typing import Protocol
 from urllib.parse import urlsplit
 
 from quorumshift.adapters.nodes.calls import NoReply, NotSent
@@ -25,7 +26,6 @@ from quorumshift.domain.cluster.observation import (
     Report,
 )
 from quorumshift.domain.errors import Transient
-from quorumshift.ports.raft import NodeRegistry, Server
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift.servers.snaketron import relay
 from quorumshift.servers.snaketron.relay import Call, ChangeReply, Declined
@@ -406,3 +406,36 @@ def declined(address: str, error: Declined) -> str:
     """A gRPC status other than OK, for a person."""
     hint = _HINTS.get(error.code)
     return f"{address} answered {error}" + (f" ({hint})" if hint else "")
+
+
+@dataclass(frozen=True, slots=True)
+class Server:
+    """A node's own entry in the service's registry.
+
+    ``raft_id``: the node's id in the Raft cluster, a decimal number.
+    ``address``: where the node is asked.
+    ``status``: what the node says it is doing, in its own word.
+    """
+
+    raft_id: str
+    address: str
+    status: str
+
+
+@dataclass(frozen=True, slots=True)
+class Registered:
+    """What the registry holds now.
+
+    ``servers``: the entries of nodes that are alive.
+    ``unknown``: what is wrong with other entries, one sentence each.
+    """
+
+    servers: tuple[Server, ...]
+    unknown: tuple[str, ...] = ()
+
+
+class NodeRegistry(Protocol):
+    """Where the service's nodes register themselves."""
+
+    def servers(self) -> Registered:
+        """Who is alive now. Raises ``MissingResource`` when another try cannot help."""

@@ -14,9 +14,9 @@ import pytest
 from awsstage.core.block import take_block
 from awsstage.core.world import World
 from quorumshift.domain.errors import InvalidConfiguration, MissingResource, Transient
-from quorumshift.ports.raft import Registered, Server
 from quorumshift.servers.snaketron import postgres as session
 from quorumshift.servers.snaketron.registry import PostgresRegistry
+from quorumshift.servers.snaketron.view import Registered, Server
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.database.server import Database
 from tests.adapters.postgres.bench import (

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.ports.raft import Registered, Server
 from quorumshift.servers.snaketron.registry import Row, registered
+from quorumshift.servers.snaketron.view import Registered, Server
 
 PORT = 50051
 

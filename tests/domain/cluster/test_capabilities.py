@@ -17,11 +17,11 @@ from quorumshift.domain.cluster.policy import (
 )
 from quorumshift.domain.handover.guard import termination_guard
 from quorumshift.domain.text import and_list
-from quorumshift.servers.snaketron.dialect import DIALECT
+from quorumshift.servers.snaketron import KIND
 from tests.domain.strategies import fleet
 
 OLD = fleet(3, 3, limited="b1 b2 b3")
-FIRST = DIALECT.limited_contract
+FIRST = KIND.capabilities().limited_contract
 
 
 def test_a_silent_node_counts_as_capable_as_the_others_of_its_colour() -> None:

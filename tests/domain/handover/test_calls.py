@@ -13,7 +13,7 @@ from quorumshift.domain.handover.calls import changes
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.prospect import preview_handover
 from quorumshift.function_specs import END_THE_LEADER
-from quorumshift.servers.dialects import dialect
+from quorumshift.registry import server_kind
 from tests.crash.faults import read
 from tests.crash.recording import reads
 from tests.crash.world import World
@@ -26,7 +26,10 @@ def test_a_commit_is_deployed_to_a_service_that_scales(engine: str) -> None:
     world.run()
     seen = next(one.value for one in world.functions.invocations if one.state == "Observe")
     found = preview_handover(
-        parse_cluster_state(seen).cluster, Colour.GREEN, dialect("etcd"), world.settings.policy
+        parse_cluster_state(seen).cluster,
+        Colour.GREEN,
+        server_kind("etcd").capabilities(),
+        world.settings.policy,
     )
     listed = changes(found.plan.path, registry.engine(engine), builds=True, saves=False, asks=False)
     by_lambda = set() if engine == "ecs" else {"lambda:invokefunction"}  # the hooks' destination
@@ -48,7 +51,7 @@ def test_what_only_some_services_do() -> None:
 
 
 def test_a_raft_that_lacks_calls_is_not_asked_for_them() -> None:
-    seen, raft = fleet(4, 4), dialect("http", ("learners", "transfer"))
+    seen, raft = fleet(4, 4), server_kind("http").capabilities(("learners", "transfer"))
     path = plan(seen, goal_for(seen, Colour.GREEN), raft, Policy()).path
     listed = changes(path, registry.engine("ecs"), builds=False, saves=False, asks=False)
     assert [one.calls for one in listed[-4:-2]] == [

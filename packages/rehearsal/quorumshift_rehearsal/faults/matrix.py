@@ -22,7 +22,7 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift.registry import server_kind
 from quorumshift_rehearsal.faults.moments import Moment, Phase
 from quorumshift_rehearsal.faults.table import FAULTS, Action, Fault, parse_fault
 from quorumshift_rehearsal.result import Outcome
@@ -34,7 +34,9 @@ def handover_steps(nodes: int) -> list[Moment]:
     """The steps of a handover from ``nodes`` tasks to as many in which nothing goes wrong, in
     their order: the planner's own path."""
     seen = before_the_handover(nodes)
-    path = plan(seen, goal_for(seen, Colour.GREEN), EtcdRaft.dialect, Policy()).path
+    path = plan(
+        seen, goal_for(seen, Colour.GREEN), server_kind("etcd").capabilities(), Policy()
+    ).path
     count: Counter[StepKind] = Counter()
     moments = []
     for row in path:

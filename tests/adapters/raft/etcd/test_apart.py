@@ -26,7 +26,7 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import PlanDecision
-from quorumshift.servers.dialects import ETCD
+from quorumshift.servers.etcd import KIND
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.nodes import EtcdNodes
 from quorumshift.servers.etcd.view import EtcdStatus
@@ -142,7 +142,7 @@ def test_only_who_cannot_be_of_the_service_is_set_aside(told: Told) -> None:
     possible = service_of(told)
     if len(answering) > 1 and len(possible) != 1:
         assert seen.unknown, "on a doubt nothing is changed"
-        found = plan(seen, goal_for(seen, Colour.GREEN), ETCD, Policy())
+        found = plan(seen, goal_for(seen, Colour.GREEN), KIND.capabilities(), Policy())
         assert found.decision in (PlanDecision.WAIT, PlanDecision.BLOCKED)
         return
     apart = {node.address for node in seen.nodes if node.other_cluster}

@@ -16,14 +16,13 @@ from quorumshift.domain.deployment.progress import Progress
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.planned import IterationDecision
 from quorumshift.ports.tasks import Roster
-from quorumshift.servers.control import raft_control
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.usecases.observer import Observer
 from tests.adapters.raft.bench import persist, until
 from tests.adapters.raft.etcd.cluster import CLIENT, EtcdBench, server_version
 from tests.adapters.raft.etcd.test_way_back import Service
-from tests.sample import SETTINGS
+from tests.sample import SETTINGS, wired
 
 pytestmark = pytest.mark.slow
 
@@ -59,7 +58,7 @@ def test_a_learner_and_a_voter_elsewhere_stay_and_stop_every_change(etcd: EtcdBe
     assert told.startswith(
         f"{other} learns outside the service, and this Raft takes no more than 1"
     )
-    roomy = raft_control(replace(SETTINGS, raft_max_learners=2))
+    roomy = wired(replace(SETTINGS, raft_max_learners=2))
     look = Observer(Tasks(etcd.voters), roomy, SystemClock(), Policy()).observe
     until(
         etcd, "no doubt", lambda: ((now := look(None)).read_replicas, now.unknown) == ((other,), ())

@@ -29,13 +29,12 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused, InvalidConfiguration, Transient
-from quorumshift.servers.control import raft_control
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
 from tests.adapters.raft.bench import ids, leader, persist, until
 from tests.adapters.raft.etcd.cluster import EtcdBench
 from tests.adapters.raft.etcd.strangers import PORT, answer, listening, request
-from tests.sample import SETTINGS
+from tests.sample import SETTINGS, wired
 
 TIMEOUT = 0.25
 PATIENT = 10.0
@@ -314,10 +313,10 @@ def test_the_dialect_is_chosen_by_name(block: Block) -> None:
     def talk(connection: socket.socket) -> None:
         told.append(json.loads(request(connection)[1]))
 
-    raft = raft_control(settings("etcd"))
+    raft = wired(settings("etcd"))
     assert raft.dialect.name == "etcd"
     with listening(block.task(0), talk), pytest.raises(Transient):
         raft.admit("10.1.2.3", [block.task(0)])
     assert {"peerURLs": ["http://10.1.2.3:12380"], "isLearner": True} in told
     with pytest.raises(InvalidConfiguration, match=r"'zookeeper' is not known; allowed: etcd"):
-        raft_control(settings("zookeeper"))
+        wired(settings("zookeeper"))

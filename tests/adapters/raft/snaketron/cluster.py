@@ -12,7 +12,6 @@ from grpclib.exceptions import GRPCError
 from awsstage.core.block import take_block
 from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView, Report
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.ports.raft import Registered, Server
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift.servers.snaketron.changes import (
     NO_SUCH_MEMBER,
@@ -22,6 +21,7 @@ from quorumshift.servers.snaketron.changes import (
     TOO_MANY_LEARNERS,
 )
 from quorumshift.servers.snaketron.control import SnaketronRaft
+from quorumshift.servers.snaketron.view import Registered, Server
 from tests.adapters.raft.memory_raft import MemoryBench
 from tests.adapters.raft.snaketron.nodes import RelayNodes
 

@@ -9,6 +9,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -26,16 +27,13 @@ from quorumshift.domain.cluster.observation import (
     Report,
 )
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.servers.control import raft_control
-from quorumshift.servers.dialects import dialect
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
-from quorumshift.servers.snaketron.control import SnaketronRaft
-from tests.adapters.raft.etcd.test_nodes import settings
 from tests.adapters.raft.snaketron.nodes import Script
-from tests.adapters.raft.snaketron.world import Rows, World, new
+from tests.adapters.raft.snaketron.world import World, new
+from tests.sample import SETTINGS, wired
 
 ROOT = Path(__file__).parents[4]
-RELAY = ROOT / "quorumshift" / "adapters" / "raft" / "snaketron"
+RELAY = ROOT / "quorumshift" / "servers" / "snaketron"
 SERVICE = "game_relay.GameRelay"
 
 
@@ -320,28 +318,6 @@ def test_the_generated_module_is_what_make_proto_writes(
         assert (tmp_path / name).read_text() == proto.with_name(name).read_text(), "run make proto"
 
 
-def test_the_dialect_is_chosen_by_name_and_gets_its_port_and_its_table(world: World) -> None:
-    table = Rows()
-    chosen = settings("snaketron")
-    raft = raft_control(chosen, table)
-    assert isinstance(raft, SnaketronRaft)
-    assert raft.dialect is dialect("snaketron")
-    view = raft.observe([world.at(1)])
-    assert f"port {chosen.raft_port} " in view.unknown[0]
-    assert table.reads == 1
-
-
-def test_a_service_of_another_dialect_never_loads_grpc() -> None:
-    program = """
-import sys
-from quorumshift.servers.control import raft_control
-from quorumshift.servers.dialects import dialect
-assert dialect("snaketron").limited_contract.lacks
-from tests.tasks.aws import SETTINGS
-assert raft_control(SETTINGS).dialect.name == "etcd"
-print([name for name in sys.modules if name.split(".")[0] in ("grpclib", "h2", "google")])
-"""
-    told = subprocess.run(
-        [sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, check=True
-    )
-    assert told.stdout.strip() == "[]"
+def test_the_kinds_client_gets_its_port(world: World) -> None:
+    chosen = replace(SETTINGS, dialect="snaketron")
+    assert f"port {chosen.raft_port} " in wired(chosen).observe([world.at(1)]).unknown[0]

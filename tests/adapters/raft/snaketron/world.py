@@ -9,9 +9,9 @@ from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 
 from awsstage.core.block import take_block
-from quorumshift.ports.raft import Registered, Server
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift.servers.snaketron.control import SnaketronRaft
+from quorumshift.servers.snaketron.view import Registered, Server
 from tests.adapters.raft.snaketron.nodes import FIRST, RelayNodes, Script, member
 
 TIMEOUT = 10.0
