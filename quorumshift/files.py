@@ -1,4 +1,4 @@
-"""Reads the files that people give us, in whatever form their editor or shell has saved them.
+"""Reads the files that users give us, in whatever form their editor or shell has saved them.
 
 Every such file is read here, so all have the same limits and the same messages. Accepted are UTF-8,
 UTF-16 and UTF-32, with or without a byte-order mark, and any line ending. In TOML and JSON, the
@@ -56,11 +56,11 @@ class BadFile(InvalidRequest):
 
 
 class NoSuchFile(BadFile):
-    """It does not exist."""
+    """A file does not exist."""
 
 
 def read_bytes(file: Path | str) -> bytes:
-    """The content of a file, or of standard input for the string ``-``. Raises ``BadFile``."""
+    """Return the content of a file, or of standard input for ``-``. Raises ``BadFile``."""
     try:
         if file == STANDARD_INPUT:
             given = getattr(sys.stdin, "buffer", sys.stdin).read(MOST_BYTES + 1)
@@ -79,8 +79,8 @@ def read_bytes(file: Path | str) -> bytes:
 
 
 def read_text(file: Path | str, comment: str = "") -> str:
-    """The text of a file, with ``\\n`` as its line ending. A line that begins with ``comment`` may
-    be in any encoding. Raises ``BadFile``."""
+    """Return the text of a file, with ``\\n`` as its line ending. A line that begins with
+    ``comment`` may be in any encoding. Raises ``BadFile``."""
     text = decode(read_bytes(file), file)
     lines = text.split("\n")
     _refuse_undecoded(
@@ -91,12 +91,12 @@ def read_text(file: Path | str, comment: str = "") -> str:
 
 
 def read_json(file: Path | str) -> Any:
-    """The value in a JSON file. Raises ``BadFile``."""
+    """Return the value in a JSON file. Raises ``BadFile``."""
     return parse_json(decode(read_bytes(file), file), file)
 
 
 def parse_json(text: str, file: Path | str) -> Any:
-    """The same for the text of that file, once its template is filled in."""
+    """Return the value in the text of a JSON file. Raises ``BadFile``."""
     text = _tidied(text, _JSON_TEXT, file)
 
     def no_number(word: str) -> NoReturn:
@@ -123,7 +123,7 @@ def parse_json(text: str, file: Path | str) -> Any:
 
 
 def read_toml(file: Path | str) -> tuple[str, dict[str, Any]]:
-    """The text of a TOML file, line for line, and its tables. Raises ``BadFile``."""
+    """Return the text of a TOML file, line for line, and its tables. Raises ``BadFile``."""
     text = _tidied(decode(read_bytes(file), file), _TOML_TEXT, file)
     try:
         tables = tomllib.loads(text)
@@ -139,7 +139,7 @@ def read_toml(file: Path | str) -> tuple[str, dict[str, Any]]:
 
 
 def decode(content: bytes, file: Path | str) -> str:
-    """``content`` as text. Bytes that are not UTF-8 become lone surrogates (PEP 383). Raises
+    """Return ``content`` as text. Bytes that are not UTF-8 become lone surrogates (PEP 383). Raises
     ``BadFile``."""
     for beginning, kind in _NOT_TEXT.items():
         if content.startswith(beginning):
@@ -159,15 +159,14 @@ def decode(content: bytes, file: Path | str) -> str:
 
 
 def plain_spaces(text: str) -> str:
-    """``text`` with a plain space for each no-break or other space, and without the characters that
-    have no width."""
+    """Return ``text`` with only plain spaces, and without characters that have no width."""
     if text.isascii():
         return text
     return re.sub(f"[{_SPACES}]", " ", re.sub(f"[{_INVISIBLE}]", "", text))
 
 
 def _tidied(text: str, quoted: re.Pattern[str], file: Path | str) -> str:
-    """``text`` with plain spaces outside its strings and comments, which ``quoted`` matches."""
+    """Return ``text`` with plain spaces outside strings and comments, which ``quoted`` matches."""
     parts = quoted.split(text)
     parts[::2] = map(plain_spaces, parts[::2])
     parts[1::2] = (_UNDECODED.sub("?", one) if one[0] == "#" else one for one in parts[1::2])
@@ -211,7 +210,7 @@ def _check_values(value: Any, file: Path | str, level: int = 0) -> None:
 
 
 def _toml_advice(line: str, error: str) -> str:
-    """What people usually mean by a line that is not TOML."""
+    """Return advice for the usual mistakes in a line that is not TOML."""
     line = line.strip()
     value = line.partition("=")[2].strip()
     if line.startswith(("<<<<<<<", "=======", ">>>>>>>")):
@@ -242,9 +241,8 @@ def _line(text: str, position: int) -> int:
 
 
 def read_certificates(file: Path) -> str:
-    """The certificates in a file of PEM or DER, as PEM that OpenSSL reads (RFC 7468). OpenSSL
-    itself skips an indented one in silence. Nothing else in the file is kept. Raises ``BadFile``.
-    """
+    """Return only the certificates in a file of PEM or DER, as PEM (RFC 7468). OpenSSL itself
+    silently skips an indented one. Raises ``BadFile``."""
     import ssl  # loading OpenSSL takes time
 
     content = read_bytes(file)

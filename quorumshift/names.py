@@ -1,4 +1,4 @@
-"""What everything is called: functions, their files, and the AWS resources of a service.
+"""Names the functions, their modules, and the AWS resources of a service.
 
 The states of the state machines stand in ``quorumshift/states.py``.
 """
@@ -44,7 +44,7 @@ def snake(state: str) -> str:
 
 
 def module(state: str) -> str:
-    """The module with the handler of a function: ``tasks.hooks.before_install``."""
+    """Return the module with the handler of a function: ``tasks.hooks.before_install``."""
     return f"tasks.hooks.{snake(state)}" if state in HOOKS else f"tasks.{snake(state)}"
 
 
@@ -52,16 +52,8 @@ def module(state: str) -> str:
 class Names:
     """The names of one service's resources in AWS.
 
-    All are made from ``root``. The fields below it can be set to something else.
-
-    ``root``: ``service.name`` of the configuration.
-    ``service``: the ECS service.
-    ``cluster``: the ECS cluster.
-    ``family``: the family of the task definitions.
-    ``application``: the CodeDeploy application.
-    ``deployment_group``: the CodeDeploy deployment group.
-    ``repository``: the ECR repository.
-    ``topic``: the SNS topic for messages to people.
+    All are made from ``root``, which is ``service.name``. The other fields are the keys of
+    ``[names]``, which documents them.
     """
 
     root: str
@@ -101,12 +93,12 @@ class Names:
 
     @property
     def keeper(self) -> str:
-        """The schedule of the function ``Keep``."""
+        """The schedule of the periodic reconciler, the function ``Keep``."""
         return f"{self.root}-keeper"
 
     @property
     def unguarded(self) -> str:
-        """The alarm for gaps in the guard."""
+        """The alarm that fires when the periodic reconciler cannot guard the quorum."""
         return f"{self.root}-unguarded"
 
     @property
@@ -140,7 +132,7 @@ class Names:
         return f"{self.root}-"
 
     def function(self, name: str) -> str:
-        """The function of a state or hook, or one that EventBridge calls."""
+        """Return the function of a state or hook, or one that EventBridge calls."""
         return f"{self.root}-{kebab(name)}"
 
     @property
@@ -149,9 +141,9 @@ class Names:
         return tuple(f"{group}-{one}" for group in (self.blue, self.green) for one in _MEASURES)
 
     def ping(self, function: str) -> str:
-        """The schedule that keeps a function active."""
+        """Return the schedule that keeps a function active."""
         return f"{self.function(function)}-ping"
 
     def secret(self, name: str) -> str:
-        """A secret's name in Secrets Manager."""
+        """Return a secret's name in Secrets Manager."""
         return f"{self.root}/{name}"

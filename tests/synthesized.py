@@ -18,7 +18,7 @@ from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.greenfield import in_the_clear
 from quorumshift_rehearsal.synthesis import ROOT, Described, assemblies
 from tests.config.test_adopt import ALL, VPC
-from tests.config.test_listeners import CERTIFICATE
+from tests.config.test_rules import CERTIFICATE
 
 LAUNCHED = ROOT / "examples" / "etcd" / "quorumshift.toml"
 HTTP = ROOT / "examples" / "http" / "quorumshift.toml"

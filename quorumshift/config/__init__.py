@@ -1,7 +1,7 @@
 """Declares, reads and checks ``quorumshift.toml``: one service and how it is deployed.
 
 ``keys`` explains how a key is declared. ``service``, ``raft``, ``deployment``, ``load_balancer``,
-``checks``, ``pipeline`` and ``adopt`` hold the tables with their rules, ``reading`` loads a file.
+``checks`` and ``adopt`` hold the tables with their rules, ``reading`` loads a file.
 
 The public names are imported on first use, because a Lambda function needs ``settings`` alone.
 """
@@ -15,14 +15,16 @@ if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.deployment import (
         Alarms,
+        Build,
         Deployment,
         Functions,
+        GitHub,
+        Images,
         Notifications,
         Schedule,
         Trial,
     )
     from quorumshift.config.load_balancer import LoadBalancer
-    from quorumshift.config.pipeline import Build, GitHub, Images
     from quorumshift.config.raft import Database, Discovery, Raft
     from quorumshift.config.reading import checked, load, override
     from quorumshift.config.service import Environment, GivenNames, Rehearsal, Scaling, Service
@@ -54,7 +56,7 @@ __all__ = [
     "override",
 ]
 
-_MODULES = "configuration reading adopt checks deployment load_balancer pipeline raft service"
+_MODULES = "configuration reading adopt checks deployment load_balancer raft service"
 
 
 def __getattr__(name: str) -> Any:

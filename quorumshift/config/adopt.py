@@ -46,20 +46,20 @@ _ROLE = r"arn:aws[a-z-]*:iam::\d{12}:role/[A-Za-z0-9+=,.@_/-]{1,512}"
 _NOT_CHECKED = ("load_balancer_dns_name", "secrets", "vpc_ranges")
 
 
-def _optional(pattern: str, says: str) -> Any:
-    return key("", pattern=f"|{pattern}", says=f"{says}, or empty")
+def _optional(pattern: str, allowed: str) -> Any:
+    return key("", pattern=f"|{pattern}", allowed=f"{allowed}, or empty")
 
 
 def _id(kind: str) -> dict[str, str]:
-    return {"pattern": f"{kind}-[0-9a-f]{{8,17}}", "says": f"{kind}-… as AWS writes it"}
+    return {"pattern": f"{kind}-[0-9a-f]{{8,17}}", "allowed": f"{kind}-… as AWS writes it"}
 
 
-def _arn(service: str, resource: str, says: str) -> Any:
-    return _optional(rf"arn:aws[a-z-]*:{service}:[a-z0-9-]*:\d{{12}}:{resource}", says)
+def _arn(service: str, resource: str, allowed: str) -> Any:
+    return _optional(rf"arn:aws[a-z-]*:{service}:[a-z0-9-]*:\d{{12}}:{resource}", allowed)
 
 
-def _elastic(resource: str, says: str) -> Any:
-    return _arn("elasticloadbalancing", resource, f"the ARN of {says}")
+def _elastic(resource: str, allowed: str) -> Any:
+    return _arn("elasticloadbalancing", resource, f"the ARN of {allowed}")
 
 
 def _listener() -> Any:
@@ -83,14 +83,16 @@ class Adopt:
     vpc: str = _optional(**_id("vpc"))
     """For tasks, functions and load balancer."""
     vpc_ranges: tuple[str, ...] = keyword(
-        (), pattern=rf"{_ADDRESS}/(?:[89]|[12]\d|3[0-2])", says="an IPv4 range such as 10.0.0.0/16"
+        (),
+        pattern=rf"{_ADDRESS}/(?:[89]|[12]\d|3[0-2])",
+        allowed="an IPv4 range such as 10.0.0.0/16",
     )
     """With ``load_balancer.internal``: the VPC's address ranges, from which users may connect."""
     private_subnets: tuple[str, ...] = key((), **_id("subnet"))
     """For tasks and functions, with a way out through NAT. Two or more; use three zones."""
     public_subnets: tuple[str, ...] = key((), **_id("subnet"))
     """Two or more, for a public load balancer that the stacks create."""
-    outgoing_addresses: tuple[str, ...] = key((), pattern=_ADDRESS, says="an IPv4 address")
+    outgoing_addresses: tuple[str, ...] = key((), pattern=_ADDRESS, allowed="an IPv4 address")
     """Those of the VPC's NAT gateways: only they reach the test listener of a public load
     balancer."""
     tasks_security_group: str = _optional(**_id("sg"))
@@ -126,20 +128,20 @@ class Adopt:
     """The role of the service's tasks."""
     execution_role: str = _role()
     """The role that ECS starts the tasks with."""
-    hook_roles: tuple[str, ...] = key((), pattern=_ROLE, says="the ARN of a role")
+    hook_roles: tuple[str, ...] = key((), pattern=_ROLE, allowed="the ARN of a role")
     """With the engine ``ecs``: the roles with which ECS calls your own lifecycle hooks."""
     secrets: Mapping[str, str] = key(
         {},
         names=VARIABLE,
         pattern=f"(?:{SECRET})(?:#{_JSON_KEY})?",
-        says="the name or the ARN of a secret, and #key for one key of its JSON",
+        allowed="the name or the ARN of a secret, and #key for one key of its JSON",
         check=lambda secret: check_secret(secret.partition("#")[0]),
     )
     """Variable of the container → secret. A KMS key of your own must let the execution role
     decrypt."""
 
     def secret(self, variable: str) -> tuple[str, str]:
-        """Name or ARN of a variable's secret, and the key in its JSON (empty: the whole text)."""
+        """Return name or ARN of a variable's secret, and the key in its JSON (empty: all)."""
         which, _, part = self.secrets[variable].partition("#")
         return which, part
 
@@ -172,11 +174,11 @@ def check(configuration: Configuration, origin: Origin) -> None:
     for name, needed in (_NEEDS_BY_RULE if by_rule else _NEEDS).items():
         missing = [f"adopt.{each}" for each in needed if not getattr(adopt, each)]
         if getattr(adopt, name) and missing:
-            verb = "is" if len(missing) == 1 else "are"
+            which, them = ("is", "it") if len(missing) == 1 else ("are", "them")
             origin.refuse(
                 f"adopt.{name}",
-                f"needs {' and '.join(missing)}, which {verb} missing; "
-                f"add {'it' if verb == 'is' else 'them'} to [adopt], or remove this key",
+                f"needs {' and '.join(missing)}, which {which} missing; "
+                f"add {them} to [adopt], or remove this key",
             )
     if adopt.vpc:
         _check_internal(configuration, origin)

@@ -14,12 +14,11 @@ if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.schema import Origin
 
-_MOST = 5
+_MOST_CHECKS = 5
 MOST_CHARACTERS = 1300
-"""Of all paths, functions, conditions and metrics: the environment variables of a function may have
-4 KB in all."""
+"""The limit for all paths, functions, conditions and metrics: Lambda takes 4 KB of variables."""
 _MOST_SECONDS = 60
-"""For all of them together: the function that runs them has less than two minutes."""
+"""The limit for all checks together: the function that runs them has less than two minutes."""
 _FUNCTION = r"[A-Za-z0-9_-]{1,64}(:[A-Za-z0-9_-]{1,128})?"
 
 
@@ -30,7 +29,7 @@ class OwnCheck:
 
     name: str = key(
         pattern=r"[A-Za-z0-9][A-Za-z0-9 ._-]{0,39}",
-        says="up to 40 of A-Z, a-z, 0-9, space, ., _ and -",
+        allowed="up to 40 of A-Z, a-z, 0-9, space, ., _ and -",
     )
     """Shown when it fails."""
     path: str = key("", **OPTIONAL_PATH)
@@ -40,12 +39,12 @@ class OwnCheck:
     function: str = key(
         "",
         pattern=rf"|{_FUNCTION}|arn:aws[a-z-]*:lambda:[a-z0-9-]+:\d{{12}}:function:{_FUNCTION}",
-        says="the name or the ARN of a Lambda function, or empty",
+        allowed="the name or the ARN of a Lambda function, or empty",
     )
     """Invoked with a JSON event."""
     seconds: int = key(10, least=1, most=60)
     """The timeout, with all retries; at most 60 for all checks together."""
-    holds: str = key("", pattern=r".{0,300}", says="one line of up to 300 characters")
+    holds: str = key("", pattern=r".{0,300}", allowed="one line of up to 300 characters")
     """What must be true of ``metrics``, minute by minute."""
     metrics: Mapping[str, str] = key({}, names=r"[a-z][a-z0-9_]*")  # it makes a field
     """A name in ``holds`` → ``NAMESPACE METRIC STATISTIC``, then any ``DIMENSION=VALUE``."""
@@ -54,12 +53,12 @@ class OwnCheck:
 
 
 def analysis_minutes(checks: tuple[OwnCheck, ...]) -> int:
-    """How long the votes may wait for the metrics, once green has all users."""
+    """Return how long the handover may wait for the metrics, once green has all traffic."""
     return max((own.minutes + LATE_MINUTES for own in checks if own.holds), default=0)
 
 
 def function_name(function: str) -> str:
-    """The name of a function that is given by its name or its ARN, without the alias."""
+    """Return the name of a function that is given by its name or its ARN, without the alias."""
     return function.rpartition(":function:")[2].partition(":")[0]
 
 
@@ -83,8 +82,8 @@ def check(configuration: Configuration, origin: Origin) -> None:
         if own.name in names[: number - 1]:
             origin.refuse(f"{where}.name", f'must differ: there is another check "{own.name}"')
         _check_metrics(own, where, origin)
-    if len(checks) > _MOST:
-        origin.refuse("checks", f"may be there {_MOST} times, not {len(checks)}")
+    if len(checks) > _MOST_CHECKS:
+        origin.refuse("checks", f"may occur {_MOST_CHECKS} times, not {len(checks)}")
     together = sum(own.seconds for own in checks if not own.holds)
     if together > _MOST_SECONDS:
         problem = f"must be at most {_MOST_SECONDS} for all checks together, not {together}"

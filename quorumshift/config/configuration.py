@@ -10,15 +10,17 @@ from quorumshift.config.adopt import Adopt
 from quorumshift.config.checks import OwnCheck
 from quorumshift.config.deployment import (
     Alarms,
+    Build,
     Deployment,
     Functions,
+    GitHub,
+    Images,
     Notifications,
     Schedule,
     Trial,
 )
 from quorumshift.config.keys import FROM_DATABASE
 from quorumshift.config.load_balancer import REDIRECTING_PORT, LoadBalancer
-from quorumshift.config.pipeline import Build, GitHub, Images
 from quorumshift.config.raft import Database, Discovery, Raft
 from quorumshift.config.service import Environment, GivenNames, Rehearsal, Scaling, Service
 from quorumshift.config.settings import GRPC_TRIAL_METHOD
@@ -30,8 +32,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """One service and how it is deployed. Each field is the table of that name, or all
-    tables of that name."""
+    """One service and how it is deployed. Each field is the table of that name."""
 
     service: Service
     environment: Environment = field(default_factory=Environment)
@@ -125,8 +126,8 @@ class Configuration:
 
     @property
     def registry(self) -> Database:
-        """The database in which the functions read the nodes' Raft ids. Its defaults where the
-        nodes report their ids themselves: then the functions have no access to any database."""
+        """The database in which the functions read the nodes' Raft ids. If the nodes report
+        their ids themselves it is empty, and the functions have no access to any database."""
         return self.database if self.discovery.kind == FROM_DATABASE else Database()
 
     @property

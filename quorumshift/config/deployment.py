@@ -1,4 +1,4 @@
-"""Declares and checks the tables that say how and when the service is deployed."""
+"""Declares and checks the tables that say what may be deployed, how, when and by whom."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.schema import Origin
 
+
 PREDEFINED_CONFIGS = tuple(
     f"CodeDeployDefault.ECS{name}"
     for name in (
@@ -32,6 +33,9 @@ PREDEFINED_CONFIGS = tuple(
 )
 """Released values of ``deployment.config`` (CodeDeploy User Guide, "Predefined deployment
 configurations")."""
+_HOST = r"(?=[^/]*[.:]|localhost/)[A-Za-z0-9.-]+(?::[0-9]+)?"
+_REPOSITORY = rf"{_HOST}(?:/[a-z0-9._-]+)*/(?:\*|[a-z0-9._-]+)"
+_REPOSITORIES = "registry/name, or registry/* for all below, with the registry's host written out"
 LONGEST_DEADLINE = 7200
 """The largest ``deadline_minutes``."""
 OWN_ALARMS = 4
@@ -65,8 +69,15 @@ def _check_email(address: str) -> None:
         raise ValueError("must be one bare address, such as ops@example.com")
 
 
+def _check_github(repository: str) -> None:
+    if repository.endswith(".git") or repository.startswith("github.com/"):
+        raise ValueError(
+            f'must be <owner>/<repository>, without github.com and .git, not "{repository}"'
+        )
+
+
 def _time_zone() -> Any:
-    return key("UTC", pattern=r"[A-Za-z0-9_+/-]{1,50}", says="a time zone", clean=_clean_zone)
+    return key("UTC", pattern=r"[A-Za-z0-9_+/-]{1,50}", allowed="a time zone", clean=_clean_zone)
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +91,7 @@ class Deployment:
     config: str = key(
         "CodeDeployDefault.ECSLinear10PercentEvery1Minutes",
         pattern=r"[A-Za-z0-9_.:%/+=,@-]{1,100}",
-        says="the name of a CodeDeploy configuration, or a strategy of ECS",
+        allowed="the name of a CodeDeploy configuration, or a strategy of ECS",
         clean=_clean_config,
     )
     """How traffic moves, unless a request says otherwise."""
@@ -105,7 +116,7 @@ class Deployment:
     freeze: tuple[str, ...] = key(
         (),
         pattern=r"[A-Za-z0-9: -]{1,60}",
-        says="a span of weekdays or of dates (YYYY-MM-DD)",
+        allowed="a span of weekdays or of dates (YYYY-MM-DD)",
         dates=True,
         clean=clean_freeze,
         check=parse_freeze,
@@ -160,7 +171,7 @@ class Alarms:
     evaluation_periods: int = key(2, least=1, most=10)
     """Measurements in a row that raise the alarm."""
     own: tuple[str, ...] = key(
-        (), pattern=r".{1,255}", says="the name of a CloudWatch alarm", any_spaces=True
+        (), pattern=r".{1,255}", allowed="the name of a CloudWatch alarm", any_spaces=True
     )
     """Up to four existing alarms that stop a deployment too. They must not fire without data."""
 
@@ -173,7 +184,7 @@ class Notifications:
     email: str = key(
         "",
         pattern=r"|[^@\s]+@[^@\s]+\.[^@\s]+",
-        says="an e-mail address, or empty",
+        allowed="an e-mail address, or empty",
         check=_check_email,
     )
     """Subscribed to the topic; its owner must confirm."""
@@ -209,6 +220,67 @@ class Functions:
     reserve: bool = key(True)
     """Reserve two concurrent executions for each hook and the watchdog, and one for ``recover``, so
     that only one runs. A new account may have too few; ``doctor`` reports that."""
+
+
+@dataclass(frozen=True, slots=True)
+class Images:
+    """``[images]``: an image gets the service's secrets, so only those of its own repository are
+    deployed."""
+
+    allow: tuple[str, ...] = key((), pattern=_REPOSITORY, allowed=_REPOSITORIES)
+    """Further repositories, such as ``docker.io/library/nginx``. Their images must be named by
+    digest. An ECR repository of another account must also allow the pull in its own policy."""
+
+
+@dataclass(frozen=True, slots=True)
+class Build:
+    """``[build]``: CodeBuild builds a commit for ``service.architecture``, within an hour, and
+    tags the image with it. The ECR repository's tags must be immutable."""
+
+    repository: str = key(
+        "",
+        pattern=r"|https://github\.com/[A-Za-z0-9_.-]+/[A-Za-z0-9_.-]+",
+        allowed="https://github.com/<owner>/<repository>, or empty",
+    )
+    """Empty: there is no build project."""
+    branch: str = key("release", pattern=r"[A-Za-z0-9_./-]{1,100}", allowed="the name of a branch")
+    """Built when somebody starts a build by hand."""
+    dockerfile: str = key("Dockerfile", pattern=r"[A-Za-z0-9_./-]{1,200}", allowed="a path")
+    """The Dockerfile in the repository."""
+
+
+@dataclass(frozen=True, slots=True)
+class GitHub:
+    """``[github]``: which GitHub jobs may start deployments (docs/github-actions.md)."""
+
+    # Both values are part of the role's trust policy. So they may not contain what IAM reads as a
+    # wildcard or a variable, and no character after ÿ (IAM API reference, CreateRole,
+    # AssumeRolePolicyDocument).
+    repository: str = key(
+        "",
+        pattern=r"|[A-Za-z0-9_.-]+(@[0-9]+)?/[A-Za-z0-9_.-]+(@[0-9]+)?",
+        allowed="<owner>/<repository>, or empty",
+        check=_check_github,
+    )
+    """As in the subject of GitHub's tokens, which may have ids: ``owner@1/name@2``. Empty: no
+    role."""
+    environment: str = key(
+        "production",
+        pattern=r"(?! )(?:(?![*?$])[ -~¡-ÿ]){1,255}(?<! )",
+        allowed="an environment's name: up to 255 Latin letters, digits and signs, but *, ? and $",
+    )
+    """The environment that the job must name."""
+    register: bool = keyword(False)
+    """The role may also register task definitions with the tasks' roles, as the action does for a
+    file. A job can then run any command with the service's secrets."""
+
+    @property
+    def subject(self) -> str:
+        """The subject of the token that a job of this environment gets. GitHub keeps every
+        character of the names but the colon (GitHub documentation, "OpenID Connect reference",
+        example subject claims)."""
+        environment = self.environment.replace(":", "%3A")
+        return f"repo:{self.repository}:environment:{environment}"
 
 
 def check(configuration: Configuration, origin: Origin) -> None:

@@ -36,8 +36,8 @@ SECRET = rf"{_SECRET_NAME}|arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:\d{{12}}:sec
 """The name or the ARN of a secret."""
 PORT = {"least": 1, "most": 65535}
 _PATH = r"/[A-Za-z0-9._~/:@+,;=%-]*(\?[A-Za-z0-9._~/:@+,;=&%-]+)?"
-PATH = {"pattern": _PATH, "says": "a path that starts with /, with its query if it has one"}
-OPTIONAL_PATH = {"pattern": f"|{_PATH}", "says": f"{PATH['says']}; or empty"}
+PATH = {"pattern": _PATH, "allowed": "a path that starts with /, with its query if it has one"}
+OPTIONAL_PATH = {"pattern": f"|{_PATH}", "allowed": f"{PATH['allowed']}; or empty"}
 
 
 class KeyRule(NamedTuple):
@@ -47,7 +47,7 @@ class KeyRule(NamedTuple):
     most: float | None = None
     pattern: str | None = None
     """A regular expression that the whole text must match."""
-    says: str | None = None
+    allowed: str | None = None
     """The allowed values in words, for errors and the reference page."""
     choices: Callable[[], Iterable[str]] | None = None
     """Returns the allowed words, if they are known only when a file is read."""
@@ -114,10 +114,10 @@ def rule_of(declared: Field[Any]) -> KeyRule:
     return rule._replace(**one_of(rule.choices())) if rule.choices else rule
 
 
-def one_of(allowed: Iterable[str]) -> dict[str, Any]:
+def one_of(words: Iterable[str]) -> dict[str, Any]:
     """Return the rule that the value is one of these words."""
-    *others, last = allowed
-    return {"pattern": "|".join((*others, last)), "says": f"{', '.join(others)} or {last}"}
+    *others, last = words
+    return {"pattern": "|".join((*others, last)), "allowed": f"{', '.join(others)} or {last}"}
 
 
 def clean_host(text: str) -> str:
@@ -151,6 +151,6 @@ def check_secret(secret: str) -> None:
 
 OPTIONAL_SECRET = {
     "pattern": f"|{SECRET}",
-    "says": "the name or the ARN of a secret in Secrets Manager, or empty",
+    "allowed": "the name or the ARN of a secret in Secrets Manager, or empty",
     "check": check_secret,
 }

@@ -27,7 +27,7 @@ def passes_success(codes: str) -> bool:
 
 
 def passes_success_only(codes: str) -> bool:
-    """Whether it takes no other status."""
+    """Whether a target group's matcher takes no status other than 200 to 299."""
     return all(int(code) < 300 for code in re.findall(r"\d+", codes))
 
 
@@ -39,14 +39,14 @@ class LoadBalancer:
     certificate: str = key(
         "",
         pattern=r"|arn:aws[a-z-]*:acm:[a-z0-9-]+:\d{12}:certificate/[0-9a-f-]{36}",
-        says="the ARN of a certificate in AWS Certificate Manager, or empty",
+        allowed="the ARN of a certificate in AWS Certificate Manager, or empty",
     )
     """For the listeners that the stacks create, in their region. It and ``host`` are required
     unless ``plain_http`` is set. The hooks accept only a public authority."""
     host: str = key(
         "",
         pattern=r"|(?=.{4,253}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z][a-z0-9-]{0,61}[a-z0-9]",
-        says="a host name in small letters, such as play.example.com, or empty",
+        allowed="a host name in small letters, such as play.example.com, or empty",
         clean=clean_host,
     )
     """The name that users connect to, and that the certificate is for."""

@@ -48,7 +48,7 @@ class Raft:
     without: tuple[str, ...] = key(
         (),
         pattern="|".join(OPTIONAL),
-        says="learners or transfer (without removal the old votes would stay for ever)",
+        allowed="learners or transfer (without removal the old votes would stay for ever)",
     )
     """What a Raft of your own lacks."""
     port: int = key(2379, **PORT)
@@ -70,18 +70,18 @@ class Raft:
     tls: str = key(TLS_OFF, **one_of(TLS))
     """How the functions connect to the nodes; ``off`` also sends a password unencrypted. Not for
     ``snaketron``."""
-    tls_name: str = key("", pattern=r"|[A-Za-z0-9*.-]{1,253}", says="a host name, or empty")
+    tls_name: str = key("", pattern=r"|[A-Za-z0-9*.-]{1,253}", allowed="a host name, or empty")
     """What the nodes' certificates must name; empty: the node's address."""
     secret: str = key("", **OPTIONAL_SECRET)
     """JSON with any of ``ca``, ``certificate`` and ``key`` (PEM, no passphrase); ``username`` and
     ``password`` (etcd, role ``root``); ``token`` (``http``, bearer). Without ``ca``, the system's
     authorities are trusted. You create the secret; it is read again every five minutes."""
     http: Mapping[str, str] = key({})
-    """Maps an existing admin API to the dialect ``http`` (docs/your-own-raft.md)."""
+    """Maps an existing admin API for the server kind ``http`` (docs/your-own-raft.md)."""
     waits_with: str = key(
         "",
         pattern=rf"|(?=.{{,80}}$){VARIABLE}=.+",
-        says="NAME=value in up to 80 characters, or empty",
+        allowed="NAME=value in up to 80 characters, or empty",
     )
     """The variable without which a new node takes a vote by itself. A revision that lacks it is
     refused."""
@@ -91,14 +91,14 @@ class Raft:
     voters: str = key(
         _POLICY.voters,
         pattern="all|odd|[1-9]",
-        says='"all", "odd" or 1 to 9',
+        allowed='"all", "odd" or 1 to 9',
         numbers=True,
         clean=str.lower,
     )
     trailing_entries: int = key(_POLICY.trailing_entries, least=0, most=1_000_000)
     stabilisation_seconds: float = key(_POLICY.stabilisation_seconds, least=0, most=300)
     settle_deadline_seconds: float = key(_POLICY.settle_deadline_seconds, least=1, most=600)
-    lock_minutes: int = key(_POLICY.lock_minutes, least=1, most=2880, says="60 to 2,880")
+    lock_minutes: int = key(_POLICY.lock_minutes, least=1, most=2880, allowed="60 to 2,880")
     bake_before_majority: bool = key(_POLICY.bake_before_majority)
     allow_unlocked: bool = key(_POLICY.allow_unlocked)
     allow_inferred: bool = key(_POLICY.allow_inferred)
@@ -142,7 +142,7 @@ class Discovery:
     cloud_map: str = keyword(
         "",
         pattern=r"|(?=.{1,227}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z]([a-z0-9-]{0,61}[a-z0-9])?",
-        says="a domain name in small letters, such as orders.internal, or empty",
+        allowed="a domain name in small letters, such as orders.internal, or empty",
         clean=clean_host,
     )
     """A private DNS namespace that the stacks create. ``<name>.<namespace>`` resolves to up to
@@ -168,13 +168,13 @@ class Database:
     ca_file: str = key("", any_spaces=True)
     """A file (PEM or DER) with the authorities to trust, relative to the configuration. Empty:
     the system's, which lack those of RDS."""
-    region: str = key("", pattern=r"|[A-Za-z0-9._-]{1,50}", says="up to 50 letters, or empty")
+    region: str = key("", pattern=r"|[A-Za-z0-9._-]{1,50}", allowed="up to 50 letters, or empty")
     """Only rows with this ``region`` count; required with ``postgres``."""
     environment: Mapping[str, str] = key(
         {},
         names=VARIABLE,
         pattern="host|port|username|password|dbname",
-        says="host, port, username, password or dbname",
+        allowed="host, port, username, password or dbname",
     )
     """Variable of the container → key of ``secret``."""
 
@@ -214,7 +214,7 @@ def _check_policy(configuration: Configuration, origin: Origin) -> None:
             "raft.lock_minutes",
             f"must be {SHORTEST_MINUTES} to 2,880, not {minutes}: a deployment waits an hour for "
             "the handover, and only the handover renews locks in that hour; if it dies, a shorter "
-            "lock would end too early to protect the votes",
+            "lock would expire too early to protect the votes",
         )
 
 

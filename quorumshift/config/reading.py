@@ -7,8 +7,10 @@ those of the server kind and the engine, and those in each table's module.
 from __future__ import annotations
 
 import functools
+import json
 import logging
 import os
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import Field, is_dataclass, replace
 from pathlib import Path
@@ -27,7 +29,7 @@ from quorumshift.config.schema import (
     sections,
     spelled_as,
 )
-from quorumshift.config.settings import PREFIX, Settings
+from quorumshift.config.settings import Settings
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.domain.handover.locks import SHORTEST_MINUTES
 from quorumshift.domain.releases import FORMAT, VERSION
@@ -37,14 +39,14 @@ from quorumshift.files import BadFile, NoSuchFile, plain_spaces, read_toml
 KEY = "format"
 _LOG = logging.getLogger(__name__)
 _LOG.setLevel(logging.WARNING)  # importing the Step Functions SDK sets the root logger to ERROR
-_RAISED = (
+_RAISED_MINIMUMS = (
     ("alarms", "period_seconds", (10, 30), 60, "load balancers send their metrics once a minute"),
     (
         "raft",
         "lock_minutes",
         range(1, SHORTEST_MINUTES),
         SHORTEST_MINUTES,
-        "a shorter lock can end during a handover",
+        "a shorter lock can expire during a handover",
     ),
 )
 """Table, key, the values that only format 1 allowed, what they count as, and why."""
@@ -60,13 +62,13 @@ def load(path: Path | str, overrides: Mapping[str, Any] | None = None) -> Config
     Raises ``InvalidConfiguration`` with file, line, key and what is allowed.
     """
     path = Path(path)
-    text, tables = _parsed(path)
+    text, tables = _parse(path)
     origin = Origin(str(path), text, frozenset(overrides or ()))
     override(tables, overrides or {})
     if _take_format(tables, origin) is None:
         _upgrade(tables, origin)
     _add_defaults(tables)
-    configuration = _placed(read_tables(Configuration, tables, origin), path.parent)
+    configuration = _with_absolute_paths(read_tables(Configuration, tables, origin), path.parent)
     _check(configuration, origin)
     return configuration
 
@@ -74,7 +76,7 @@ def load(path: Path | str, overrides: Mapping[str, Any] | None = None) -> Config
 def load_raft(path: Path) -> Raft:
     """Read only ``[raft]``, to query nodes: it need not suffice for a deployment. Raises like
     :func:`load`."""
-    text, tables = _parsed(path)
+    text, tables = _parse(path)
     origin = Origin(str(path), text)
     _take_format(tables, origin)
     _add_defaults(tables)
@@ -99,7 +101,7 @@ def checked(configuration: Configuration) -> Configuration:
     return found
 
 
-def _parsed(path: Path) -> tuple[str, dict[str, Any]]:
+def _parse(path: Path) -> tuple[str, dict[str, Any]]:
     try:
         return read_toml(path)
     except NoSuchFile as error:
@@ -118,8 +120,8 @@ def override(tables: dict[str, Any], overrides: Mapping[str, Any]) -> None:
         section[name] = value
 
 
-def _placed(configuration: Configuration, folder: Path) -> Configuration:
-    """Make paths absolute. In the file they are relative to it."""
+def _with_absolute_paths(configuration: Configuration, folder: Path) -> Configuration:
+    """Make the paths absolute, which the file gives relative to its folder."""
     database = configuration.database
     if not database.ca_file:
         return configuration
@@ -211,16 +213,12 @@ def _check_function_variables(configuration: Configuration, origin: Origin) -> N
     ).environment()
     size = sum(len(f"{name}{value}".encode()) for name, value in variables.items())
     if size > _FUNCTION_VARIABLES_BYTES:
-        lengths = {
-            "deployment.freeze": len(configuration.deployment.freezes),
-            "images.allow": len(" ".join(configuration.images.allow)),
-            "checks": len(str(configuration.checks)),
-            f"raft.{configuration.raft.dialect}": len(variables.get(f"{PREFIX}RAFT_OPTIONS", "")),
-            "raft.http": len(str(dict(configuration.raft.http))),
-            "service.health_path": len(configuration.service.health_path),
-            "service.trial_path": len(configuration.service.trial_path),
-            "service.websocket_path": len(configuration.service.websocket_path),
-        }
+        written = " ".join(variables.values())
+        lengths: Counter[str] = Counter()
+        for dotted, _, value in _keys(configuration):
+            if isinstance(value, str) and (value in written or json.dumps(value) in written):
+                name = ".".join(dotted.split(".")[:2]).partition("[")[0]
+                lengths[name] += len(value)
         origin.refuse(
             max(lengths, key=lengths.__getitem__),
             f"is too long: the functions' settings have at least {size:,} bytes, and Lambda takes "
@@ -257,7 +255,7 @@ def _upgrade(tables: dict[str, Any], origin: Origin) -> None:
             f"the way can read and change, because the file has no {KEY} and no certificate. Give "
             "load_balancer.certificate and host, or confirm it with load_balancer.plain_http = true"
         )
-    for table, key, old, new, why in _RAISED:
+    for table, key, old, new, why in _RAISED_MINIMUMS:
         values, dotted = tables.get(table), f"{table}.{key}"
         value = values.get(key) if isinstance(values, dict) else None
         if type(value) is int and value in old and dotted not in origin.overridden:
@@ -267,5 +265,5 @@ def _upgrade(tables: dict[str, Any], origin: Origin) -> None:
 
 @functools.cache  # a command may read its file many times
 def _warn(text: str) -> None:
-    """On standard error, unless the program has configured logging."""
+    """Write a warning to standard error, unless the program has configured logging."""
     _LOG.warning("WARNING: %s", one_line(text))

@@ -30,9 +30,9 @@ SELECTORS = {"raft": "dialect", "deployment": "engine"}
 """Table → its key that selects a server kind or an engine."""
 _WORDS = {str: "a string", int: "a whole number", float: "a number", bool: "true or false"}
 MOST_CHARACTERS = 4096
-"""Of a value, except for the container's variables and commands."""
+"""The limit for a value, except for the container's variables and commands."""
 MOST_ITEMS = 1000
-"""Of a list."""
+"""The limit for a list."""
 _HEADER = re.compile(r"\s*+\[(\[?)([^\[\]]++)\]\]?\s*+(#.*)?$")
 _PART = r"""(?:[A-Za-z0-9_-]++|"[^"]*+"|'[^']*+')"""
 _KEY = re.compile(rf"\s*+({_PART}(?:\s*+\.\s*+{_PART})*+)\s*+=")
@@ -163,7 +163,7 @@ def _read_table(kind: Any, table: str, values: Any, origin: Origin) -> Any:
         if name in values:
             read[name] = _read(hints[name], rule, values[name], dotted, origin)
         elif entry.default is dataclasses.MISSING and entry.default_factory is dataclasses.MISSING:
-            allowed = rule.says or _WORDS.get(hints[name], "a list or a table")
+            allowed = rule.allowed or _WORDS.get(hints[name], "a list or a table")
             origin.refuse(dotted, f"is missing; add it to [{table}]: {allowed}")
     if selector := SELECTORS.get(table):
         chosen = read.get(selector, keys[selector].default)
@@ -187,17 +187,17 @@ def _read(kind: Any, rule: KeyRule, value: Any, dotted: str, origin: Origin) -> 
     if kind is str:
         value = kind(_text(rule, value, dotted, origin))
     if rule.pattern is not None and not re.fullmatch(rule.pattern, str(value)):
-        origin.refuse(dotted, f"must be {rule.says or rule.pattern}, not {_shown(value)}")
+        origin.refuse(dotted, f"must be {rule.allowed or rule.pattern}, not {_shown(value)}")
     low, high = rule.least, rule.most
     if low is not None and high is not None and not low <= value <= high:
-        allowed = rule.says or f"between {low:,} and {high:,}"
+        allowed = rule.allowed or f"between {low:,} and {high:,}"
         origin.refuse(dotted, f"must be {allowed}, not {_shown(value)}")
     return value
 
 
 def _read_list(rule: KeyRule, value: Any, dotted: str, origin: Origin) -> tuple[str, ...]:
     """Read a list of strings. The rule applies to each of them."""
-    wanted = f"must be a list of strings, each {rule.says or rule.pattern}"
+    wanted = f"must be a list of strings, each {rule.allowed or rule.pattern}"
     if rule.dates:
         listed = value if isinstance(value, list) else [value]
         value = [str(one) if type(one) is datetime.date else one for one in listed]

@@ -44,21 +44,21 @@ _MOST_SECRETS = 450
 _IN_ECR = re.compile(r"\d{12}\.dkr[.-]ecr[^/]*\.(?:amazonaws\.com(?:\.cn)?|on\.aws)(?:/|$)(.*)")
 _NAME = {
     "pattern": r"[a-z][a-z0-9-]{0,23}[a-z0-9]",
-    "says": "2 to 25 of a-z, 0-9 and -, a letter first",
+    "allowed": "2 to 25 of a-z, 0-9 and -, a letter first",
 }
 _COMMAND = {
     "pattern": r"[^\x00]*",
-    "says": "a word of the command, which no shell reads",
+    "allowed": "a word of the command, which no shell reads",
     "repeats": True,
     "verbatim": True,
 }
 _GIVEN_NAME = {
     "pattern": "|[A-Za-z0-9_-]{1,100}",
-    "says": "up to 100 of A-Z, a-z, 0-9, _ and -, or empty",
+    "allowed": "up to 100 of A-Z, a-z, 0-9, _ and -, or empty",
 }
 _IN_CODEDEPLOY = {
     "pattern": "|[A-Za-z0-9+=,.@_-]{1,100}",
-    "says": "up to 100 of A-Z, a-z, 0-9 and +=,.@_-, or empty",
+    "allowed": "up to 100 of A-Z, a-z, 0-9 and +=,.@_-, or empty",
 }
 _PLAIN_VARIABLE = r"[A-Za-z_][A-Za-z0-9_.-]*"
 _SECRET_VARIABLE = re.compile(
@@ -83,7 +83,7 @@ class Service:
     """The root of all other names, such as the stack ``<name>-service``, the state machine
     ``<name>-deploy`` and the function ``<name>-observe``."""
     container: str = key(
-        "app", pattern=r"[A-Za-z0-9_-]{1,255}", says="up to 255 of A-Z, a-z, 0-9, _ and -"
+        "app", pattern=r"[A-Za-z0-9_-]{1,255}", allowed="up to 255 of A-Z, a-z, 0-9, _ and -"
     )
     """The container whose image is deployed. In an adopted service the load balancer may talk to
     another one, such as a proxy."""
@@ -104,7 +104,7 @@ class Service:
     answers an empty message with OK; empty: gRPC's standard health check, if the server has it."""
     websocket_path: str = key("", **OPTIONAL_PATH)
     """Accepts WebSockets; empty: the service has none."""
-    desired_count: int = key(3, least=1, most=9, says="3, 5, 7 or 9")
+    desired_count: int = key(3, least=1, most=9, allowed="3, 5, 7 or 9")
     """The number of tasks."""
     cpu: int = key(256, least=256, most=16384)
     """Of a task, in 1/1,024 vCPU; a size that Fargate offers."""
@@ -116,7 +116,7 @@ class Service:
     """The processor of the tasks, and of the machine that builds their image."""
     command: tuple[str, ...] = keyword((), **_COMMAND)
     """Replaces the image's ``CMD``; its ``ENTRYPOINT`` stays."""
-    image_tag: str = key("v1", pattern=r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}", says="an image tag")
+    image_tag: str = key("v1", pattern=r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}", allowed="an image tag")
     """The image of the first revision."""
     stop_timeout_seconds: int = key(DEPARTURE_SECONDS, least=DEPARTURE_SECONDS, most=120)
     """From SIGTERM to SIGKILL: the time in which the task's vote can leave. On Spot set 120."""
@@ -124,7 +124,7 @@ class Service:
     """How long a new task may fail its health check."""
     environment: Mapping[str, str] = key({}, names=_PLAIN_VARIABLE, verbatim=True)
     """Plain variables. A name like ``…_PASSWORD`` or ``…_TOKEN`` is refused."""
-    not_secret: tuple[str, ...] = keyword((), pattern=r"[^=]+", says="the name of a variable")
+    not_secret: tuple[str, ...] = keyword((), pattern=r"[^=]+", allowed="the name of a variable")
     """Plain variables that only look like secrets."""
     secrets: Mapping[str, str] = key({}, names=VARIABLE, **_NAME)
     """Variable → name of a secret that is generated as ``<service>/<name>``."""
@@ -154,7 +154,7 @@ class Service:
 
     @property
     def health_url(self) -> str:
-        """The same behind a task's address: ``:8080/health``."""
+        """The health check's URL without the task's address: ``:8080/health``."""
         port, path = self.health
         return f":{port}{path}"
 
@@ -172,7 +172,7 @@ class Environment:
     name: str = key(
         "prod",
         pattern=r"[A-Za-z0-9]([A-Za-z0-9 _.:/=+@-]{0,254}[A-Za-z0-9])?",
-        says="a name such as prod, staging or dev-2",
+        allowed="a name such as prod, staging or dev-2",
     )
     """Stacks and load balancer are protected from deletion, and secrets and evidence outlive them,
     unless the name has the word ``staging``, ``stage``, ``dev``, ``development``, ``test``, ``qa``
@@ -183,16 +183,18 @@ class Environment:
     vpc_range: str = keyword(
         "10.0.0.0/16",
         pattern=r"(\d{1,3}\.){3}\d{1,3}/(1[6-9]|2[0-4])",
-        says="an IPv4 range of /16 to /24",
+        allowed="an IPv4 range of /16 to /24",
     )
     """Of a VPC that the stacks create. Choose it at the start: a change replaces the VPC."""
     permissions_boundary: str = keyword(
-        "", pattern=r"|([\w+=,.@-]+/)*[\w+=,.@-]{1,128}", says="the name of an IAM policy, or empty"
+        "",
+        pattern=r"|([\w+=,.@-]+/)*[\w+=,.@-]{1,128}",
+        allowed="the name of an IAM policy, or empty",
     )
     """The boundary of every role that the stacks create; with its path, if it has one."""
 
     def gateways(self, zones: int) -> int:
-        """The number of NAT gateways.
+        """Return the number of NAT gateways.
 
         ``prod`` has one in each zone: when a zone fails, the functions in the other zones still
         reach AWS, which they need to guard the votes.
@@ -255,7 +257,7 @@ class GivenNames:
     repository: str = key(
         "",
         pattern=r"|[a-z0-9]+([._/-][a-z0-9]+){0,100}",
-        says="the name of an ECR repository, or empty",
+        allowed="the name of an ECR repository, or empty",
     )
     """The ECR repository."""
     topic: str = key("", **_GIVEN_NAME)

@@ -121,8 +121,8 @@ class Settings:
     snapshots: str = ""
     """The bucket for snapshots; empty: none is saved."""
     existing: ExistingService | None = None
-    """What ECS must know of a service that gets our hooks from no stack, for the function that
-    starts deployments; written as JSON."""
+    """The roles, target groups and listeners that each deployment gives a service which no stack
+    of ours defines. Only the function that starts deployments has it."""
     database_ca: str = ""
     """The file in the package with the certificates to trust; empty: the system's."""
 

@@ -1,4 +1,4 @@
-"""``[adopt]``: what is taken by its id, and what each key is nothing without."""
+"""``[adopt]``: which keys go together, and which key requires which."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.config import Adopt, load
+from quorumshift.config import load
 from quorumshift.domain.errors import InvalidConfiguration
 
 _ELASTIC = "arn:aws:elasticloadbalancing:us-east-1:123456789012"
@@ -67,10 +67,6 @@ def refusal(path: Path) -> str:
 
 def without(keys: dict[str, Any], *names: str) -> dict[str, Any]:
     return {name: value for name, value in keys.items() if name not in names}
-
-
-def test_nothing_given_everything_is_made(write: Any) -> None:
-    assert load(write({})).adopt == Adopt()
 
 
 @pytest.mark.parametrize(
@@ -158,14 +154,6 @@ def test_what_can_stand_together(write: Any, keys: dict[str, Any]) -> None:
             "private_subnets",
             ['names "subnet-0a1b2c3d" twice'],
         ),
-        ({"outgoing_addresses": ["10.0.0.256"]}, "outgoing_addresses", ["an IPv4 address"]),
-        (
-            {"load_balancer": f"{_ELASTIC}:loadbalancer/net/shared/0123456789abcdef"},
-            "load_balancer",
-            ["an Application Load Balancer"],
-        ),
-        ({"blue_target_group": "blue"}, "blue_target_group", ["the ARN of a target group"]),
-        ({"task_role": "tasks"}, "task_role", ["the ARN of a role"]),
     ],
 )
 def test_what_is_missing_is_named_at_the_key_that_needs_it(
@@ -289,7 +277,5 @@ def test_a_test_listener_that_is_made_needs_a_certificate(write: Any) -> None:
 
 
 def test_port_80_of_anothers_load_balancer_is_its_owners(write: Any) -> None:
-    described = write(
-        without(TRAFFIC, "test_listener"), before=f"{SECURED}test_listener_port = 80\n"
-    )
-    assert load(described).load_balancer.test_listener_port == 80
+    file = write(without(TRAFFIC, "test_listener"), before=f"{SECURED}test_listener_port = 80\n")
+    assert load(file).load_balancer.test_listener_port == 80

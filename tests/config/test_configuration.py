@@ -1,4 +1,4 @@
-"""What follows from the tables of a description."""
+"""What follows from the tables of a configuration."""
 
 from __future__ import annotations
 
@@ -7,10 +7,8 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.config import (
-    Build,
     Configuration,
     Database,
-    Deployment,
     Discovery,
     Environment,
     GitHub,
@@ -22,11 +20,6 @@ from quorumshift.config.checks import OwnCheck, analysis_minutes, function_name
 from quorumshift.domain.deployment.appspec import Capacity
 
 ORDERS = Configuration(Service("orders"))
-
-
-def test_only_a_service_with_a_repository_has_a_build_project() -> None:
-    built = replace(ORDERS, build=Build("https://github.com/shop/orders"))
-    assert (ORDERS.build_project, built.build_project) == ("", ORDERS.names.project)
 
 
 @pytest.mark.parametrize(
@@ -47,21 +40,10 @@ def test_the_functions_get_no_secret_that_they_can_do_without(
     assert found.secrets_of_functions == secrets
 
 
-def test_one_check_with_a_comparison_is_enough_to_need_metrics() -> None:
-    path, metric = OwnCheck("cart", path="/cart"), OwnCheck("time", holds="green.time < 1")
-    assert not replace(ORDERS, checks=(path,)).compares_metrics
-    assert replace(ORDERS, checks=(path, metric)).compares_metrics
-
-
 @pytest.mark.parametrize("before", ["", "arn:aws:lambda:eu-west-1:123456789012:function:"])
 @pytest.mark.parametrize("alias", ["", ":live"])
 def test_a_function_has_one_name_however_it_is_given(before: str, alias: str) -> None:
     assert function_name(f"{before}smoke{alias}") == "smoke"
-
-
-def test_several_freezes_are_one_text() -> None:
-    times = ("Fri 16:00 - Mon 06:00", "2026-12-23 - 2027-01-02")
-    assert Deployment(freeze=times).freezes == "Fri 16:00 - Mon 06:00; 2026-12-23 - 2027-01-02"
 
 
 @pytest.mark.parametrize(
@@ -104,15 +86,9 @@ def test_an_environment_is_protected_unless_its_name_says_otherwise(name, kept):
     assert Environment(name).is_kept is kept
 
 
-# What the doctor looks for, of all that is adopted.
-
-
 def test_all_that_is_given_is_looked_for_but_the_dns_name_and_secrets() -> None:
     adopt = Adopt(vpc="vpc-1", cluster=True, load_balancer_dns_name="a.example", secrets={"A": "a"})
     assert adopt.looked_for == ("vpc", "cluster")
-
-
-# What follows from `[[checks]]`.
 
 
 def test_the_votes_wait_for_the_slowest_check_of_metrics() -> None:

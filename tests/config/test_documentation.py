@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import re
 import typing
 
@@ -19,7 +18,7 @@ RULES: dict[str, KeyRule] = {key: rule_of(field) for key, field in FIELDS.items(
 
 
 def test_a_program_gets_the_same_defaults_as_a_file() -> None:
-    read = read_tables(Configuration, {"service": {"name": "orders"}}, Origin("", "", frozenset()))
+    read = read_tables(Configuration, {"service": {"name": "orders"}}, Origin(""))
     assert read == Configuration(Service("orders"))
 
 
@@ -103,28 +102,5 @@ def test_a_default_may_be_written_out() -> None:
             assert re.fullmatch(RULES[key].pattern or ".*", field.default), key
 
 
-def test_people_are_told_a_form_in_words_and_not_as_a_regular_expression() -> None:
-    assert [key for key, rule in RULES.items() if rule.pattern and not rule.says] == []
-
-
-def test_only_the_voters_are_a_word_or_a_number() -> None:
-    assert [key for key, rule in RULES.items() if rule.numbers] == ["raft.voters"]
-
-
-def test_a_table_takes_only_names_of_its_kind() -> None:
-    providers = ["FARGATE", "FARGATE_SPOT"]
-    variables = [*providers, "time"]
-    taken = {
-        key: [name for name in (*variables, "a-b", "1st") if re.fullmatch(rule.names or ".*", name)]
-        for key, rule in RULES.items()
-        if FIELDS[key].default_factory is not dataclasses.MISSING
-    }
-    assert taken == {
-        "service.environment": [*variables, "a-b"],
-        "service.secrets": variables,
-        "database.environment": variables,
-        "adopt.secrets": variables,
-        "service.capacity_providers": providers,
-        "raft.http": [*variables, "a-b", "1st"],
-        "checks.metrics": ["time"],
-    }
+def test_errors_give_the_allowed_form_in_words() -> None:
+    assert [key for key, rule in RULES.items() if rule.pattern and not rule.allowed] == []

@@ -1,33 +1,109 @@
-"""A table that is made of keys is read by their defaults and rules."""
+"""A server kind and an engine bring their own keys, with no edit outside their package."""
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
-from dataclasses import dataclass, make_dataclass
-from typing import Any
+from dataclasses import dataclass, replace
+from types import SimpleNamespace
 
 import pytest
 
-from quorumshift.config.keys import key, one_of
-from quorumshift.config.schema import Origin, read_tables
+from quorumshift import registry
+from quorumshift.config import checked, load
+from quorumshift.config.keys import OPTIONAL_SECRET, OwnKeys, key, keyword, one_of
+from quorumshift.config.reading import load_raft
+from quorumshift.config.settings import RESOURCES, Settings
 from quorumshift.domain.errors import InvalidConfiguration
+from quorumshift.engines.base import Engine
+from quorumshift.servers.base import ServerKind
+from tests.config.files import SMALLEST, refusal
+from tests.pages import reference
+from tests.sample import SETTINGS
+
+TOY = SMALLEST + '[raft]\ndialect = "Toy"\n[raft.toy]\nsize = "Large"\nweights = { b = 2 }\n'
+TOYS = TOY + '[deployment]\nengine = "toy"\ntoy.pause = 1.5\n'
 
 
-def read(**values: Any) -> dict[str, Any]:
-    @dataclass
-    class Table:
-        size: str = key("small", **one_of(("small", "medium", "large")))
-        weights: Mapping[str, int] = key({"a": 1})
+@dataclass(frozen=True)
+class Groups:
+    """``[raft.toy]``: the toy's groups."""
 
-    file: Any = make_dataclass("File", [("table", Table)])
-    return vars(read_tables(file, {"table": values}, Origin("file", "", frozenset())).table)
-
-
-def test_a_key_has_its_default_unless_it_is_given() -> None:
-    assert read() == {"size": "small", "weights": {"a": 1}}
-    assert read(size="medium", weights={"b": 2}) == {"size": "medium", "weights": {"b": 2}}
+    size: str = key("small", **one_of(("small", "medium", "large")))
+    """How big they are."""
+    weights: Mapping[str, int] = keyword({"a": 1})
+    """Group → weight."""
+    token: str = key("", **OPTIONAL_SECRET)
+    """Signs in."""
 
 
-def test_a_wrong_choice_is_told_the_right_ones() -> None:
-    with pytest.raises(InvalidConfiguration, match='must be small, medium or large, not "huge"'):
-        read(size="huge")
+@dataclass(frozen=True)
+class Pace:
+    """``[deployment.toy]``: the toy's pace."""
+
+    pause: float = key(1.0, least=0, most=9)
+    """Between two tasks."""
+
+
+def check_size(configuration, origin):
+    if configuration.raft.options.size == "large" and configuration.service.desired_count > 3:
+        origin.refuse("raft.toy.size", "is too large for so many tasks")
+
+
+class ToyKind(ServerKind):
+    own_keys = OwnKeys(Groups, {"raft.tls": "a reason"}, {"raft.port": 2181}, check_size)
+
+
+class ToyEngine(Engine):
+    own_keys = OwnKeys(Pace, defaults={"deployment.config": "one-by-one"})
+
+
+@pytest.fixture(autouse=True)
+def toys(monkeypatch):
+    monkeypatch.setitem(sys.modules, "toy", SimpleNamespace(KIND=ToyKind(), ENGINE=ToyEngine()))
+    monkeypatch.setitem(registry.SERVERS, "toy", "toy")
+    monkeypatch.setitem(registry.ENGINES, "toy", "toy")
+
+
+def test_their_tables_and_defaults_reach_the_functions(write):
+    resources = {name: getattr(SETTINGS, name) for name in RESOURCES}
+    settings = Settings.read(Settings.of(checked(load(write(TOYS))), **resources).environment())
+    assert settings.raft_options == Groups("large", weights={"b": 2})
+    assert settings.engine_options == Pace(1.5)
+    assert (settings.raft_port, settings.deployment_config) == (2181, "one-by-one")
+    assert load_raft(write(TOYS)) == load(write(TOYS)).raft
+    assert load(write(TOYS), {"raft.port": 7, "raft.tls": "verify-full"}).raft.port == 7
+
+
+def test_their_tables_are_in_the_reference_page():
+    page = reference.configuration()
+    assert '- `size` (`"small"`; small, medium or large): How big they are.' in page
+    assert page.index("## `[deployment]`") < page.index("## `[deployment.toy]`")
+
+
+@pytest.mark.parametrize(
+    ("keys", "error"),
+    [
+        ({"raft.toy.size": "huge"}, 'must be small, medium or large, not "huge"'),
+        ({"raft.toy.colour": "red"}, "[raft.toy] may have size, weights, token"),
+        ({"raft.toy": 1}, "must be a table"),
+        ({"raft.toy.token": "my-secret"}, "must be the whole ARN"),
+        ({"raft.toy.weights": {"a": "b"}}, "raft.toy.weights.a must be a whole number"),
+        ({"service.desired_count": 5}, ":6: raft.toy.size is too large"),
+        ({"raft.dialect": "etcd"}, ':5: raft.toy needs raft.dialect = "toy"'),
+        ({"raft.dialect": "zab"}, "snaketron or toy"),
+        ({"raft.http.status": "/"}, 'needs raft.dialect = "http"'),
+        ({"raft.grpc": True}, 'needs raft.dialect = "etcd"'),
+        ({"raft.secret": "nodes"}, 'needs raft.dialect = "etcd" or "http"'),
+        ({"deployment.bake_minutes": 1}, 'needs deployment.engine = "ecs"'),
+        ({"deployment.engine": "ecs"}, 'deployment.toy needs deployment.engine = "toy"'),
+    ],
+)
+def test_their_rules_hold_and_the_keys_of_others_are_refused(write, keys, error):
+    assert error in refusal(write(TOYS), keys)
+
+
+def test_a_table_that_a_program_built_is_checked(write):
+    found = load(write(TOY))
+    with pytest.raises(InvalidConfiguration, match="size must be small"):
+        checked(replace(found, raft=replace(found.raft, options=Groups("huge"))))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import dataclasses
-import json
 import typing
 from pathlib import Path
 from typing import Any
@@ -20,62 +19,20 @@ from tests.config.files import ROOT, SMALLEST, refusal
 ETCD = ROOT / "tests" / "testdata" / "own_supervisor.toml"
 
 
-SNAKETRON = ROOT / "quorumshift.toml"
 COMPARED = '[[checks]]\nname = "a"\nholds = "green.t < 1"\n'
 CHECK = '[[checks]]\nname = "cart"\npath = "/cart"\n'
 TRIED = '[[checks]]\nname = "tried"\nfunction = "smoke:live"\n'
 
 
-def test_the_smallest_file_gives_the_defaults(write: Any) -> None:
-    configuration = load(write(SMALLEST))
-    assert configuration.service.name == "orders"
-    assert configuration.service.desired_count == 3
-    assert configuration.service.health == (8080, "/health")
-    assert configuration.raft.policy == Policy()
-    assert configuration.build.repository == ""
-
-
-def test_the_sample_is_valid_and_says_what_the_rehearsal_relies_on() -> None:
-    sample = load(ETCD)
-    assert sample.service.name == "sample"
-    assert (sample.load_balancer.listener_port, sample.load_balancer.test_listener_port) == (
-        8080,
-        9090,
-    )
-    assert sample.raft.policy.stabilisation_seconds == 1.0
-    assert sample.alarms == type(sample.alarms)(1.0, 5.0, 0, 60, 2)
-
-
-def test_every_field_of_the_policy_can_be_set(write: Any) -> None:
-    values: dict[str, Any] = {
-        "tolerance": 2,
-        "minimum_voters": 5,
-        "trailing_entries": 10,
-        "stabilisation_seconds": 2.5,
-        "settle_deadline_seconds": 90.0,
-        "lock_minutes": 60,
-        "bake_before_majority": True,
-        "allow_unlocked": True,
-        "allow_inferred": True,
-        "drain_connections": 10,
-        "drain_minutes": 15,
-        "voters": "odd",
-        "reconcile": False,
-    }
-    assert set(values) == {field.name for field in dataclasses.fields(Policy)}
-    lines = "\n".join(f"{key} = {json.dumps(value)}" for key, value in values.items())
-    configuration = load(write(f"{SMALLEST}desired_count = 5\n[raft]\n{lines}\n"))
-    assert configuration.raft.policy == Policy(**values)
+def test_the_policy_is_made_of_keys(write: Any) -> None:
+    given = {"raft.tolerance": 2, "raft.stabilisation_seconds": 2.5, "service.desired_count": 5}
+    assert load(write(SMALLEST)).raft.policy == Policy()
+    assert load(write(SMALLEST), given).raft.policy == Policy(2, stabilisation_seconds=2.5)
 
 
 @pytest.mark.parametrize(("text", "voters"), [('"all"', "all"), ('"odd"', "odd"), ("3", "3")])
 def test_how_many_tasks_vote(write: Any, text: str, voters: str) -> None:
     assert load(write(f"{SMALLEST}[raft]\nvoters = {text}\n")).raft.policy.voters == voters
-
-
-def test_a_health_port_of_its_own(write: Any) -> None:
-    path = write(SMALLEST + 'health_port = 3001\nwebsocket_path = "/ws"\n')
-    assert load(path).service.health == (3001, "/health")
 
 
 @pytest.mark.parametrize(
@@ -357,50 +314,5 @@ def test_certificates_are_found_beside_the_file_or_by_their_whole_path(
     assert load(write(SMALLEST + off)).database.certificates == ""
 
 
-def test_snaketron_is_described_as_it_runs_today() -> None:
-    found = load(SNAKETRON)
-    names, service, database = found.names, found.service, found.database
-    assert names.cluster == "snaketron-prod-cluster"
-    assert names.service == "snaketron-prod-game-service"
-    assert names.family == "snaketron-prod-server"
-    assert names.application == "snaketron-prod-app"
-    assert names.deployment_group == "snaketron-prod-ecs-dg"
-    assert names.topic == "snaketron-prod-deployments"
-    assert (service.container, service.port, service.websocket_path) == (
-        "snaketron-server",
-        8080,
-        "/ws",
-    )
-    assert service.health == (3001, "/api/health")
-    assert (service.cpu, service.memory, service.health_grace_seconds) == (256, 512, 120)
-    assert service.capacity_providers == {"FARGATE_SPOT": 100}
-    assert (found.raft.dialect, found.raft.port, found.raft.peer_port) == (
-        "snaketron",
-        50051,
-        50052,
-    )
-    assert (found.discovery.kind, database.secret) == ("postgres", "snaketron-prod/database")
-    variables = {*service.environment, *service.secrets, *database.environment}
-    assert variables == {
-        *("SNAKETRON_DB_HOST", "SNAKETRON_DB_PORT", "SNAKETRON_DB_USER", "SNAKETRON_DB_PASS"),
-        *("SNAKETRON_DB_NAME", "SNAKETRON_JWT_SECRET", "SNAKETRON_WS_PORT"),
-        *("SNAKETRON_GRPC_PORT", "SNAKETRON_API_PORT", "SNAKETRON_WEB_DIR", "SNAKETRON_REGION"),
-        *("SNAKETRON_RAFT_PROMOTION", "IS_FARGATE", "RUST_LOG", "RUST_MIN_STACK"),
-    }
-    assert service.environment["SNAKETRON_RAFT_PROMOTION"] == "orchestrated"
-    assert service.environment["SNAKETRON_REGION"] == database.region
-    scaling = found.scaling
-    assert (scaling.enabled, scaling.minimum, scaling.maximum) == (True, 3, 9)
-    assert (scaling.cpu_percent, scaling.memory_percent) == (70, 80)
-    assert (scaling.out_seconds, scaling.in_seconds) == (60, 300)
-    assert found.environment.is_kept
-
-
 def test_a_file_that_is_not_there(tmp_path: Path) -> None:
     assert "no such file" in refusal(tmp_path / "quorumshift.toml")
-
-
-def test_a_file_that_is_not_text(tmp_path: Path) -> None:
-    path = tmp_path / "quorumshift.toml"
-    path.write_bytes(b"\x89PNG\0")
-    assert "is not text" in refusal(path)

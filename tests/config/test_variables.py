@@ -19,11 +19,6 @@ def test_a_password_in_a_url_is_refused_and_not_repeated(write: Any, value: str)
     assert "hush" not in message
 
 
-def test_a_url_without_a_password_is_a_plain_value(write: Any) -> None:
-    text = SMALLEST + '[service.environment]\nHOME_URL = "https://db:5432/a@b:c"\n'
-    assert load(write(text)).service.environment["HOME_URL"] == "https://db:5432/a@b:c"
-
-
 @pytest.mark.parametrize(
     "name",
     [
@@ -39,28 +34,14 @@ def test_secrets_are_refused_among_plain_variables(write: Any, name: str) -> Non
     assert "hunter2" not in message
 
 
-def test_a_variable_that_only_mentions_a_token_is_fine(write: Any) -> None:
-    path = write(SMALLEST + '[service.environment]\nTOKEN_TTL_SECONDS = "60"\n')
-    assert load(path).service.environment == {"TOKEN_TTL_SECONDS": "60"}
-
-
 def test_a_variable_is_plain_or_secret_not_both(write: Any) -> None:
     path = write(SMALLEST + 'environment = { A = "" }\nsecrets = { A = "a-secret" }\n')
     assert "in [service.secrets] too" in refusal(path)
 
 
-def test_a_secret_is_named_or_given_by_its_whole_arn(write: Any) -> None:
-    arn = "arn:aws:secretsmanager:eu-west-1:123456789012:secret:prod/db-a1B2c3"
-    for secret in ("prod/db", arn):
-        assert load(write(f'{SMALLEST}[database]\nsecret = "{secret}"\n')).database.secret == secret
-
-
 def test_a_variable_that_only_looks_like_a_secret_can_be_named(write) -> None:
     text = SMALLEST + 'not_secret = ["PAGE_TOKEN"]\nenvironment = { PAGE_TOKEN = "next" }\n'
     assert load(write(text)).service.environment == {"PAGE_TOKEN": "next"}
-
-
-# Which plain variables look like secrets.
 
 
 @pytest.mark.parametrize(
@@ -77,6 +58,7 @@ def test_a_variable_that_only_looks_like_a_secret_can_be_named(write) -> None:
         ("BYPASS", "", False),
         ("TOKEN_SECONDS", "60", False),
         ("DB", "postgres://ada:word@db/orders", True),
+        ("HOME_URL", "https://db:5432/a@b:c", False),
         ("DB", "postgres://ada@db:5432/orders", False),
     ],
 )

@@ -132,9 +132,9 @@ def _default(field: dataclasses.Field[Any]) -> str:
 
 
 def _allowed(rule: KeyRule) -> str:
-    if rule.says:
+    if rule.allowed:
         return _markdown(
-            re.sub(r"[,;] or empty$| as AWS writes it| in Secrets Manager", "", rule.says)
+            re.sub(r"[,;] or empty$| as AWS writes it| in Secrets Manager", "", rule.allowed)
         )
     if rule.most is None or rule == KeyRule(**PORT):
         return ""

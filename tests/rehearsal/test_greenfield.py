@@ -10,7 +10,7 @@ from quorumshift_rehearsal.greenfield import greenfield
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.synthesis import ROOT
 from tests.config.test_adopt import ALL
-from tests.config.test_listeners import CERTIFICATE
+from tests.config.test_rules import CERTIFICATE
 
 ADOPT = ROOT / "examples" / "adopt" / "quorumshift.toml"
 ETCD = ROOT / "examples" / "http" / "quorumshift.toml"

@@ -7,9 +7,8 @@ from typing import Any
 
 from quorumshift.config.adopt import Adopt
 from quorumshift.config.configuration import Configuration
-from quorumshift.config.deployment import Notifications, Schedule
+from quorumshift.config.deployment import Build, GitHub, Notifications, Schedule
 from quorumshift.config.load_balancer import LoadBalancer
-from quorumshift.config.pipeline import Build, GitHub
 from quorumshift.config.raft import Database, Discovery
 from quorumshift.config.service import Service
 from quorumshift.doctor.checks import Fact

@@ -13,8 +13,7 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecr import EcrImages
 from quorumshift.config.adopt import Adopt
 from quorumshift.config.checks import OwnCheck
-from quorumshift.config.deployment import Deployment
-from quorumshift.config.pipeline import Images
+from quorumshift.config.deployment import Deployment, Images
 from quorumshift.config.service import Scaling
 from quorumshift.doctor import diagnose as doctor
 from quorumshift.doctor.diagnose import Check, CheckState, Fact, Facts, diagnose
