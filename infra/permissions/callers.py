@@ -81,20 +81,10 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "GetDeploymentConfig GetApplicationRevision cloudformation:DescribeStacks",
         note="Only with `--from-service`.",
     ),
+    # Each query of the doctor declares its own actions (`quorumshift.doctor.queries`).
     ("doctor",): Needs(
-        "ec2:DescribeSubnets DescribeRouteTables DescribeNatGateways DescribeSecurityGroups "
-        "DescribeVpcs DescribeVpcEndpoints elasticloadbalancing:DescribeLoadBalancers "
-        "DescribeTargetGroups DescribeTargetGroupAttributes cloudwatch:DescribeAlarms "
-        "ecs:DescribeClusters application-autoscaling:DescribeScalableTargets "
-        "DescribeScheduledActions iam:ListOpenIDConnectProviders GetRole SimulatePrincipalPolicy "
-        "lambda:GetAccountSettings GetFunction servicequotas:GetServiceQuota "
-        "codedeploy:GetApplication ListApplications ListDeploymentGroups "
-        "states:DescribeStateMachine "
-        "ecr:DescribeRepositories DescribeImages s3:GetBucketPublicAccessBlock "
-        "codebuild:BatchGetProjects secretsmanager:DescribeSecret "
-        "sns:GetTopicAttributes ListSubscriptionsByTopic scheduler:GetSchedule ssm:GetParameter",
-        ("status",),
-        "A check that is denied is skipped, and names the action.",
+        includes=("status",),
+        note="A check that is denied is skipped, and names the action.",
     ),
     ("probe",): Needs(
         "iam:CreateRole PutRolePolicy PassRole ListRolePolicies DeleteRolePolicy DeleteRole "

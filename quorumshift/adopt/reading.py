@@ -19,8 +19,8 @@ from quorumshift.adopt.running_service import (
     Safeguards,
     short_name,
 )
-from quorumshift.doctor.aws.ecs import mapped_ports
-from quorumshift.doctor.aws.load_balancer import catches_all, used_groups
+from quorumshift.doctor.service import mapped_ports
+from quorumshift.doctor.traffic import catches_all, used_groups
 from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY, hook_roles, listener_of
 from quorumshift.domain.deployment.strategy import minutes_in_all, strategy_of
 from quorumshift.domain.errors import InvalidRequest

@@ -23,7 +23,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Annotated, Any, TypedDict
 
-from quorumshift.doctor.diagnose import Check, CheckState
+from quorumshift.doctor.checks import Check, CheckState
 from quorumshift.domain.cluster.health import Verdict
 from quorumshift.domain.data import aliases, key_of, to_json
 from quorumshift.domain.deployment.progress import Deployment, HookResult, Traffic

@@ -1,42 +1,106 @@
-"""The configuration file, the account, and its limits."""
+"""Checks the configuration file, the account's one-time setup, its secrets and its quotas."""
 
 from __future__ import annotations
 
-from quorumshift.doctor.checks import Checklist, Group, listed
-from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.facts import Facts
+from collections.abc import Mapping
 
+from quorumshift.doctor.checks import REDEPLOY, Checklist, Fact, PendingStacks, check, listed
+from quorumshift.doctor.deployment import read_functions
+from quorumshift.doctor.expected import Expected
+from quorumshift.doctor.queries import Aws, Facts, look_up, query, query_each, read_identity
+from quorumshift.doctor.service import read_service
+
+BOOTSTRAP = "/cdk-bootstrap/hnb659fds/version"
+"""The parameter with the version of the CDK's bootstrap stack (AWS CDK,
+``DefaultStackSynthesizer``)."""
+_GITHUB = "oidc-provider/token.actions.githubusercontent.com"
+_QUOTAS = {"FARGATE": "L-3032A538", "FARGATE_SPOT": "L-36FBB829"}
+"""vCPUs that may run at once (Amazon ECS Developer Guide, "AWS Fargate service quotas")."""
 LEAST_BOOTSTRAP = 6
 """The version that the CDK's stack synthesizer needs (AWS CDK, ``DefaultStackSynthesizer``)."""
-UNITS = 1024
-"""``cpu`` counts so many units for one vCPU."""
 LEAST_UNRESERVED = 100
 """Concurrent executions that nobody may reserve (AWS Lambda Developer Guide, "Configuring reserved
 concurrency for a function")."""
+UNITS = 1024
+"""The units of ``cpu`` in one vCPU."""
 
 
-def configuration(expected: Expected) -> Group:
-    """The file was read, and its rules were checked, before the doctor began."""
-    checks = Checklist("configuration")
+@query("ssm:GetParameter", absent=["ParameterNotFound"])
+def read_bootstrap(aws: Aws) -> str:
+    """Read the version of the CDK's bootstrap stack."""
+    return str(aws("ssm").get_parameter(Name=BOOTSTRAP)["Parameter"]["Value"])
+
+
+@query("iam:ListOpenIDConnectProviders")
+def read_github(aws: Aws) -> str | None:
+    """Read the ARN of GitHub's identity provider, if the configuration needs it."""
+    if not aws.expected.configuration.github.repository:
+        return None
+    found = aws("iam").list_open_id_connect_providers()["OpenIDConnectProviderList"]
+    return next((str(one["Arn"]) for one in found if one["Arn"].endswith(_GITHUB)), None)
+
+
+@query_each("secretsmanager:DescribeSecret")
+def read_secrets(aws: Aws) -> Mapping[str, Fact[bool]]:
+    """Read whether each secret is usable, and not scheduled for deletion. No value is read."""
+    return aws.each(is_usable, (*aws.expected.generated_secrets, *aws.expected.given_secrets))
+
+
+def is_usable(aws: Aws, secret: str) -> Fact[bool]:
+    """Read that of one secret, by its name or ARN."""
+    return look_up(
+        lambda: aws("secretsmanager").describe_secret(SecretId=secret).get("DeletedDate") is None,
+        "ResourceNotFoundException",
+    )
+
+
+@query_each("servicequotas:GetServiceQuota")
+def read_quota(aws: Aws) -> Mapping[str, Fact[float]]:
+    """Read how many vCPUs may run at once on each capacity provider of the service."""
+    weights = aws.expected.service.capacity_providers
+    return aws.each(_quota, (name for name in sorted(weights) if weights[name]))
+
+
+def _quota(aws: Aws, provider: str) -> Fact[float]:
+    which = {"ServiceCode": "fargate", "QuotaCode": _QUOTAS[provider]}
+    return look_up(
+        lambda: float(aws("service-quotas").get_service_quota(**which)["Quota"]["Value"]),
+        "NoSuchResourceException",
+    )
+
+
+@query("lambda:GetAccountSettings")
+def read_unreserved(aws: Aws) -> int | None:
+    """Read the account's unreserved concurrency, if the functions reserve some."""
+    if not aws.expected.reserved:
+        return None
+    limits = aws("lambda").get_account_settings()["AccountLimit"]
+    return int(limits["UnreservedConcurrentExecutions"])
+
+
+@check("configuration")
+def check_configuration(
+    checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
+) -> None:
+    """Name the file. It was read and validated before the doctor began."""
     checks.ok("file", expected.file)
     if adopted := expected.adopt.looked_for:
         checks.ok("[adopt]", f"{listed(adopted)}: checked below")
-    return checks.group()
 
 
-def account(expected: Expected, facts: Facts) -> Group:
-    """Who asks, and what an account needs once."""
-    checks = Checklist("account")
-    identity = facts.identity.value
+@check("account")
+def check_account(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
+    """Check the caller's identity, the CDK's bootstrap stack and GitHub's identity provider."""
+    identity = facts[read_identity].value
     if identity is None:
         fix = "log in (`aws sso login`), or give --profile and --region"
-        checks.ng("who am I", facts.identity.unknown, fix)
-        return checks.group()
+        checks.fail("who am I", facts[read_identity].unknown, fix)
+        return
     checks.ok("who am I", f"{identity.arn} in account {identity.account}")
     checks.ok("region", identity.region)
     fix = f"npx aws-cdk bootstrap aws://{identity.account}/{identity.region}"
     missing = "this account and region are not bootstrapped"
-    version = checks.value(facts.bootstrap, "CDK bootstrap", missing, fix)
+    version = checks.value(facts[read_bootstrap], "CDK bootstrap", missing, fix)
     if version is not None:
         enough = version.isdigit() and int(version) >= LEAST_BOOTSTRAP
         checks.require(enough, "CDK bootstrap", f"version {version}", fix)
@@ -46,18 +110,40 @@ def account(expected: Expected, facts: Facts) -> Group:
             "aws iam create-open-id-connect-provider --url "
             "https://token.actions.githubusercontent.com --client-id-list sts.amazonaws.com"
         )
-        if checks.value(facts.github, name, "not registered with IAM", fix) is not None:
+        if checks.value(facts[read_github], name, "not registered with IAM", fix) is not None:
             checks.ok(name, f"registered; jobs of {github} may deploy")
-    return checks.group()
 
 
-def limits(expected: Expected, facts: Facts) -> Group:
-    """During a deployment twice as many tasks run. Other services of the account are not counted,
-    so an OK does not promise that there is room for them too."""
-    checks = Checklist("limits")
-    desired = facts.service.value.desired if facts.service.value else expected.service.desired_count
+@check("secrets")
+def check_secrets(
+    checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
+) -> None:
+    """Check that each secret exists."""
+    for name, fact in facts[read_secrets].items():
+        label = name.rpartition(":secret:")[2]
+        generated = name in expected.generated_secrets
+        create = f"aws secretsmanager create-secret --name {label}, or correct its name"
+        fix, not_yet = (REDEPLOY, pending.service) if generated else (create, "")
+        usable = checks.value(fact, label, "it does not exist", fix, not_yet)
+        if usable is not None:
+            checks.require(
+                usable,
+                label,
+                "exists; its value was not read" if usable else "it is scheduled for deletion",
+                f"aws secretsmanager restore-secret --secret-id {name}",
+            )
+    if not facts[read_secrets]:
+        checks.skip("the configuration names none", "secrets")
+
+
+@check("limits")
+def check_limits(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
+    """Check that the quotas allow twice as many tasks, as a deployment needs. Other services of the
+    account are not counted, so an OK does not promise that there is room for them too."""
+    service = facts[read_service].value
+    desired = service.desired if service else expected.service.desired_count
     need = 2 * desired * expected.service.cpu / UNITS
-    for provider, fact in facts.quota.items():
+    for provider, fact in facts[read_quota].items():
         name = f"vCPUs of {provider}"
         if fact.value is None:
             checks.skip(fact.unknown or "Service Quotas does not know this quota here", name)
@@ -69,18 +155,17 @@ def limits(expected: Expected, facts: Facts) -> Group:
                 "request a higher quota in Service Quotas (AWS Fargate, vCPU resource count)",
             )
     _concurrency(checks, expected, facts)
-    return checks.group()
 
 
 def _concurrency(checks: Checklist, expected: Expected, facts: Facts) -> None:
-    name, unreserved = "concurrent executions", facts.unreserved
+    name, unreserved = "concurrent executions", facts[read_unreserved]
     if not expected.reserved:
         shared = "all functions share the account's limit, and two recoveries can run at once"
         checks.skip(f"functions.reserve is false: {shared}", name)
     elif unreserved.value is None:
         checks.skip(unreserved.unknown or "Lambda does not tell the limit here", name)
     else:
-        have = any(facts.functions[hook].value for hook in expected.hooks)
+        have = any(facts[read_functions][hook].value for hook in expected.hooks)
         left = unreserved.value - (0 if have else expected.reserved)
         checks.require(
             left >= LEAST_UNRESERVED,

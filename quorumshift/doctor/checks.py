@@ -1,13 +1,20 @@
-"""The results of ``quorumshift doctor``, and the facts that they are based on."""
+"""Defines a check, its result, and the facts that it judges."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Generic, TypeVar
+from typing import TYPE_CHECKING, Generic, TypeVar
+
+if TYPE_CHECKING:
+    from quorumshift.doctor.expected import Expected
+    from quorumshift.doctor.queries import Facts
 
 T = TypeVar("T")
+
+NOT_YET = "not provisioned yet: run cdk deploy (docs/getting-started.md)"
+REDEPLOY = "deploy the stack again (cdk deploy)"
 
 
 class CheckState(StrEnum):
@@ -15,22 +22,22 @@ class CheckState(StrEnum):
 
     ``OK``: nothing is wrong.
     ``SKIP``: it could not be checked, or there is nothing to check yet.
-    ``NG``: something is wrong.
+    ``FAIL``: something is wrong.
     """
 
     OK = "ok"
     SKIP = "skip"
-    NG = "ng"
+    FAIL = "ng"
 
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """One check.
+    """The result of one check.
 
     ``name``: what was checked.
     ``state``: the result.
     ``seen``: what was found; for a SKIP, why it was not checked.
-    ``fix``: what to do; only for an NG.
+    ``fix``: what to do; only for a FAIL.
     """
 
     name: str
@@ -48,35 +55,51 @@ class Group:
 
     @property
     def state(self) -> CheckState:
-        """NG if one check is NG, else OK if one is OK, else SKIP."""
+        """FAIL if one check is FAIL, else OK if one is OK, else SKIP."""
         states = {check.state for check in self.checks}
         return next(
-            (one for one in (CheckState.NG, CheckState.OK) if one in states), CheckState.SKIP
+            (one for one in (CheckState.FAIL, CheckState.OK) if one in states), CheckState.SKIP
         )
+
+
+class Unknown(Exception):
+    """Raised by a query that cannot find the answer. The message says why."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fact(Generic[T]):
-    """The answer to one question about the account.
-
-    There are three kinds: a ``value``; no value, because the thing does not exist; or ``unknown``,
-    a sentence that says why nobody can tell.
-    """
+    """The answer to one query: a ``value``; no value, because the resource does not exist; or
+    ``unknown``, which says why there is no answer."""
 
     value: T | None = None
     unknown: str = ""
 
     @property
     def absent(self) -> bool:
-        """Whether the thing does not exist."""
+        """Whether the resource does not exist."""
         return self.value is None and not self.unknown
 
     @property
-    def there(self) -> T:
+    def required(self) -> T:
         """The value. Raises ``ValueError`` if there is none."""
         if self.value is None:
-            raise ValueError(self.unknown or "there is no such thing")
+            raise ValueError(self.unknown or "the resource does not exist")
         return self.value
+
+    def unwrap(self) -> T | None:
+        """Return the value, or ``None`` if it is absent. Raises :class:`Unknown`."""
+        if self.unknown:
+            raise Unknown(self.unknown)
+        return self.value
+
+
+@dataclass(frozen=True, slots=True)
+class PendingStacks:
+    """Says why the resources of each stack need not exist yet. A reason is empty once one resource
+    of its stack exists, because then all of them must."""
+
+    service: str
+    deployment: str
 
 
 class Checklist:
@@ -90,44 +113,65 @@ class Checklist:
         """Add an OK."""
         self._checks.append(Check(name, CheckState.OK, seen))
 
-    def ng(self, name: str, seen: str, fix: str) -> None:
-        """Add an NG."""
-        self._checks.append(Check(name, CheckState.NG, seen, fix))
+    def fail(self, name: str, seen: str, fix: str) -> None:
+        """Add a FAIL."""
+        self._checks.append(Check(name, CheckState.FAIL, seen, fix))
 
     def skip(self, why: str, *names: str) -> None:
         """Add a SKIP for each of these names."""
         self._checks += [Check(name, CheckState.SKIP, why) for name in names]
 
     def require(self, holds: bool, name: str, seen: str, fix: str) -> None:
-        """Add an OK if ``holds``, else an NG."""
+        """Add an OK if ``holds``, else a FAIL."""
         if holds:
             self.ok(name, seen)
         else:
-            self.ng(name, seen, fix)
+            self.fail(name, seen, fix)
 
     def value(
         self, fact: Fact[T], name: str, missing: str, fix: str, not_yet: str = ""
     ) -> T | None:
-        """The fact's value. If it has none, add an NG that says ``missing``, or a SKIP.
+        """Return the fact's value. If it has none, add a FAIL that says ``missing``, or a SKIP.
 
-        ``not_yet``: why the thing need not exist yet; then its absence is a SKIP too.
+        ``not_yet``: why the resource need not exist yet; then its absence is a SKIP too.
         """
         if fact.unknown or (fact.absent and not_yet):
             self.skip(fact.unknown or not_yet, name)
         elif fact.absent:
-            self.ng(name, missing, fix)
+            self.fail(name, missing, fix)
         return fact.value
 
     def group(self) -> Group:
-        """All checks so far."""
+        """Return the checks that were added."""
         return Group(self._group, tuple(self._checks))
 
 
+Judge = Callable[["Checklist", "Expected", "Facts", PendingStacks], None]
+
+
+@dataclass(frozen=True, slots=True)
+class GroupCheck:
+    """A pure function that adds results to one group."""
+
+    group: str
+    judge: Judge
+
+
+def check(group: str) -> Callable[[Judge], GroupCheck]:
+    """Register a function that adds results to this one of ``diagnose.GROUPS``."""
+    return lambda judge: GroupCheck(group, judge)
+
+
 def because(what: str) -> str:
-    """The reason for a SKIP when a check needs something else first."""
+    """Word the reason for a SKIP that follows from something else."""
     return f"because {what}"
 
 
 def listed(items: Iterable[str]) -> str:
-    """``a, b, c``, sorted, each once."""
+    """Join the items as ``a, b, c``: sorted, each once."""
     return ", ".join(sorted(set(items)))
+
+
+def numbers(items: Iterable[int]) -> str:
+    """Join the numbers in ascending order."""
+    return ", ".join(map(str, sorted(items)))

@@ -1,61 +1,117 @@
-"""Is this account ready for a deployment? Facts go in, a tree of checks comes out."""
+"""Runs all queries, then all checks."""
 
 from __future__ import annotations
 
-from quorumshift.doctor.account import account, configuration, limits
-from quorumshift.doctor.checks import Check, Checklist, CheckState, Fact, Group, because
-from quorumshift.doctor.deployment import deployment
-from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.facts import Facts
-from quorumshift.doctor.images import build, images
-from quorumshift.doctor.network import network
-from quorumshift.doctor.notifications import notifications, schedule
-from quorumshift.doctor.raft import raft
-from quorumshift.doctor.roles import roles
-from quorumshift.doctor.secrets import database, secrets
-from quorumshift.doctor.service import service
-from quorumshift.doctor.stage import stage_of
-from quorumshift.doctor.traffic import traffic
-from quorumshift.doctor.voters import voters
+from collections.abc import Iterable
+from types import ModuleType
+from typing import Any, TypeVar
 
-__all__ = ["Check", "CheckState", "Expected", "Fact", "Facts", "Group", "diagnose"]
-
-_REST = (
-    *("network", "service", "voters", "traffic", "deployment", "roles", "images"),
-    *("build", "secrets", "database", "notifications", "Raft", "schedule", "limits"),
+from quorumshift import registry
+from quorumshift.adapters.aws.account import Account
+from quorumshift.adapters.aws.functions import ObserveFunction
+from quorumshift.doctor import (
+    account,
+    deployment,
+    images,
+    network,
+    notifications,
+    raft,
+    roles,
+    service,
+    traffic,
 )
+from quorumshift.doctor.checks import (
+    NOT_YET,
+    Checklist,
+    Fact,
+    Group,
+    GroupCheck,
+    PendingStacks,
+    because,
+)
+from quorumshift.doctor.expected import Expected
+from quorumshift.doctor.queries import Aws, Facts, Query, read_identity
+
+T = TypeVar("T")
+
+SUBJECTS = (account, network, service, traffic, deployment, roles, images, notifications, raft)
+GROUPS = (
+    *("configuration", "account", "network", "service", "voters", "traffic", "deployment", "roles"),
+    *("images", "build", "secrets", "database", "notifications", "Raft", "schedule", "limits"),
+)
+"""In the order of the report: what others depend on comes first."""
+READ_SECONDS = 6
+"""The timeout of one call. There are three attempts, and AWS needs less than a second."""
+_WITHOUT_ACCOUNT = ("configuration", "account")
+
+
+def gather(account: Account, observe: ObserveFunction, expected: Expected) -> Facts:
+    """Run all queries in parallel. An error of AWS becomes that query's answer."""
+    aws = Aws(lambda name: account.client(name, READ_SECONDS), account.region, observe, expected)
+    if aws[read_identity].value is not None:
+        queries = _defined(Query, _modules(expected))
+        aws.each(Aws.__getitem__, queries, workers=len(queries))
+    return Facts(aws.answers)
 
 
 def diagnose(expected: Expected, facts: Facts) -> tuple[Group, ...]:
-    """All groups of checks. What others depend on comes first. Never raises."""
-    first = (configuration(expected), account(expected, facts))
-    if facts.identity.value is None:
-        return first + tuple(_unchecked(name) for name in _REST)
-    stage = stage_of(
-        facts,
-        adopted_balancer=bool(expected.adopt.load_balancer),
-        adopted_group=expected.configuration.brings_hooks or expected.adopt.service,
-    )
-    return (
-        *first,
-        network(expected, facts, stage),
-        service(expected, facts, stage),
-        voters(expected, facts, stage),
-        traffic(expected, facts, stage),
-        deployment(expected, facts, stage),
-        roles(expected, facts, stage),
-        images(expected, facts),
-        build(expected, facts, stage),
-        secrets(expected, facts, stage),
-        database(expected, facts),
-        notifications(expected, facts, stage),
-        raft(expected, facts, stage),
-        schedule(expected, facts, stage),
-        limits(expected, facts),
-    )
+    """Run all checks, and return the results by group. Never raises."""
+    pending = pending_stacks(expected, facts)
+    return tuple(diagnose_group(name, expected, facts, pending) for name in GROUPS)
 
 
-def _unchecked(name: str) -> Group:
+def diagnose_group(name: str, expected: Expected, facts: Facts, pending: PendingStacks) -> Group:
+    """Run the checks of one group."""
     checks = Checklist(name)
-    checks.skip(because("the account is not known"), "all of it")
+    if facts[read_identity].value is None and name not in _WITHOUT_ACCOUNT:
+        checks.skip(because("the account is not known"), "all of it")
+        return checks.group()
+    for one in _defined(GroupCheck, _modules(expected)):
+        if one.group == name:
+            one.judge(checks, expected, facts, pending)
+    if not checks.group().checks:  # only a server kind has checks of a database
+        checks.skip(f"the functions use no {name}", "connection")
     return checks.group()
+
+
+def pending_stacks(expected: Expected, facts: Facts) -> PendingStacks:
+    """Find the stacks of which no resource exists yet. Adopted resources belong to no stack."""
+    of_deployment: list[Fact[Any]] = [
+        *facts[deployment.read_functions].values(),
+        *facts[deployment.read_machines].values(),
+    ]
+    if not (expected.configuration.brings_hooks or expected.adopt.service):
+        of_deployment += [
+            facts[one] for one in (deployment.read_setup, *expected.engine.stack_resources)
+        ]
+    of_service: list[Fact[Any]] = [facts[service.read_service]]
+    if not expected.adopt.load_balancer:
+        of_service.append(facts[traffic.read_balancer])
+    if not _all_absent(of_deployment):
+        return PendingStacks("", "")
+    return PendingStacks(NOT_YET if _all_absent(of_service) else "", NOT_YET)
+
+
+def all_queries() -> list[Query[Any]]:
+    """List the queries of all subjects, engines and server kinds."""
+    rooms = (*map(registry.engine, registry.ENGINES), *map(registry.server_kind, registry.SERVERS))
+    return _defined(Query, (*SUBJECTS, *(room.checks() for room in rooms)))
+
+
+def _modules(expected: Expected) -> tuple[ModuleType | None, ...]:
+    """Within a group, the engine's results come first, and the server kind's last."""
+    engine = registry.engine(expected.configuration.deployment.engine)
+    return engine.checks(), *SUBJECTS, registry.server_kind(expected.raft.dialect).checks()
+
+
+def _defined(kind: type[T], modules: Iterable[ModuleType | None]) -> list[T]:
+    """List the modules' objects of this type, each once, in the order of the source."""
+    members = (one for module in modules if module for one in vars(module).values())
+    return list(dict.fromkeys(one for one in members if isinstance(one, kind)))
+
+
+def _all_absent(facts: Iterable[Fact[Any]]) -> bool:
+    """Whether none of these resources exists. Unknown facts do not count, because the caller may be
+    allowed to read some resources and not others."""
+    known = [fact for fact in facts if not fact.unknown]
+    return bool(known) and all(fact.absent for fact in known)

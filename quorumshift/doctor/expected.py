@@ -1,22 +1,64 @@
-"""What must exist for a service, as its configuration says."""
+"""Derives from the configuration and its engine what must exist in the account."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
 
+from quorumshift import registry
 from quorumshift.config.adopt import Adopt
 from quorumshift.config.configuration import Configuration
-from quorumshift.config.keys import ECS
 from quorumshift.config.load_balancer import LoadBalancer
 from quorumshift.config.raft import Raft
 from quorumshift.config.service import Service
 from quorumshift.domain.cluster.policy import Capabilities
-from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
-from quorumshift.domain.deployment.strategy import stages_of_hooks
 from quorumshift.function_specs import FUNCTIONS, SPECS
 from quorumshift.names import HOOKS, SLACK, Names
 from quorumshift.states import OBSERVE, REGISTER_TASK_DEFINITION
+
+if TYPE_CHECKING:
+    from quorumshift.doctor.deployment import DeploymentSetup
+    from quorumshift.doctor.queries import Aws, Query
+    from quorumshift.doctor.roles import Permission
+
+SECOND_SERVICE = "create a second service beside this one and move to it (docs/adopting.md)"
+
+
+class EngineNeeds:
+    """What the shared checks must know of an engine. Its ``doctor.py`` may define a subclass, and
+    an instance of it as ``NEEDS``."""
+
+    controller = "ECS"
+    """The deployment controller that the service must have."""
+    principal = "ecs.amazonaws.com"
+    """The AWS service that assumes the roles of deployments and hooks."""
+    not_found: tuple[str, ...] = ()
+    """The error codes with which ``read_setup`` learns that there is no setup."""
+    not_deployable: tuple[str, ...] = ()
+    """The error codes of a search for the active deployment which mean that none can exist yet."""
+    stack_resources: tuple[Query[Any], ...] = ()
+    """Queries of the engine's further resources in the deployment stack."""
+
+    def read_setup(self, aws: Aws) -> DeploymentSetup | None:
+        """Read how the engine is set up to deploy the service."""
+        return None
+
+    def role_permissions(self, aws: Aws, setup: DeploymentSetup) -> tuple[Permission, ...]:
+        """Return what the role of deployments must be allowed."""
+        return ()
+
+    def shifts_by_rule(self, expected: Expected) -> bool:
+        """Whether a listener's rule may shift the traffic, and not only its default action."""
+        return False
+
+    def takes_over(self, expected: Expected, controller: str) -> bool:
+        """Whether the next deployment takes the service over from this other controller."""
+        return False
+
+    def controller_fix(self, expected: Expected, controller: str) -> str:
+        """Say what to do about a service that has this wrong controller."""
+        return SECOND_SERVICE
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,17 +102,13 @@ class Expected:
         return self.configuration.adopt
 
     @property
-    def by_ecs(self) -> bool:
-        """Whether ECS itself deploys the service."""
-        return self.configuration.deployment.engine == ECS
+    def engine(self) -> EngineNeeds:
+        """What the shared checks must know of the configured engine."""
+        module = registry.engine(self.configuration.deployment.engine).checks()
+        return getattr(module, "NEEDS", EngineNeeds())
 
     @property
-    def created_for_ecs(self) -> bool:
-        """Whether the stack of deployments creates the service, with rules and hooks."""
-        return self.configuration.created_for_ecs
-
-    @property
-    def which(self) -> str:
+    def cli_options(self) -> str:
         """The options with which `aws ecs` names the service."""
         return f"--cluster {self.names.cluster} --service {self.names.service}"
 
@@ -78,25 +116,6 @@ class Expected:
     def raft_ports(self) -> tuple[int, int]:
         """The peers' port first: a proxy may stand before the other one."""
         return self.raft.peer_port, self.raft.port
-
-    @property
-    def by_rule(self) -> bool:
-        """Whether a rule may move the traffic, and not only a listener's default action."""
-        return self.created_for_ecs or self.configuration.adopted_from_ecs
-
-    def moves(self, controller: str) -> bool:
-        """Whether the next deployment gives a service with this controller to ECS."""
-        moved = self.configuration.deployment.moved_from_codedeploy
-        return self.by_ecs and moved and controller == OF_CODEDEPLOY
-
-    @property
-    def asked(self) -> frozenset[tuple[str, str]]:
-        """The stages at which ECS must ask, each with the function."""
-        return frozenset(
-            (stage, self.names.function(each.hook))
-            for each in stages_of_hooks()
-            for stage in each.stages
-        )
 
     @property
     def hooks(self) -> tuple[str, ...]:
@@ -112,7 +131,7 @@ class Expected:
 
     @property
     def observe(self) -> str:
-        """The function that looks at the cluster."""
+        """The function that observes the cluster."""
         return self.names.function(OBSERVE)
 
     @property

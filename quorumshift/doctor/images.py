@@ -1,39 +1,102 @@
-"""The image repository, the images that are needed, and the build project."""
+"""Checks the image repository, the images that are needed, and the build project."""
 
 from __future__ import annotations
 
-from quorumshift.doctor.checks import Checklist, Group, because
+import contextlib
+from dataclasses import dataclass
+
+from quorumshift.doctor.checks import REDEPLOY, Checklist, PendingStacks, Unknown, because, check
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.facts import Definition, Facts
-from quorumshift.doctor.stage import AGAIN, Stage
+from quorumshift.doctor.queries import Aws, Facts, query
+from quorumshift.doctor.service import Definition, read_definition, read_service
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import (
     as_pulled,
     is_allowed,
+    is_archived,
     is_own,
+    private_registry,
     repository,
     repository_of,
 )
 
+_NO_REPOSITORY = "RepositoryNotFoundException"
 _LIVE, _ALLOWED = "image that serves", "image is allowed"
 
 
-def images(expected: Expected, facts: Facts) -> Group:
-    """The group ``images``."""
-    checks = Checklist("images")
+@dataclass(frozen=True, slots=True)
+class Repository:
+    """An ECR repository. ``immutable``: a tag always means the same image."""
+
+    immutable: bool
+    uri: str
+
+
+@query("ecr:DescribeRepositories", absent=[_NO_REPOSITORY])
+def read_repository(aws: Aws) -> Repository:
+    """Read the repository. It counts as immutable even if some tags are excepted."""
+    names = [aws.expected.names.repository]
+    (found,) = aws("ecr").describe_repositories(repositoryNames=names)["repositories"]
+    mutability = str(found.get("imageTagMutability") or "MUTABLE")
+    return Repository(mutability.startswith("IMMUTABLE"), str(found["repositoryUri"]))
+
+
+@query("ecr:DescribeImages", absent=["ImageNotFoundException", _NO_REPOSITORY])
+def read_first_image(aws: Aws) -> str | None:
+    """Read the digest of the image that a new service starts with."""
+    return _digest(aws, aws.expected.names.repository, aws.expected.service.image_tag)
+
+
+@query("ecr:DescribeImages", absent=["ImageNotFoundException", _NO_REPOSITORY])
+def read_live_image(aws: Aws) -> str | None:
+    """Read the digest of the image that serves, from its own registry."""
+    definition, container = aws[read_definition].value, aws.expected.service.container
+    if definition is None:
+        return None
+    image = next((one.image for one in definition.containers if one.name == container), "")
+    with contextlib.suppress(InvalidRequest):
+        found = as_pulled(image)
+        private = private_registry(found.registry)
+        if private is not None and private.region == aws.region:
+            return _digest(aws, found.name, found.digest or found.tag, registryId=private.account)
+    raise Unknown(because("it does not come from this region's ECR"))
+
+
+def _digest(aws: Aws, repository: str, which: str, **where: str) -> str | None:
+    """Read the digest of an image that can be pulled. ``which``: its tag or ``sha256:…``."""
+    wanted = {"imageDigest" if which.startswith("sha256:") else "imageTag": which}
+    answer = aws("ecr").describe_images(repositoryName=repository, imageIds=[wanted], **where)
+    found = answer["imageDetails"]
+    if not found or is_archived(str(found[0].get("imageStatus") or "")):
+        return None
+    return str(found[0]["imageDigest"])
+
+
+@query("codebuild:BatchGetProjects")
+def read_project(aws: Aws) -> str | None:
+    """Read which source repository the build project builds, if one is configured."""
+    if not aws.expected.configuration.build.repository:
+        return None
+    found = aws("codebuild").batch_get_projects(names=[aws.expected.names.project])["projects"]
+    return str(found[0]["source"].get("location") or "") if found else None
+
+
+@check("images")
+def check_images(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
+    """Check that the repository has immutable tags, the first image, and the image that serves."""
     name, tag = expected.names.repository, expected.service.image_tag
     fix = f"aws ecr create-repository --repository-name {name} --image-tag-mutability IMMUTABLE"
-    if facts.repository.absent and _needs_none(expected, facts):
+    if facts[read_repository].absent and _needs_none(expected, facts):
         checks.skip(because("the images come from [images] allow"), "repository", "tags")
         _live(checks, expected, facts, "")
-        return checks.group()
-    if facts.repository.absent and (where := _source(expected, facts)):
+        return
+    if facts[read_repository].absent and (where := _source(expected, facts)):
         fix = f'the image that serves is from {where}: set [images] allow = ["{where}"], or {fix}'
-    found = checks.value(facts.repository, "repository", f"there is no {name}", fix)
+    found = checks.value(facts[read_repository], "repository", f"there is no {name}", fix)
     if found is None:
         why = because("the repository is not known")
         checks.skip(why, "tags", "first image", _LIVE, _ALLOWED)
-        return checks.group()
+        return
     checks.ok("repository", found.uri)
     checks.require(
         found.immutable,
@@ -42,21 +105,21 @@ def images(expected: Expected, facts: Facts) -> Group:
         f"aws ecr put-image-tag-mutability --repository-name {name} "
         "--image-tag-mutability IMMUTABLE; otherwise a tag may mean another image tomorrow",
     )
-    if facts.first_image.absent and facts.service.value is not None:
+    if facts[read_first_image].absent and facts[read_service].value is not None:
         why = f"{tag} is gone (service.image_tag), but only a new stack needs it"
         checks.skip(why, "first image")
     else:
         fix = f"push {found.uri}:{tag}, or correct service.image_tag"
-        digest = checks.value(facts.first_image, "first image", f"there is no tag {tag}", fix)
+        digest = checks.value(facts[read_first_image], "first image", f"there is no tag {tag}", fix)
         if digest is not None:
             checks.ok("first image", f"{tag} is {digest}")
     _live(checks, expected, facts, found.uri)
-    return checks.group()
 
 
 def _source(expected: Expected, facts: Facts) -> str:
     """The repository of the image that serves an adopted service; empty: not known."""
-    containers = facts.definition.value.containers if facts.definition.value else ()
+    definition = facts[read_definition].value
+    containers = definition.containers if definition else ()
     images = (one.image for one in containers if one.name == expected.service.container)
     return repository_of(next(images, "")) if expected.adopt.service else ""
 
@@ -70,16 +133,16 @@ def _needs_none(expected: Expected, facts: Facts) -> bool:
 
 
 def _live(checks: Checklist, expected: Expected, facts: Facts, own: str) -> None:
-    if facts.definition.value is None:
+    if facts[read_definition].value is None:
         why = because("no task definition serves, or it could not be read")
         checks.skip(why, _LIVE, _ALLOWED)
     else:
         fix = "push it again, or deploy another image: ECS could not replace a task that stops"
         missing = "it is not in the repository, or it is archived"
-        digest = checks.value(facts.live_image, _LIVE, missing, fix)
+        digest = checks.value(facts[read_live_image], _LIVE, missing, fix)
         if digest is not None:
             checks.ok(_LIVE, digest)
-        _allowed(checks, expected, facts.definition.value, own)
+        _allowed(checks, expected, facts[read_definition].required, own)
 
 
 def _allowed(checks: Checklist, expected: Expected, definition: Definition, own: str) -> None:
@@ -93,7 +156,7 @@ def _allowed(checks: Checklist, expected: Expected, definition: Definition, own:
     try:
         asked = as_pulled(image)
     except InvalidRequest as error:
-        checks.ng(_ALLOWED, str(error), pin)
+        checks.fail(_ALLOWED, str(error), pin)
         return
     where, pinned = repository(asked), bool(asked.digest) or is_own(asked, own)
     if not is_allowed(asked, own, expected.configuration.images.allow):
@@ -102,26 +165,27 @@ def _allowed(checks: Checklist, expected: Expected, definition: Definition, own:
             "and by `quorumshift rollback`"
         )
         fix = f'set [images] allow = ["{where}"] in {expected.file} and deploy the stack'
-        checks.ng(_ALLOWED, seen, fix if pinned else f"{fix}; then {pin}")
+        checks.fail(_ALLOWED, seen, fix if pinned else f"{fix}; then {pin}")
     else:
         seen = f"it is from {where}" + ("" if pinned else ", where its tag cannot be looked up")
         checks.require(pinned, _ALLOWED, seen, pin)
 
 
-def build(expected: Expected, facts: Facts, stage: Stage) -> Group:
-    """The project that builds images."""
-    checks = Checklist("build")
+@check("build")
+def check_build(
+    checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
+) -> None:
+    """Check that the build project builds the configured repository."""
     wanted, project = expected.configuration.build.repository, expected.names.project
     if not wanted:
         checks.skip("nothing is built: [build] names no repository", "project")
-        return checks.group()
+        return
     missing = f"there is no {project}"
-    source = checks.value(facts.project, "project", missing, AGAIN, stage.deployment)
+    source = checks.value(facts[read_project], "project", missing, REDEPLOY, pending.deployment)
     if source is not None:
         checks.require(
             source.removesuffix(".git") == wanted.removesuffix(".git"),
             "project",
             f"{project} builds {source or 'nothing'}",
-            f"build.repository is {wanted}: correct it, or {AGAIN}",
+            f"build.repository is {wanted}: correct it, or {REDEPLOY}",
         )
-    return checks.group()

@@ -1,16 +1,33 @@
-"""VPC, subnets, routes to AWS, and which connections the security groups allow."""
+"""Checks the VPC, the subnets, their routes to AWS, and the security groups.
+
+A connection needs a rule that allows it in the security groups of both sides; the replies need none
+(Amazon VPC User Guide, "Security group rules").
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+import ipaddress
+import re
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
-from quorumshift.doctor.checks import Checklist, Group, because, listed
+from quorumshift.adapters.aws.client import every
+from quorumshift.doctor.checks import (
+    REDEPLOY,
+    Checklist,
+    Fact,
+    PendingStacks,
+    because,
+    check,
+    listed,
+    numbers,
+)
+from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.facts import Facts
-from quorumshift.doctor.network_facts import Placement, SecurityGroup, Subnet
-from quorumshift.doctor.routes import Side, allows, closed, side
-from quorumshift.doctor.stage import AGAIN, Stage
+from quorumshift.doctor.queries import Aws, Facts, query
+from quorumshift.doctor.service import Placement, read_service
+from quorumshift.doctor.traffic import read_balancer
 
 LEAST_ZONES = 3
 """With three zones, no zone has a majority of three voters that are spread evenly."""
@@ -29,33 +46,217 @@ _CONNECTIONS = (
     ("functions → tasks", _FUNCTIONS, _TASKS),
     ("tasks ↔ tasks", _TASKS, _TASKS),
 )
+_ANYWHERE = "0.0.0.0/0"
+_TCP = ("-1", "tcp", "6")
+"""The protocols of a rule that include TCP; -1 means all."""
+_DEFAULT = ("0.0.0.0/0", "::/0")
+_LEADS_TO = (
+    *("NatGatewayId", "GatewayId", "TransitGatewayId", "NetworkInterfaceId", "InstanceId"),
+    *(
+        "VpcPeeringConnectionId",
+        "EgressOnlyInternetGatewayId",
+        "LocalGatewayId",
+        "CarrierGatewayId",
+    ),
+    "CoreNetworkArn",
+)
+_SERVICE = re.compile(r"amazonaws\.[a-z0-9-]+\.(.+)")
+_NONE = ("InvalidSubnetID.NotFound", "InvalidGroup.NotFound", "InvalidVpcID.NotFound")
+
+
+@dataclass(frozen=True, slots=True)
+class Subnet:
+    """A subnet.
+
+    ``cidr``: its IPv4 addresses; empty: it only has IPv6.
+    ``gateway``: the id of its default route's target; empty: it has none.
+    ``public_addresses``: those of that gateway, if they are known.
+    """
+
+    id: str
+    vpc: str
+    zone: str
+    cidr: str
+    gateway: str = ""
+    public_addresses: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class SecurityGroupRule:
+    """A rule of a security group.
+
+    ``protocol``: ``tcp``, a number, or ``-1`` for all.
+    ``first``, ``last``: its port range; -1: all ports.
+    ``groups``, ``cidrs``, ``lists``: the security groups, address ranges and prefix lists on the
+    other side. The addresses of a prefix list are not read.
+    """
+
+    protocol: str
+    first: int
+    last: int
+    groups: frozenset[str] = frozenset()
+    cidrs: tuple[str, ...] = ()
+    lists: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class SecurityGroup:
+    """A security group with its rules."""
+
+    id: str
+    vpc: str
+    inbound: tuple[SecurityGroupRule, ...]
+    outbound: tuple[SecurityGroupRule, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Side:
+    """One end of a connection: its security groups, and the address ranges that it may have."""
+
+    groups: frozenset[str]
+    cidrs: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class _Network:
-    """What is known of the network.
-
-    ``places``: tasks, functions or load balancer → where they are.
-    ``subnets``: id → subnet.
-    ``groups``: id → security group.
-    """
+    """Where tasks, functions and load balancer are, and the subnets and security groups by id."""
 
     places: Mapping[str, Placement]
     subnets: Mapping[str, Subnet]
     groups: Mapping[str, SecurityGroup]
 
 
-def network(expected: Expected, facts: Facts, stage: Stage) -> Group:
-    """The group ``network``."""
-    checks = Checklist("network")
+@query("ec2:DescribeVpcs", absent=_NONE)
+def read_vpc(aws: Aws) -> str | None:
+    """Read the id of the adopted VPC."""
+    vpc = aws.expected.adopt.vpc
+    return str(aws("ec2").describe_vpcs(VpcIds=[vpc])["Vpcs"][0]["VpcId"]) if vpc else None
+
+
+@query("ec2:DescribeSubnets", "ec2:DescribeRouteTables", "ec2:DescribeNatGateways", absent=_NONE)
+def read_subnets(aws: Aws) -> Mapping[str, Subnet] | None:
+    """Read the subnets that are in use or adopted. Those that do not exist are left out."""
+    ids = {*aws.expected.adopt.subnets, *(one for at in _placements(aws) for one in at.subnets)}
+    found = _describe(aws, "describe_subnets", "Subnets", "subnet-id", ids)
+    gateways = _gateways(aws, {str(one["VpcId"]) for one in found})
+    public = _public_addresses(aws, {one for one in gateways.values() if one.startswith("nat-")})
+    return {str(one["SubnetId"]): _parse_subnet(one, gateways, public) for one in found} or None
+
+
+@query("ec2:DescribeSecurityGroups", absent=_NONE)
+def read_security_groups(aws: Aws) -> Mapping[str, SecurityGroup] | None:
+    """Read the security groups that are in use or adopted."""
+    ids = {
+        *aws.expected.adopt.security_groups,
+        *(one for at in _placements(aws) for one in at.groups),
+    }
+    return {
+        str(one["GroupId"]): SecurityGroup(
+            id=str(one["GroupId"]),
+            vpc=str(one["VpcId"]),
+            inbound=tuple(map(_parse_rule, one.get("IpPermissions") or ())),
+            outbound=tuple(map(_parse_rule, one.get("IpPermissionsEgress") or ())),
+        )
+        for one in _describe(aws, "describe_security_groups", "SecurityGroups", "group-id", ids)
+    } or None
+
+
+@query("ec2:DescribeVpcEndpoints")
+def read_endpoints(aws: Aws) -> frozenset[str]:
+    """Read the available VPC endpoints: ``com.amazonaws.us-east-1.ecr.api`` → ``ecr.api``."""
+    vpcs = {one.vpc for one in (aws[read_subnets].value or {}).values()} | {aws.expected.adopt.vpc}
+    found = _describe(aws, "describe_vpc_endpoints", "VpcEndpoints", "vpc-id", vpcs - {""})
+    available = (one for one in found if str(one.get("State")).lower() == "available")
+    return frozenset(name[1] for one in available if (name := _SERVICE.search(one["ServiceName"])))
+
+
+def _placements(aws: Aws) -> list[Placement]:
+    """Find where all task sets, the load balancer and the function Observe are."""
+    service, observe = (
+        aws[read_service].value,
+        aws[read_functions].get(aws.expected.observe, Fact()),
+    )
+    placed = (*(service.sets if service else ()), aws[read_balancer].value, observe.value)
+    return [one.placement for one in placed if one and one.placement]
+
+
+def _describe(aws: Aws, operation: str, key: str, by: str, ids: set[str]) -> list[Any]:
+    """Describe resources by a filter. A plain list of ids would fail if one does not exist."""
+    if not ids:
+        return []
+    filters = [{"Name": by, "Values": sorted(ids)}]
+    return list(every(getattr(aws("ec2"), operation), key, "NextToken", Filters=filters))
+
+
+def _parse_subnet(
+    found: Mapping[str, Any], gateways: Mapping[str, str], public: Mapping[str, tuple[str, ...]]
+) -> Subnet:
+    """A subnet without a route table of its own uses the VPC's main table."""
+    subnet, vpc = str(found["SubnetId"]), str(found["VpcId"])
+    zone, cidr = str(found["AvailabilityZone"]), str(found.get("CidrBlock") or "")
+    gateway = gateways.get(subnet, gateways.get(vpc, ""))
+    return Subnet(subnet, vpc, zone, cidr, gateway, public.get(gateway, ()))
+
+
+def _gateways(aws: Aws, vpcs: set[str]) -> dict[str, str]:
+    """Map each subnet to the gateway of its default route, and each VPC to its main table's."""
+    gateways: dict[str, str] = {}
+    for table in _describe(aws, "describe_route_tables", "RouteTables", "vpc-id", vpcs):
+        for one in table.get("Associations") or ():
+            if place := one.get("SubnetId") or (table["VpcId"] if one.get("Main") else ""):
+                gateways[str(place)] = _default_gateway(table.get("Routes") or ())
+    return gateways
+
+
+def _default_gateway(routes: Iterable[Mapping[str, Any]]) -> str:
+    for route in routes:
+        if route.get("DestinationCidrBlock") in _DEFAULT and route.get("State") != "blackhole":
+            return next((str(route[key]) for key in _LEADS_TO if route.get(key)), "")
+    return ""
+
+
+def _public_addresses(aws: Aws, gateways: set[str]) -> dict[str, tuple[str, ...]]:
+    if not gateways:
+        return {}
+    found = every(
+        aws("ec2").describe_nat_gateways, "NatGateways", "NextToken", NatGatewayIds=sorted(gateways)
+    )
+    return {
+        str(one["NatGatewayId"]): tuple(
+            address["PublicIp"]
+            for address in one.get("NatGatewayAddresses") or ()
+            if address.get("PublicIp")
+        )
+        for one in found
+    }
+
+
+def _parse_rule(found: Mapping[str, Any]) -> SecurityGroupRule:
+    cidrs = [one["CidrIp"] for one in found.get("IpRanges") or ()]
+    cidrs += [one["CidrIpv6"] for one in found.get("Ipv6Ranges") or ()]
+    return SecurityGroupRule(
+        protocol=str(found["IpProtocol"]),
+        first=int(found.get("FromPort", -1)),
+        last=int(found.get("ToPort", -1)),
+        groups=frozenset(one["GroupId"] for one in found.get("UserIdGroupPairs") or ()),
+        cidrs=tuple(cidrs),
+        lists=tuple(one["PrefixListId"] for one in found.get("PrefixListIds") or ()),
+    )
+
+
+@check("network")
+def check_network(
+    checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
+) -> None:
+    """Check that tasks and functions can reach AWS, each other and the load balancer."""
     places = _places(expected, facts)
     if not places:
         why = because("no service, functions or load balancer are known")
-        checks.skip(stage.service or why, "VPC", "zones", "ways out", "security groups")
-        return checks.group()
+        checks.skip(pending.service or why, "VPC", "zones", "ways out", "security groups")
+        return
     _vpc(checks, expected, facts)
-    fix = f"correct adopt.private_subnets, or {AGAIN}"
-    subnets = checks.value(facts.network.subnets, "subnets", "there are none", fix)
+    fix = f"correct adopt.private_subnets, or {REDEPLOY}"
+    subnets = checks.value(facts[read_subnets], "subnets", "there are none", fix)
     if subnets is None:
         checks.skip(because("the subnets are not known"), "zones", "ways out")
     else:
@@ -66,14 +267,14 @@ def network(expected: Expected, facts: Facts, stage: Stage) -> Group:
         _zones(checks, places, subnets)
         for name in (_TASKS, _FUNCTIONS):
             if name in places:
-                _way_out(checks, expected, facts, name, places[name], subnets)
+                _route_to_aws(checks, expected, facts, name, places[name], subnets)
     used = {one for place in places.values() for one in place.groups}
     groups = checks.value(
-        facts.network.groups,
+        facts[read_security_groups],
         "security groups",
         "there are none",
-        f"correct the security groups in [adopt], or {AGAIN}",
-        "" if used else stage.service or because("nothing names one"),
+        f"correct the security groups in [adopt], or {REDEPLOY}",
+        "" if used else pending.service or because("nothing names one"),
     )
     if groups is not None:
         _exist(checks, "security groups", used | {*expected.adopt.security_groups}, groups)
@@ -81,8 +282,7 @@ def network(expected: Expected, facts: Facts, stage: Stage) -> Group:
         why = because("subnets or security groups are not known")
         checks.skip(why, *(name for name, *_ in _CONNECTIONS))
     else:
-        _connections(checks, expected, facts, _Network(places, subnets, groups), stage)
-    return checks.group()
+        _connections(checks, expected, facts, _Network(places, subnets, groups), pending)
 
 
 def _places(expected: Expected, facts: Facts) -> dict[str, Placement]:
@@ -95,27 +295,26 @@ def _places(expected: Expected, facts: Facts) -> dict[str, Placement]:
             (_FUNCTIONS, adopt.functions_security_group),
         ):
             places[name] = Placement(adopt.private_subnets, (group,) if group else ())
-    primary = facts.service.value.primary if facts.service.value else None
-    if primary is not None:
-        places[_TASKS] = primary.placement
-    observe = facts.functions.get(expected.observe)
+    if (service := facts[read_service].value) and service.primary:
+        places[_TASKS] = service.primary.placement
+    observe = facts[read_functions].get(expected.observe)
     if observe is not None and observe.value and observe.value.placement:
         places[_FUNCTIONS] = observe.value.placement
-    if facts.balancer.value is not None:
-        places[_BALANCER] = facts.balancer.value.placement
+    if balancer := facts[read_balancer].value:
+        places[_BALANCER] = balancer.placement
     return places
 
 
 def _vpc(checks: Checklist, expected: Expected, facts: Facts) -> None:
-    adopted, subnets = expected.adopt.vpc, facts.network.subnets.value or {}
+    adopted, subnets = expected.adopt.vpc, facts[read_subnets].value or {}
     if adopted:
         fix = "correct adopt.vpc; `aws ec2 describe-vpcs` lists them"
-        if checks.value(facts.network.vpc, "VPC", f"there is no {adopted}", fix) is None:
+        if checks.value(facts[read_vpc], "VPC", f"there is no {adopted}", fix) is None:
             return
     vpcs = {one.vpc for one in subnets.values()}
-    vpcs |= {one.vpc for one in (facts.network.groups.value or {}).values()}
-    if facts.balancer.value is not None:
-        vpcs.add(facts.balancer.value.vpc)
+    vpcs |= {one.vpc for one in (facts[read_security_groups].value or {}).values()}
+    if balancer := facts[read_balancer].value:
+        vpcs.add(balancer.vpc)
     if vpcs or adopted:
         checks.require(
             vpcs <= {adopted} if adopted else len(vpcs) == 1,
@@ -127,15 +326,15 @@ def _vpc(checks: Checklist, expected: Expected, facts: Facts) -> None:
 
 
 def _exist(checks: Checklist, name: str, wanted: set[str], found: Mapping[str, object]) -> None:
-    """Add an NG if some of the ids do not exist."""
+    """Add a FAIL if some of the ids do not exist."""
     if missing := wanted - found.keys():
-        checks.ng(name, f"there is no {listed(missing)}", f"correct [adopt], or {AGAIN}")
+        checks.fail(name, f"there is no {listed(missing)}", f"correct [adopt], or {REDEPLOY}")
 
 
 def _addresses(checks: Checklist, wanted: set[str], found: Mapping[str, Subnet]) -> None:
-    """Add an NG if some of the subnets have no IPv4 addresses."""
+    """Add a FAIL if some of the subnets have no IPv4 addresses."""
     if without := listed(one for one in wanted & found.keys() if not found[one].cidr):
-        checks.ng(
+        checks.fail(
             "addresses",
             f"{without} only has IPv6 addresses",
             "use subnets with IPv4 addresses, because the nodes are asked, and know each other, by "
@@ -160,7 +359,7 @@ def _zones(
     )
 
 
-def _way_out(
+def _route_to_aws(
     checks: Checklist,
     expected: Expected,
     facts: Facts,
@@ -177,12 +376,12 @@ def _way_out(
     without = [
         one.id
         for one in mine
-        if not one.way or (one.way.startswith(_INTERNET_GATEWAY) and not public)
+        if not one.gateway or (one.gateway.startswith(_INTERNET_GATEWAY) and not public)
     ]
     if not without:
-        checks.ok(name, f"through {listed(one.way for one in mine)}")
+        checks.ok(name, f"through {listed(one.gateway for one in mine)}")
         return
-    endpoints = facts.network.endpoints
+    endpoints = facts[read_endpoints]
     if endpoints.unknown:
         checks.skip(endpoints.unknown, name)
         return
@@ -201,7 +400,7 @@ def _way_out(
 
 
 def _connections(
-    checks: Checklist, expected: Expected, facts: Facts, known: _Network, stage: Stage
+    checks: Checklist, expected: Expected, facts: Facts, known: _Network, pending: PendingStacks
 ) -> None:
     ends = {name: side(place, known.subnets) for name, place in known.places.items()}
     served = {expected.service.port, expected.service.health[0]}
@@ -218,36 +417,36 @@ def _connections(
         if not (ends[source].groups and ends[target].groups):
             checks.skip(because("one of their security groups does not exist yet"), name)
             continue
-        shut = closed(ends[source], ends[target], ports[name], known.groups)
+        blocked = closed(ends[source], ends[target], ports[name], known.groups)
         checks.require(
-            not shut,
+            not blocked,
             name,
-            f"port {'; '.join(shut)}" if shut else f"ports {_numbers(ports[name])}",
+            f"port {'; '.join(blocked)}" if blocked else f"ports {numbers(ports[name])}",
             "add rules to these security groups (`aws ec2 authorize-security-group-ingress`, "
             "`-egress`) that allow the other side's group",
         )
-    _test_listener(checks, expected, facts, known, stage)
+    _test_listener(checks, expected, facts, known, pending)
 
 
 def _test_listener(
-    checks: Checklist, expected: Expected, facts: Facts, known: _Network, stage: Stage
+    checks: Checklist, expected: Expected, facts: Facts, known: _Network, pending: PendingStacks
 ) -> None:
     """The name of an internet-facing load balancer leads to its public addresses, also inside the
     VPC. So the load balancer sees the functions at the public address of their NAT gateway."""
-    name, balancer = "functions → test listener", facts.balancer.value
+    name, balancer = "functions → test listener", facts[read_balancer].value
     if balancer is None or _FUNCTIONS not in known.places:
         checks.skip(because("functions or load balancer are not known"), name)
         return
     adopt, internal = expected.adopt, balancer.scheme == "internal"
     by_stack = not adopt.functions_security_group if internal else adopt.outgoing_addresses
-    if by_stack and stage.deployment:  # if a person added the rule, the stack could not
-        checks.skip(stage.deployment, name)
+    if by_stack and pending.deployment:  # if a person added the rule, the stack could not
+        checks.skip(pending.deployment, name)
         return
     functions = side(known.places[_FUNCTIONS], known.subnets)
     port = expected.load_balancer.test_listener_port
     subnets = (known.subnets.get(one) for one in known.places[_FUNCTIONS].subnets)
-    outside = [address for one in subnets if one for address in one.outside]
-    addresses = outside or adopt.outgoing_addresses
+    public = [address for one in subnets if one for address in one.public_addresses]
+    addresses = public or adopt.outgoing_addresses
     guards = (known.groups.get(one) for one in balancer.placement.groups)
     rules = [rule for one in guards if one for rule in one.inbound]
     if internal:
@@ -269,5 +468,50 @@ def _test_listener(
     )
 
 
-def _numbers(ports: Iterable[int]) -> str:
-    return ", ".join(map(str, sorted(ports)))
+def side(placement: Placement, subnets: Mapping[str, Subnet]) -> Side:
+    """The end of a connection that is placed there."""
+    known = (subnets[one].cidr for one in placement.subnets if one in subnets and subnets[one].cidr)
+    return Side(frozenset(placement.groups), tuple(known))
+
+
+def closed(
+    source: Side, target: Side, ports: Iterable[int], groups: Mapping[str, SecurityGroup]
+) -> list[str]:
+    """The ports that the groups block, a short text for each; empty if all are open."""
+    found = []
+    inbound = [rule for one in target.groups if one in groups for rule in groups[one].inbound]
+    outbound = [rule for one in source.groups if one in groups for rule in groups[one].outbound]
+    for port in sorted(set(ports)):
+        if not allows(inbound, source, port):
+            found.append(f"{port} not into {', '.join(sorted(target.groups))}")
+        if not allows(outbound, target, port):
+            found.append(f"{port} not out of {', '.join(sorted(source.groups))}")
+    return found
+
+
+def allows(rules: Sequence[SecurityGroupRule], peer: Side, port: int) -> bool:
+    """Whether the rules allow TCP on ``port`` with ``peer``, whichever of its addresses it uses.
+
+    A prefix list counts as a yes, because its addresses are not read.
+    """
+    fits = [rule for rule in rules if _concerns(rule, port)]
+    if any(rule.groups & peer.groups or rule.lists for rule in fits):
+        return True
+    ranges = [cidr for rule in fits for cidr in rule.cidrs]
+    if _ANYWHERE in ranges:
+        return True
+    return bool(peer.cidrs) and all(_is_within(cidr, ranges) for cidr in peer.cidrs)
+
+
+def _is_within(cidr: str, ranges: Iterable[str]) -> bool:
+    """Whether one of ``ranges`` contains the whole of ``cidr``."""
+    network = ipaddress.ip_network(cidr)
+    others = (ipaddress.ip_network(one, strict=False) for one in ranges)
+    return any(
+        network.version == other.version and network.subnet_of(other)  # ty: ignore[invalid-argument-type] # of one version
+        for other in others
+    )
+
+
+def _concerns(rule: SecurityGroupRule, port: int) -> bool:
+    return rule.protocol in _TCP and (rule.first == -1 or rule.first <= port <= rule.last)

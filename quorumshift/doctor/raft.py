@@ -1,98 +1,190 @@
-"""Whether the Raft cluster is ready for a deployment, and can hand its votes over."""
+"""Checks the Raft cluster: whether it could hand over its votes now (the group ``Raft``), and
+whether its quorum survives the loss of a zone, Fargate Spot, rebalancing and scaling (``voters``).
+"""
 
 from __future__ import annotations
 
-from quorumshift.doctor.checks import Checklist, Group, because, listed
+from collections import Counter
+from collections.abc import Mapping
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+from botocore.exceptions import ClientError
+
+from quorumshift import registry
+from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
+from quorumshift.doctor.checks import REDEPLOY, Checklist, PendingStacks, because, check, listed
+from quorumshift.doctor.deployment import read_active, read_functions
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.facts import Facts
-from quorumshift.doctor.stage import AGAIN, Stage
+from quorumshift.doctor.queries import Aws, Facts, query
+from quorumshift.doctor.service import ServiceFacts, read_service
 from quorumshift.domain.cluster.health import Decision, assess
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Membership
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Membership, quorum
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
+from quorumshift.domain.deployment.appspec import SPOT
+from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.forecast import Objective
 from quorumshift.domain.handover.prospect import imagine_green
 from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, find_gaps
+from quorumshift.servers.base import ServerKind
 
 _ANSWERS, _LIST, _HEALTH, _HANDOVER = "every node answers", "member list", "health", "handover"
-_PAGES = {"etcd": "etcd", "snaketron": "snaketron"}
+_ZONES, _SPOT, _REBALANCING, _FEWEST = "zones", "Spot", "rebalancing", "fewest tasks"
 
 
-def raft(expected: Expected, facts: Facts, stage: Stage) -> Group:
-    """The group ``Raft``: one look of the function Observe, judged as a deployment would judge
-    it."""
-    checks = Checklist("Raft")
+@query("lambda:InvokeFunction", absent=["ResourceNotFoundException"])
+def _invoke_observe(aws: Aws) -> ClusterState | str:
+    """Return what the function Observe reports, or how it failed."""
+    try:
+        return aws.observe.look(aws[read_active].value or None)
+    except ObservationFailed as error:
+        if error.__cause__ is not None:  # AWS refused the call, or could not be reached
+            raise
+        return str(error)
+
+
+@query()
+def read_observation(aws: Aws) -> ClusterState | None:
+    """Observe the cluster once, through the function Observe."""
+    found = aws[_invoke_observe].unwrap()
+    return None if isinstance(found, str) else found
+
+
+@query()
+def read_failure(aws: Aws) -> str | None:
+    """Read how the function Observe failed, if it was invoked and did."""
+    found = aws[_invoke_observe].value
+    return found if isinstance(found, str) else None
+
+
+@query("s3:GetBucketPublicAccessBlock", absent=["NoSuchBucket"])
+def read_snapshots(aws: Aws) -> bool | None:
+    """Read whether the bucket for snapshots blocks public access. S3 itself encrypts every new
+    object (Amazon S3 User Guide, "Protecting data with server-side encryption")."""
+    observe = aws[read_functions][aws.expected.observe].value
+    if observe is None or not observe.snapshots:
+        return None
+    try:
+        found = aws("s3").get_public_access_block(Bucket=observe.snapshots)
+    except ClientError as error:
+        if code(error) == "NoSuchPublicAccessBlockConfiguration":
+            return False
+        raise
+    return all(found["PublicAccessBlockConfiguration"].values())
+
+
+@query("application-autoscaling:DescribeScalableTargets")
+def read_scaling(aws: Aws) -> int | None:
+    """Read the fewest tasks that automatic scaling leaves; absent: the service does not scale."""
+    names = aws.expected.names
+    return ServiceScaling(
+        aws("application-autoscaling"), names.cluster, names.service
+    ).fewest_tasks()
+
+
+@query("application-autoscaling:DescribeScheduledActions")
+def read_scheduled(aws: Aws) -> Mapping[str, int]:
+    """Read the lowest limit that each scheduled scaling action sets, if it may still run."""
+    names = aws.expected.names
+    actions = every(
+        aws("application-autoscaling").describe_scheduled_actions,
+        "ScheduledActions",
+        "NextToken",
+        ServiceNamespace="ecs",
+        ResourceId=f"service/{names.cluster}/{names.service}",
+    )
+    return {
+        str(one["ScheduledActionName"]): min(one["ScalableTargetAction"].values())
+        for one in actions
+        if one.get("ScalableTargetAction") and not _is_over(one)
+    }
+
+
+def _is_over(action: Mapping[str, Any]) -> bool:
+    """``at(…)`` is in the action's time zone, so it counts until a day after."""
+    now, schedule = datetime.now(UTC), str(action["Schedule"])
+    if schedule.startswith("at("):
+        return schedule < f"at({now - timedelta(days=1):%Y-%m-%dT%H:%M:%S})"
+    return bool(action.get("EndTime", now) < now)
+
+
+@check("Raft")
+def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks) -> None:
+    """Judge one observation of the cluster as a deployment would judge it."""
     if expected.raft.snapshot_days:
-        _snapshots(checks, facts, stage)
-    seen = facts.seen.value
-    if facts.failed:
-        checks.ng(
+        _snapshots(checks, facts, pending)
+    seen = facts[read_observation].value
+    if failure := facts[read_failure].value:
+        checks.fail(
             "look",
-            facts.failed,
+            failure,
             "read the function's log; if it reached no node, check the security groups above",
         )
     if seen is None:
-        observe = facts.functions.get(expected.observe)
+        observe = facts[read_functions].get(expected.observe)
         missing = observe is None or observe.value is None
-        why = stage.deployment or facts.seen.unknown
+        why = pending.deployment or facts[read_observation].unknown
         why = why or because("the function Observe does not exist" if missing else "it failed")
         checks.skip(why, _ANSWERS, _LIST, _HEALTH, _HANDOVER)
-        return checks.group()
+        return
     if not seen.cluster.nodes:
-        checks.ng(
+        checks.fail(
             _ANSWERS, "there are no nodes", "first repair what is wrong with the service above"
         )
         checks.skip(because("there are no nodes"), _LIST, _HEALTH, _HANDOVER)
-        return checks.group()
-    running = facts.active.value or seen.busy
+        return
+    running = facts[read_active].value or seen.busy
     moving = because(f"deployment {running} is running: see `quorumshift plan`") if running else ""
-    check_nodes(checks, seen.cluster, moving, expected.raft.dialect)
+    check_nodes(checks, seen.cluster, registry.server_kind(expected.raft.dialect), moving)
     if moving:
         checks.skip(moving, _HEALTH, _HANDOVER)
     else:
         check_health(checks, seen.cluster, expected.dialect, expected.raft.policy)
     _guard(checks, seen, expected.raft.policy)
-    return checks.group()
 
 
 def _guard(checks: Checklist, seen: ClusterState, policy: Policy) -> None:
-    """One check for each gap in the guard, except those that the member list has shown."""
+    """Add a FAIL for each gap in the guard, except those that the member list has shown."""
     for gap in find_gaps(seen.cluster, policy, seen.unguarded):
         if gap.code not in (QUORUM_LOST, MEMBERSHIP_UNKNOWN):
-            checks.ng("guard", gap.cause, gap.advice)
+            checks.fail("guard", gap.cause, gap.advice)
 
 
-def _snapshots(checks: Checklist, facts: Facts, stage: Stage) -> None:
+def _snapshots(checks: Checklist, facts: Facts, pending: PendingStacks) -> None:
     name, missing = "bucket for snapshots", "there is none"
-    closed = checks.value(facts.snapshots, name, missing, AGAIN, stage.deployment)
+    closed = checks.value(facts[read_snapshots], name, missing, REDEPLOY, pending.deployment)
     if closed is not None:
         seen = "closed to the public" if closed else "its settings do not keep the public out"
         checks.require(closed, name, seen, "block all public access to it in the S3 console")
 
 
 def check_nodes(
-    checks: Checklist, cluster: ClusterObservation, moving: str = "", kind: str = ""
+    checks: Checklist, cluster: ClusterObservation, kind: ServerKind, moving: str = ""
 ) -> None:
-    """Whether every node answers, and the member list is confirmed. ``moving``: why a node may be
-    silent for a moment; empty: it may not. ``kind``: ``raft.dialect``."""
+    """Check that every node answers, and that the member list is confirmed. ``moving``: why a node
+    may be unreachable for a moment; empty: none may."""
     members = [node for node in cluster.nodes if node.raft_id is not None]
-    silent = [node.address for node in members if node.report is None]
-    outside = len(cluster.nodes) - len(members)
-    also = f"; tasks that are not members: {outside}" if outside else ""
-    if silent and moving:
+    unreachable = [node.address for node in members if node.report is None]
+    non_members = len(cluster.nodes) - len(members)
+    also = f"; tasks that are not members: {non_members}" if non_members else ""
+    if unreachable and moving:
         checks.skip(moving, _ANSWERS)
     else:
-        answers = f"{listed(silent)} does not" if silent else f"all {len(members)} members do"
+        answers = (
+            f"{listed(unreachable)} does not" if unreachable else f"all {len(members)} members do"
+        )
         fix = "start the node again; if its task is gone for good, remove it from the cluster"
-        checks.require(not silent, _ANSWERS, answers + also, fix)
-    told = cluster.membership.value
+        checks.require(not unreachable, _ANSWERS, answers + also, fix)
+    membership = cluster.membership.value
     checks.require(
         cluster.membership is Membership.CONFIRMED,
         _LIST,
-        " ".join((f"{told}.", *cluster.unknown)) if cluster.unknown else told,
+        " ".join((f"{membership}.", *cluster.unknown)) if cluster.unknown else membership,
         "if no quorum answers, read docs/recovery.md; if nodes do not tell the list, read "
-        f"docs/{_PAGES.get(kind, 'your-own-raft')}.md",
+        f"{kind.manual}",
     )
 
 
@@ -104,7 +196,8 @@ def check_health(
     *,
     path: bool = False,
 ) -> None:
-    """Whether a deployment would begin, and could hand over the votes. ``path``: name the steps."""
+    """Check that a deployment would begin, and could hand over the votes. ``path``: name the
+    steps."""
     verdict = assess(cluster, policy, dialect.limited_contract)
     fix = "do what the sentence says; if an election is running, `quorumshift verify` waits for it"
     checks.require(verdict.decision is Decision.PROCEED, _HEALTH, verdict.sentence, fix)
@@ -122,3 +215,129 @@ def check_health(
         steps if possible else found.sentence,
         "do what the sentence says; `quorumshift plan` shows more",
     )
+
+
+@check("voters")
+def check_voters(
+    checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
+) -> None:
+    """Check what can cost the quorum between deployments."""
+    _zones(checks, facts, pending)
+    found = facts[read_service].value
+    if found is None:
+        why = pending.service or facts[read_service].unknown or because("there is no service")
+        checks.skip(why, _SPOT, _REBALANCING)
+    else:
+        _spot(checks, expected, found)
+        _rebalancing(checks, expected, found)
+    _fewest_tasks(checks, expected, facts)
+    _scheduled(checks, expected, facts)
+
+
+def _zones(checks: Checklist, facts: Facts, pending: PendingStacks) -> None:
+    """Whether a quorum is left without any one zone."""
+    seen = facts[read_observation].value
+    if seen is None:
+        checks.skip(pending.deployment or because("the voters are not known"), _ZONES)
+        return
+    running = facts[read_active].value or seen.busy
+    if running:
+        checks.skip(because(f"deployment {running} moves the votes"), _ZONES)
+        return
+    placed = [node for node in seen.cluster.voters if node.task]
+    if not placed or not all(node.zone for node in placed):
+        checks.skip(because("the zones of the voters are not known"), _ZONES)
+        return
+    zones = Counter(node.zone for node in placed)
+    needed = quorum(len(placed))
+    crowded = [zone for zone, count in zones.items() if len(placed) - count < needed]
+    checks.require(
+        not crowded,
+        _ZONES,
+        ", ".join(f"{count} in {zone}" for zone, count in sorted(zones.items())),
+        f"the loss of {listed(crowded)} would cost the quorum: give the tasks subnets in three "
+        "zones, and replace one of these voters (`quorumshift replace`), or deploy again",
+    )
+
+
+def _spot(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
+    """Whether a quorum is left if AWS takes back all Spot capacity."""
+    providers = found.primary.providers if found.primary else found.providers
+    if not providers.get(SPOT):
+        checks.ok(_SPOT, "no task runs on it")
+        return
+    base = found.primary.on_demand_base if found.primary else 0
+    wanted = expected.raft.policy.wanted_voters(found.desired)
+    voters = found.desired if wanted is None else wanted
+    fix = (
+        f"have its owner give FARGATE a base of {voters} in its capacity provider strategy"
+        if expected.adopt.service
+        else f"set service.on_demand_base to {voters}, and create the service again"
+    )
+    checks.require(
+        base >= quorum(voters),
+        _SPOT,
+        f"{base} tasks always run on demand, and {quorum(voters)} of {voters} voters are the "
+        "quorum",
+        f"AWS can take back all Spot capacity at once: {fix}, because a deployment keeps the "
+        "providers that the service has",
+    )
+
+
+def _rebalancing(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
+    """Rebalancing is safe only while every vote is locked: then ECS moves only other tasks."""
+    if not found.rebalancing:
+        checks.skip(because("ECS does not tell"), _REBALANCING)
+        return
+    locked = expected.raft.reconcile
+    wanted = "ENABLED" if locked else "DISABLED"
+    reason = (
+        "votes are locked, so ECS only moves tasks without one, and fills a zone that was lost"
+        if locked
+        else "with raft.reconcile = false votes are not locked, so ECS would end voters"
+    )
+    checks.require(
+        found.rebalancing == wanted,
+        _REBALANCING,
+        found.rebalancing,
+        f"`aws ecs update-service {expected.cli_options} --availability-zone-rebalancing "
+        f"{wanted}`: {reason}",
+    )
+
+
+def _fewest_tasks(checks: Checklist, expected: Expected, facts: Facts) -> None:
+    """Whether scaling in leaves as many tasks as there must be voters."""
+    least, scaling = expected.raft.minimum_voters, expected.configuration.scaling
+    fewest = facts[read_scaling].value
+    if facts[read_scaling].unknown:
+        checks.skip(facts[read_scaling].unknown, _FEWEST)
+        return
+    if fewest is None and not scaling.enabled:
+        checks.ok(_FEWEST, "the service does not scale by itself")
+        return
+    fewest = scaling.minimum if fewest is None else fewest
+    where = "`aws application-autoscaling register-scalable-target --min-capacity`"
+    fix = where if expected.adopt.service else f"scaling.minimum, and {REDEPLOY}"
+    checks.require(
+        fewest >= least,
+        _FEWEST,
+        f"scaling leaves {fewest}, and raft.minimum_voters is {least}",
+        f"votes never go below the minimum, so ECS could not scale in: set at least {least} with "
+        f"{fix}",
+    )
+
+
+def _scheduled(checks: Checklist, expected: Expected, facts: Facts) -> None:
+    """A scheduled action sets new limits, which the present ones do not show."""
+    name, least = "scheduled scaling", expected.raft.minimum_voters
+    if facts[read_scheduled].unknown:
+        checks.skip(facts[read_scheduled].unknown, name)
+    elif actions := facts[read_scheduled].value:
+        low = [f"{action} leaves {tasks}" for action, tasks in actions.items() if tasks < least]
+        checks.require(
+            not low,
+            name,
+            f"{listed(low) or f'at least {min(actions.values())}'}; raft.minimum_voters is {least}",
+            f"give it at least {least} (`aws application-autoscaling put-scheduled-action`), or "
+            "delete it: the Raft cluster's data is on its tasks",
+        )

@@ -1,4 +1,4 @@
-"""The results of ``quorumshift doctor``, as a tree and as JSON."""
+"""Renders the results of checks as a tree and as JSON."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.doctor.diagnose import Check, CheckState, Group
+from quorumshift.doctor.checks import Check, CheckState, Group
 from quorumshift.domain.data import to_json
 from quorumshift.report.terminal import folded
 
-_COLOURS = {CheckState.OK: "32", CheckState.SKIP: "33", CheckState.NG: "31;1"}
+_COLOURS = {CheckState.OK: "32", CheckState.SKIP: "33", CheckState.FAIL: "31;1"}
 
 
 def as_json(groups: Sequence[Group]) -> dict[str, Any]:
     """``{"state", "counts", "groups": [{"name", "state", "checks": […]}]}``."""
     counts = _counts(groups)
     return {
-        "state": CheckState.NG if counts[CheckState.NG] else CheckState.OK,
+        "state": CheckState.FAIL if counts[CheckState.FAIL] else CheckState.OK,
         "counts": {state.value: counts[state] for state in CheckState},
         "groups": [
             {"name": group.name, "state": group.state, "checks": to_json(group.checks)}
@@ -31,13 +31,13 @@ def as_json(groups: Sequence[Group]) -> dict[str, Any]:
 
 
 def as_text(groups: Sequence[Group], colour: bool = False, *, brief: bool = False) -> str:
-    """A line for each group and each check. A check that is NG has its fix below. Neighbours with
-    the same checks share their lines. ``brief``: only groups that are NG list their checks."""
+    """A line for each group and each check. A check that failed has its fix below. Neighbours with
+    the same checks share their lines. ``brief``: only groups that failed list their checks."""
     lines = []
     for same, alike in itertools.groupby(groups, lambda group: (group.state, group.checks)):
         state, checks = same
         names = ", ".join(group.name for group in alike)
-        if brief and state is not CheckState.NG:
+        if brief and state is not CheckState.FAIL:
             lines.append(f"{_word(state, colour)} {names}: {_summary(checks)}")
             continue
         head = f"{_word(state, colour=False)} "
@@ -46,7 +46,7 @@ def as_text(groups: Sequence[Group], colour: bool = False, *, brief: bool = Fals
         for check in _gathered(checks):
             lines += _check(check, colour)
     counts = _counts(groups)
-    lines.append(", ".join(f"{counts[state]} {state.upper()}" for state in CheckState))
+    lines.append(", ".join(f"{counts[state]} {state.name}" for state in CheckState))
     return "\n".join(lines)
 
 
@@ -80,7 +80,7 @@ def _gathered(checks: Sequence[Check]) -> list[Check]:
 
 
 def _check(check: Check, colour: bool) -> list[str]:
-    head = f"  {check.state.upper():<4} "
+    head = f"  {check.state.name:<4} "
     first, *rest = folded(head, f"{check.name}: {check.seen}")
     lines = [f"  {_word(check.state, colour)}{first[len(head) - 1 :]}", *rest]
     if check.fix:
@@ -89,7 +89,7 @@ def _check(check: Check, colour: bool) -> list[str]:
 
 
 def _word(state: CheckState, colour: bool) -> str:
-    word = f"{state.upper():<4}"
+    word = f"{state.name:<4}"
     return f"\x1b[{_COLOURS[state]}m{word}\x1b[0m" if colour else word
 
 

@@ -1,32 +1,110 @@
-"""Which service can assume each role, and what the role's policies deny."""
+"""Checks which AWS service may assume each role, and simulates the roles' policies."""
 
 from __future__ import annotations
 
-from quorumshift.doctor.checks import Checklist, Fact, Group, because, listed
-from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.facts import Facts
-from quorumshift.doctor.stage import AGAIN, Stage
+import json
+import re
+import urllib.parse
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
 
-TRUSTED = {
-    "task": "ecs-tasks.amazonaws.com",
-    "execution": "ecs-tasks.amazonaws.com",
-    "deployment": "codedeploy.amazonaws.com",
-}
-"""Role → the service that must be able to assume it."""
-_ECS = "ecs.amazonaws.com"
-"""The same for the roles of deployments that ECS itself makes, and of their hooks."""
-MAY = {
+from quorumshift.adapters.aws.client import every
+from quorumshift.doctor.checks import (
+    REDEPLOY,
+    Checklist,
+    Fact,
+    PendingStacks,
+    because,
+    check,
+    listed,
+)
+from quorumshift.doctor.deployment import DeploymentSetup, read_functions, read_setup
+from quorumshift.doctor.expected import Expected
+from quorumshift.doctor.queries import Aws, Facts, Identity, look_up, query_each, read_identity
+from quorumshift.doctor.service import Definition, read_definition
+from quorumshift.domain.request.images import private_registry, repository_of
+
+_TASKS = "ecs-tasks.amazonaws.com"
+_SIMULATED = {
     "execution": "execution role may start tasks",
     "deployment": "deployments may do their work",
     "register": "roles may be passed",
 }
 """Role whose policies were simulated → name of the check."""
+_NONE = ("NoSuchEntity", "NoSuchEntityException")
+_TO_TASKS = [
+    {
+        "ContextKeyName": "iam:PassedToService",
+        "ContextKeyValues": [_TASKS],
+        "ContextKeyType": "string",
+    }
+]
+_SECRET = re.compile(r"(arn:[^:]+:secretsmanager:[^:]+:\d+:secret:[^:]+)(:.*)?")
+_SUFFIX = re.compile(r"-[A-Za-z0-9]{6}$")
+_ANY_SUFFIX = "-AAAAAA"
+"""Used for the six characters at the end of a secret's ARN, if the task definition leaves them
+out."""
 
 
-def hook_callers(expected: Expected, facts: Facts) -> dict[str, tuple[str, list[str]]]:
-    """Kind of role → its ARN, and those of our hooks that ECS calls with it. There is one,
-    ``hook``, unless somebody has given a hook another role, or the service has none of ours."""
-    named = facts.group.value.hook_roles if facts.group.value else ()
+@dataclass(frozen=True, slots=True)
+class Role:
+    """An IAM role. ``trusts``: the AWS services that may assume it."""
+
+    name: str
+    arn: str
+    trusts: frozenset[str]
+
+
+@dataclass(frozen=True, slots=True)
+class Permission:
+    """An action that a role must be allowed on each of some resources."""
+
+    action: str
+    resources: tuple[str, ...]
+
+
+@query_each("iam:GetRole")
+def read_roles(aws: Aws) -> Mapping[str, Fact[Role]]:
+    """Read the roles that are named: ``task``, ``execution``, ``deployment``, and the hooks'."""
+    source, setup = aws[read_definition].value or aws.expected.adopt, aws[read_setup].value
+    arns = {
+        "task": source.task_role,
+        "execution": source.execution_role,
+        "deployment": setup.role if setup else "",
+        **{kind: arn for kind, (arn, _) in hook_callers(aws.expected, setup).items()},
+    }
+    return aws.each(lambda _, kind: get_role(aws, arns[kind]), filter(arns.get, arns))
+
+
+@query_each("iam:SimulatePrincipalPolicy")
+def read_denied(aws: Aws) -> Mapping[str, Fact[tuple[str, ...]]]:
+    """Simulate what a deployment needs of each role, and return what is denied."""
+    expected, identity = aws.expected, aws[read_identity].required
+    definition, setup = aws[read_definition].value, aws[read_setup].value
+    needed: dict[str, tuple[str, Sequence[Permission]]] = {
+        kind: (arn, [to_invoke(identity, hooks)])
+        for kind, (arn, hooks) in hook_callers(expected, setup).items()
+    }
+    if definition is not None:
+        needed["execution"] = (
+            definition.execution_role,
+            to_start_tasks(identity, expected, definition),
+        )
+        if registers := aws[read_functions][expected.registers].value:
+            needed["register"] = registers.role, to_pass_roles(definition)
+        if setup is not None:
+            needed["deployment"] = setup.role, expected.engine.role_permissions(aws, setup)
+    known = (kind for kind, (arn, permissions) in needed.items() if arn and permissions)
+    return aws.each(lambda _, kind: simulate(aws, *needed[kind]), known)
+
+
+def hook_callers(
+    expected: Expected, setup: DeploymentSetup | None
+) -> dict[str, tuple[str, list[str]]]:
+    """Map each kind of hook role to its ARN and to those of our hooks that it invokes. There is
+    one, ``hook``, unless a hook was given another role, or the setup has none of our hooks."""
+    named = setup.hook_roles if setup else ()
     calls: dict[str, list[str]] = {}
     for function, role in sorted(named, key=lambda one: one[::-1]):
         if function in expected.hooks:
@@ -34,19 +112,140 @@ def hook_callers(expected: Expected, facts: Facts) -> dict[str, tuple[str, list[
     return {f"hook {n}" if n > 1 else "hook": one for n, one in enumerate(calls.items(), 1)}
 
 
-def roles(expected: Expected, facts: Facts, stage: Stage) -> Group:
-    """The group ``roles``."""
-    checks = Checklist("roles")
+def get_role(aws: Aws, arn: str) -> Fact[Role]:
+    """Read the role with this ARN."""
+
+    def read() -> Role:
+        found = aws("iam").get_role(RoleName=arn.rpartition("/")[2])["Role"]
+        return Role(str(found["RoleName"]), str(found["Arn"]), _trusts(found))
+
+    return look_up(read, *_NONE)
+
+
+def _trusts(found: Mapping[str, Any]) -> frozenset[str]:
+    """The services in all Allow statements. botocore returns the document as an object or as
+    text."""
+    document = found.get("AssumeRolePolicyDocument") or {}
+    if isinstance(document, str):
+        document = json.loads(urllib.parse.unquote(document))
+    services: set[str] = set()
+    for statement in _list(document.get("Statement")):
+        principal = statement.get("Principal") or {}
+        if statement.get("Effect") == "Allow" and isinstance(principal, dict):
+            services |= set(_list(principal.get("Service")))
+    return frozenset(services)
+
+
+def _list(value: Any) -> Iterable[Any]:
+    return value if isinstance(value, list) else [] if value is None else [value]
+
+
+def simulate(aws: Aws, arn: str, needed: Sequence[Permission]) -> Fact[tuple[str, ...]]:
+    """List the permissions that the role's own policies deny, a short text for each. Policies of
+    resources and keys are not simulated."""
+    return look_up(lambda: tuple(text for one in needed for text in _denied(aws, arn, one)), *_NONE)
+
+
+def _denied(aws: Aws, arn: str, permission: Permission) -> list[str]:
+    results = every(
+        aws("iam").simulate_principal_policy,
+        "EvaluationResults",
+        "Marker",
+        PolicySourceArn=arn,
+        ActionNames=[permission.action],
+        ResourceArns=list(permission.resources),
+        ContextEntries=_TO_TASKS,
+    )
+    found = []
+    for result in results:
+        on_each = result.get("ResourceSpecificResults") or [
+            {
+                "EvalResourceName": result.get("EvalResourceName", "*"),
+                "EvalResourceDecision": result["EvalDecision"],
+            }
+        ]
+        found += [
+            f"{permission.action} on {_short(str(one['EvalResourceName']))} is denied"
+            for one in on_each
+            if one["EvalResourceDecision"] != "allowed"
+        ]
+    return found
+
+
+def _short(arn: str) -> str:
+    return arn.rpartition(":")[2] or arn
+
+
+def to_start_tasks(
+    identity: Identity, expected: Expected, definition: Definition
+) -> tuple[Permission, ...]:
+    """List what the execution role needs: to pull the images, and to read the containers'
+    secrets."""
+    repositories = {identity.arn_of("ecr", f"repository/{expected.names.repository}")}
+    if expected.adopt.service:
+        repositories = {
+            one for each in definition.containers if (one := _ecr(identity, each.image))
+        }
+    pulls = (Permission("ecr:BatchGetImage", tuple(sorted(repositories))),) if repositories else ()
+    found = {
+        one
+        for container in definition.containers
+        for source in container.secrets.values()
+        if (one := _secret(source))
+    }
+    reads = (Permission("secretsmanager:GetSecretValue", tuple(sorted(found))),) if found else ()
+    return (*pulls, *reads)
+
+
+def to_invoke(identity: Identity, functions: Iterable[str]) -> Permission:
+    """Return the permission to invoke the functions with these names."""
+    hooks = tuple(identity.arn_of("lambda", f"function:{name}") for name in functions)
+    return Permission("lambda:InvokeFunction", hooks)
+
+
+def to_pass_roles(definition: Definition) -> tuple[Permission, ...]:
+    """List what a role needs to pass the roles of a task definition to ECS."""
+    passed = tuple(one for one in (definition.task_role, definition.execution_role) if one)
+    return (Permission("iam:PassRole", passed),) if passed else ()
+
+
+def _ecr(identity: Identity, image: str) -> str:
+    """The ARN of an image's repository; empty if that is not a private one of ECR."""
+    host, _, name = repository_of(image).partition("/")
+    found = private_registry(host)
+    if found is None:
+        return ""
+    return replace(identity, account=found.account, region=found.region).arn_of(
+        "ecr", f"repository/{name}"
+    )
+
+
+def _secret(source: str) -> str:
+    """The ARN of a secret, without the key of its JSON; empty if it is something else."""
+    found = _SECRET.fullmatch(source)
+    if not found:
+        return ""
+    return found[1] if _SUFFIX.search(found[1]) else found[1] + _ANY_SUFFIX
+
+
+@check("roles")
+def check_roles(
+    checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
+) -> None:
+    """Check that each role trusts its AWS service, and is allowed its work."""
     adopted = {"task": expected.adopt.task_role, "execution": expected.adopt.execution_role}
-    callers = hook_callers(expected, facts)
-    of_ecs = ("deployment", *callers) if expected.by_ecs else ()
-    for kind, service in (TRUSTED | dict.fromkeys(of_ecs, _ECS)).items():
-        name, not_yet = f"{kind} role", stage.deployment if kind == "deployment" else stage.service
-        if kind not in facts.roles:
+    callers = hook_callers(expected, facts[read_setup].value)
+    of_engine = dict.fromkeys(("deployment", *callers), expected.engine.principal)
+    for kind, service in {"task": _TASKS, "execution": _TASKS, **of_engine}.items():
+        name, not_yet = (
+            f"{kind} role",
+            pending.deployment if kind == "deployment" else pending.service,
+        )
+        if kind not in facts[read_roles]:
             checks.skip(_why(not_yet, adopted.get(kind, ""), kind), name)
             continue
-        fix = f"correct [adopt], or {AGAIN}"
-        role = checks.value(facts.roles[kind], name, "it does not exist", fix)
+        fix = f"correct [adopt], or {REDEPLOY}"
+        role = checks.value(facts[read_roles][kind], name, "it does not exist", fix)
         if role is not None:
             checks.require(
                 service in role.trusts,
@@ -54,9 +253,9 @@ def roles(expected: Expected, facts: Facts, stage: Stage) -> Group:
                 f"{role.name}, assumed by {listed(role.trusts) or 'nobody'}",
                 f"let {service} assume it: `aws iam update-assume-role-policy`",
             )
-    for kind, name in (MAY | {kind: f"{kind} role may call the hooks" for kind in callers}).items():
-        _simulated(checks, name, facts.denied.get(kind), stage)
-    return checks.group()
+    of_hooks = {kind: f"{kind} role may call the hooks" for kind in callers}
+    for kind, name in (_SIMULATED | of_hooks).items():
+        _simulated(checks, name, facts[read_denied].get(kind), pending)
 
 
 def _why(not_yet: str, adopted: str, kind: str) -> str:
@@ -67,10 +266,10 @@ def _why(not_yet: str, adopted: str, kind: str) -> str:
 
 
 def _simulated(
-    checks: Checklist, name: str, denied: Fact[tuple[str, ...]] | None, stage: Stage
+    checks: Checklist, name: str, denied: Fact[tuple[str, ...]] | None, pending: PendingStacks
 ) -> None:
     if denied is None:
-        why = stage.deployment or because("the role, or what it must be allowed, is not known")
+        why = pending.deployment or because("the role, or what it must be allowed, is not known")
         checks.skip(why, name)
     elif denied.value is None:
         checks.skip(denied.unknown or because("the role does not exist"), name)
@@ -79,6 +278,6 @@ def _simulated(
             not denied.value,
             name,
             "; ".join(denied.value) or "by its policies, as IAM simulates them",
-            f"allow it in the role's policy, or {AGAIN}; a permissions boundary or the "
+            f"allow it in the role's policy, or {REDEPLOY}; a permissions boundary or the "
             "organisation may deny it too",
         )

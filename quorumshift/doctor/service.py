@@ -1,4 +1,4 @@
-"""The ECS service, and the task definition that serves.
+"""Checks the ECS cluster, the service, and the task definition that serves.
 
 What blue/green deployments need of a service: Amazon ECS Developer Guide, "CodeDeploy blue/green
 deployments for Amazon ECS".
@@ -6,17 +6,33 @@ deployments for Amazon ECS".
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
 
+from quorumshift.adapters.aws.ecs import service as active_service
+from quorumshift.adapters.aws.ecs.service import capacity_of, on_demand_base, record_of_replacement
 from quorumshift.config.service import looks_secret
-from quorumshift.doctor.checks import Checklist, Group, because, listed
-from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.facts import ClusterFacts, Container, Definition, Facts, ServiceFacts
-from quorumshift.doctor.stage import AGAIN, Stage
-from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
+from quorumshift.doctor.checks import (
+    REDEPLOY,
+    Checklist,
+    PendingStacks,
+    Unknown,
+    because,
+    check,
+    listed,
+    numbers,
+)
+from quorumshift.doctor.expected import SECOND_SERVICE, Expected
+from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.domain.handover.ending_voters import DEPARTURE_SECONDS
 from quorumshift.domain.request.revisions import lacking
 
+NO_SERVICE = ("ClusterNotFoundException", "ServiceNotFoundException")
+_STEADY = "STEADY_STATE"
+_ROLLING = "ECS"
+"""The controller of a service that does not name one (Amazon ECS API Reference,
+DeploymentController)."""
 _JSON_KEYS = (1, 4)
 """The first platform version of Fargate that can read one key of a JSON secret (Amazon ECS
 Developer Guide, "Pass Secrets Manager secrets through Amazon ECS environment variables")."""
@@ -28,47 +44,269 @@ _LONG_ARN = (
     'short service ARN to a long ARN"): our roles name that one, and ECS tags no other'
 )
 _MOST_PORTS = 10
-"""That a check lists: a container may map a whole range."""
+"""The most ports that a result lists: a container may map a whole range."""
 _IN_SERVICE = ("controller", "desired count", "steady", "capacity providers", "platform version")
 _IN_DEFINITION = ("container", "ports", "stop timeout", "secrets", "variables")
 
 
-def service(expected: Expected, facts: Facts, stage: Stage) -> Group:
-    """Cluster, service and task definition. An adopted service decides by itself what its tasks
-    are: then ``[service]`` only describes them for rehearsals."""
-    checks = Checklist("service")
-    names, adopt, fix = expected.names, expected.adopt, f"correct [names], or {AGAIN}"
+@dataclass(frozen=True, slots=True)
+class Placement:
+    """The ids of the subnets and security groups of tasks, functions or a load balancer."""
+
+    subnets: tuple[str, ...] = ()
+    groups: tuple[str, ...] = ()
+    public_ip: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class TaskSet:
+    """A task set of the service, or what the ECS controller calls a deployment.
+
+    ``status``: PRIMARY, ACTIVE or DRAINING.
+    ``definition``: the ARN of its task definition.
+    ``platform``: its Fargate version; empty: LATEST.
+    ``providers``: capacity provider → weight.
+    ``on_demand_base``: how many tasks run on demand before the weights count.
+    ``target_ports``: the container's port in each target group that its tasks are in.
+    """
+
+    id: str
+    status: str
+    steady: bool
+    definition: str
+    platform: str
+    running: int
+    wanted: int
+    providers: Mapping[str, int]
+    placement: Placement
+    on_demand_base: int = 0
+    target_ports: tuple[int, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceFacts:
+    """The ECS service.
+
+    ``providers``: capacity provider → weight.
+    ``rebalancing``: of availability zones: ENABLED or DISABLED; empty: ECS does not report it.
+    ``desired_later``: the desired count once `quorumshift replace` has ended; ``None``: it is not
+    running.
+    ``short_arn``: its ARN does not name its cluster.
+    """
+
+    status: str
+    controller: str
+    desired: int
+    running: int
+    providers: Mapping[str, int]
+    sets: tuple[TaskSet, ...]
+    rebalancing: str = ""
+    desired_later: int | None = None
+    short_arn: bool = False
+
+    @property
+    def primary(self) -> TaskSet | None:
+        """The task set that serves."""
+        return next((one for one in self.sets if one.status == "PRIMARY"), None)
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterFacts:
+    """The ECS cluster, with the capacity providers that its services may use."""
+
+    status: str
+    providers: frozenset[str]
+
+
+@dataclass(frozen=True, slots=True)
+class Container:
+    """A container of a task definition. The values of its variables are kept out of every text.
+
+    ``stop_timeout``: seconds; ``None``: Fargate's 30.
+    ``secrets``: variable → where ECS takes the value from.
+    ``optional``: it is not essential, so the task goes on when it exits or is unhealthy.
+    """
+
+    name: str
+    image: str
+    ports: frozenset[int]
+    stop_timeout: int | None
+    environment: Mapping[str, str] = field(repr=False)
+    secrets: Mapping[str, str]
+    optional: bool = False
+    health_command: str = field(default="", repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Definition:
+    """A revision of the task definition. Each role is an ARN, or empty."""
+
+    arn: str
+    containers: tuple[Container, ...]
+    network_mode: str
+    task_role: str
+    execution_role: str
+
+    @property
+    def short(self) -> str:
+        """``family:revision``."""
+        return self.arn.rpartition("/")[2]
+
+    def running_raft(self, ports: Iterable[int], otherwise: str) -> Container | None:
+        """Find the container by the first mapped one of these ports, or else by this name."""
+        mapping = (one for port in ports for one in self.containers if port in one.ports)
+        return next(mapping, next((one for one in self.containers if one.name == otherwise), None))
+
+
+@query("ecs:DescribeClusters", absent=NO_SERVICE)
+def read_cluster(aws: Aws) -> ClusterFacts | None:
+    """Read the cluster, if it is active."""
+    for one in aws("ecs").describe_clusters(clusters=[aws.expected.names.cluster])["clusters"]:
+        if one.get("status") == "ACTIVE":
+            return ClusterFacts("ACTIVE", frozenset(one.get("capacityProviders") or ()))
+    return None
+
+
+@query("ecs:DescribeServices", absent=NO_SERVICE)
+def read_service(aws: Aws) -> ServiceFacts | None:
+    """Read the service and its task sets, if it is active."""
+    names = aws.expected.names
+    found = active_service.find(aws("ecs"), names.cluster, names.service, include=["TAGS"])
+    return _parse_service(found) if found else None
+
+
+@query("ecs:DescribeTaskDefinition", absent=["ClientException"])
+def read_definition(aws: Aws) -> Definition | None:
+    """Read the task definition of the primary task set, if it is active. ECS also describes one
+    that was deregistered, and one that was deleted while tasks run it."""
+    service = aws[read_service].value
+    if service is None or service.primary is None:
+        raise Unknown(because("nothing serves"))
+    answer = aws("ecs").describe_task_definition(taskDefinition=service.primary.definition)
+    found = answer["taskDefinition"]
+    return _parse_definition(found) if found.get("status", "ACTIVE") == "ACTIVE" else None
+
+
+def _parse_service(found: Mapping[str, Any]) -> ServiceFacts:
+    return ServiceFacts(
+        status=str(found["status"]),
+        controller=str((found.get("deploymentController") or {}).get("type") or _ROLLING),
+        desired=int(found["desiredCount"]),
+        running=int(found["runningCount"]),
+        providers=_parse_providers(found),
+        sets=tuple(
+            _parse_task_set(one, found.get("loadBalancers") or ())
+            for one in found.get("taskSets") or found.get("deployments") or ()
+        ),
+        rebalancing=str(found.get("availabilityZoneRebalancing") or ""),
+        short_arn=str(found.get("serviceArn")).count("/") == 1,
+        desired_later=replacement.tasks if (replacement := record_of_replacement(found)) else None,
+    )
+
+
+def _parse_task_set(found: Mapping[str, Any], balancers: Sequence[Mapping[str, Any]]) -> TaskSet:
+    """Parse a task set or a deployment. ``balancers``: the service's, for one that names none."""
+    vpc = (found.get("networkConfiguration") or {}).get("awsvpcConfiguration") or {}
+    return TaskSet(
+        id=str(found["id"]),
+        status=str(found["status"]),
+        steady=found.get("stabilityStatus", _STEADY) == _STEADY and not found.get("pendingCount"),
+        definition=str(found["taskDefinition"]),
+        platform=str(found.get("platformVersion") or ""),
+        running=int(found.get("runningCount") or 0),
+        wanted=int(found.get("computedDesiredCount") or found.get("desiredCount") or 0),
+        providers=_parse_providers(found),
+        placement=Placement(
+            subnets=tuple(vpc.get("subnets") or ()),
+            groups=tuple(vpc.get("securityGroups") or ()),
+            public_ip=vpc.get("assignPublicIp") == "ENABLED",
+        ),
+        on_demand_base=on_demand_base(capacity_of(found)),
+        target_ports=tuple(
+            int(one.get("containerPort") or 0) for one in found.get("loadBalancers") or balancers
+        ),
+    )
+
+
+def _parse_providers(found: Mapping[str, Any]) -> dict[str, int]:
+    """Capacity provider → weight. The launch type FARGATE means the provider of that name."""
+    strategy = capacity_of(found)
+    if not strategy and found.get("launchType") == "FARGATE":
+        return {"FARGATE": 1}
+    return {one.provider: one.weight for one in strategy}
+
+
+def _parse_definition(found: Mapping[str, Any]) -> Definition:
+    return Definition(
+        arn=str(found["taskDefinitionArn"]),
+        containers=tuple(_parse_container(one) for one in found["containerDefinitions"]),
+        network_mode=str(found.get("networkMode") or "bridge"),
+        task_role=str(found.get("taskRoleArn") or ""),
+        execution_role=str(found.get("executionRoleArn") or ""),
+    )
+
+
+def _parse_container(found: Mapping[str, Any]) -> Container:
+    timeout = found.get("stopTimeout")
+    return Container(
+        name=str(found["name"]),
+        image=str(found["image"]),
+        ports=mapped_ports(found),
+        stop_timeout=None if timeout is None else int(timeout),
+        environment={one["name"]: one.get("value", "") for one in found.get("environment") or ()},
+        secrets={one["name"]: one["valueFrom"] for one in found.get("secrets") or ()},
+        optional=found.get("essential") is False,
+        health_command=" ".join((found.get("healthCheck") or {}).get("command") or ()),
+    )
+
+
+def mapped_ports(container: Mapping[str, Any]) -> frozenset[int]:
+    """The ports that a container definition maps, one by one or as ranges."""
+    ports: set[int] = set()
+    for one in container.get("portMappings") or ():
+        given = str(one.get("containerPort") or one.get("containerPortRange") or 0)
+        first, _, last = given.partition("-")
+        ports.update(range(int(first), int(last or first) + 1))
+    return frozenset(ports - {0})
+
+
+@check("service")
+def check_service(
+    checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
+) -> None:
+    """Check cluster, service and task definition. An adopted service need not match ``[service]``,
+    which then only describes its tasks for rehearsals."""
+    names, adopt, fix = expected.names, expected.adopt, f"correct [names], or {REDEPLOY}"
     missing = f"there is no active cluster {names.cluster}"
-    not_yet = "" if adopt.cluster else stage.service
-    cluster = checks.value(facts.cluster, "cluster", missing, fix, not_yet)
+    not_yet = "" if adopt.cluster else pending.service
+    cluster = checks.value(facts[read_cluster], "cluster", missing, fix, not_yet)
     if cluster is not None:
         checks.ok("cluster", f"{names.cluster} is {cluster.status}")
     missing = f"there is no active service {names.service} in {names.cluster}"
-    of_service = stage.deployment if expected.created_for_ecs else stage.service
+    of_service = pending.deployment if expected.configuration.created_for_ecs else pending.service
     not_yet = "" if adopt.service else of_service
-    found = checks.value(facts.service, "service", missing, fix, not_yet)
+    found = checks.value(facts[read_service], "service", missing, fix, not_yet)
     if found is None:
         checks.skip(because(f"the service {names.service} is not known"), *_IN_SERVICE)
     else:
         checks.ok("service", f"{names.service} is {found.status}")
         if found.short_arn:
-            checks.ng("ARN of the service", "it does not name the cluster", _LONG_ARN)
+            checks.fail("ARN of the service", "it does not name the cluster", _LONG_ARN)
         _service(checks, expected, found, cluster)
     _definition(checks, expected, facts)
-    return checks.group()
 
 
 def _service(
     checks: Checklist, expected: Expected, found: ServiceFacts, cluster: ClusterFacts | None
 ) -> None:
-    controller = "ECS" if expected.by_ecs else OF_CODEDEPLOY
-    moves = expected.moves(found.controller)
+    controller = expected.engine.controller
+    moves = expected.engine.takes_over(expected, found.controller)
     next_step = f"; deploy the stack {expected.names.root}-deployment, then `quorumshift deploy`"
     checks.require(
         moves or found.controller == controller,
         "controller",
-        found.controller + (f"{next_step} gives the service to ECS" if moves else ""),
-        _other_controller(expected, found.controller),
+        found.controller + (f"{next_step} gives the service to {controller}" if moves else ""),
+        expected.engine.controller_fix(expected, found.controller),
     )
     later = found.desired_later
     tasks = found.desired if later is None else later
@@ -78,9 +316,9 @@ def _service(
         "desired count",
         f"{found.desired} tasks ({expected.service.desired_count} in the configuration)"
         + ("" if later is None else f"; {later} again when a node has been replaced"),
-        f"set it to 3, 5, 7 or 9, with `aws ecs update-service {expected.which} --desired-count` "
-        "or the limits of the scaling: fewer than 3 survive no failure, and an even number "
-        "survives no more failures than one task less",
+        f"set it to 3, 5, 7 or 9, with `aws ecs update-service {expected.cli_options} "
+        "--desired-count` or the limits of the scaling: fewer than 3 survive no failure, and an "
+        "even number survives no more failures than one task less",
     )
     if not moves and found.controller != controller:
         checks.skip(because(f"its controller is not {controller}"), *_IN_SERVICE[2:])
@@ -96,27 +334,10 @@ def _service(
     )
 
 
-def _other_controller(expected: Expected, controller: str) -> str:
-    """What to do if the service does not have the controller that it should."""
-    if not expected.by_ecs and expected.adopt.service and controller == "ECS":
-        return 'set deployment.engine = "ecs" (docs/engines.md)'
-    if not expected.by_ecs:
-        return (
-            "create a second service beside this one and move to it (docs/adopting.md): a "
-            "controller cannot be changed to CODE_DEPLOY"
-        )
-    if controller == OF_CODEDEPLOY:
-        return (
-            "set deployment.moved_from_codedeploy = true, and deploy no stack before that: the "
-            "service would end, with all its votes (docs/engines.md)"
-        )
-    return "create a second service beside this one and move to it (docs/adopting.md)"
-
-
 def _steady(checks: Checklist, found: ServiceFacts) -> None:
     primary = found.primary
     if primary is None:
-        checks.ng(
+        checks.fail(
             "steady",
             "it has no primary task set",
             "read the service's events in the console: a service under CODE_DEPLOY gets its first "
@@ -143,7 +364,7 @@ def _providers(
     wanted = {one: weight for one, weight in expected.service.capacity_providers.items() if weight}
     if unknown:
         fix = f"add {listed(unknown)} to the cluster (`aws ecs put-cluster-capacity-providers`)"
-        checks.ng(name, f"{shown}; the cluster has no {listed(unknown)}", fix)
+        checks.fail(name, f"{shown}; the cluster has no {listed(unknown)}", fix)
         return
     checks.require(
         expected.adopt.service or (_same(has, wanted) and base == expected.service.on_demand_base),
@@ -177,11 +398,11 @@ def _reads_keys(platform: str) -> bool:
 
 def _definition(checks: Checklist, expected: Expected, facts: Facts) -> None:
     name = "task definition"
-    if facts.service.value is None:
+    if facts[read_service].value is None:
         checks.skip(because("the service is not known"), name, *_IN_DEFINITION)
         return
     missing, fix = "the one that serves was deregistered or deleted", "deploy an active revision"
-    found = checks.value(facts.definition, name, missing, fix)
+    found = checks.value(facts[read_definition], name, missing, fix)
     if found is None:
         checks.skip(because("the task definition could not be read"), *_IN_DEFINITION)
         return
@@ -216,7 +437,7 @@ def _container(
     of_node = "" if node is container else f" of {node.name}"
     _stop_timeout(checks, expected, node, of_node)
     if node.optional:
-        checks.ng(
+        checks.fail(
             "essential",
             f"the task goes on without {node.name}, so ECS does not replace a voter that has died",
             f"register and deploy a revision in which {node.name} is essential",
@@ -228,21 +449,21 @@ def _container(
 def _mapped(checks: Checklist, expected: Expected, facts: Facts, found: Definition) -> None:
     """All containers of a task share its address. With awsvpc only the load balancer's port needs a
     mapping, so another owner's service may lack the others."""
-    service, primary = expected.service, facts.service.there.primary
+    service, primary = expected.service, facts[read_service].required.primary
     mapped = {port for one in found.containers for port in one.ports}
     needed = {service.port, service.health[0], *expected.raft_ports}
     lacking, shown = needed - mapped, mapped if len(mapped) <= _MOST_PORTS else mapped & needed
-    seen = f"maps {_ports(shown)}" + (f", not {_ports(lacking)}" if lacking else "")
+    seen = f"maps {numbers(shown)}" + (f", not {numbers(lacking)}" if lacking else "")
     targets = primary.target_ports if primary else ()
     if len(targets) > 1:
-        checks.ng(
+        checks.fail(
             "ports",
             f"the tasks are in {len(targets)} target groups, and a deployment moves one",
-            "create a second service beside this one and move to it (docs/adopting.md)",
+            SECOND_SERVICE,
         )
     elif targets and service.port not in targets:
         seen = f"the load balancer talks to {targets[0]}, not to {service.port}"
-        checks.ng("ports", seen, f"set service.port = {targets[0]}")
+        checks.fail("ports", seen, f"set service.port = {targets[0]}")
     elif lacking and expected.adopt.service and service.port in mapped:
         checks.skip(f"{seen}; the group Raft shows whether the nodes answer there", "ports")
     else:
@@ -297,7 +518,3 @@ def _variables(checks: Checklist, expected: Expected, container: Container) -> N
         f"register a revision with {listed(f'{name}={wanted[name]}' for name in wrong)}: otherwise "
         "green's nodes vote by themselves, and the deployment is refused",
     )
-
-
-def _ports(ports: Iterable[int]) -> str:
-    return ", ".join(map(str, sorted(ports)))

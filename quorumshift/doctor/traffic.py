@@ -1,32 +1,256 @@
-"""Load balancer, listeners and target groups."""
+"""Checks the load balancer, its listeners and the two target groups."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
 
+from quorumshift.adapters.aws.client import every
+from quorumshift.adapters.aws.listeners import group_name, weights
 from quorumshift.config.load_balancer import GRPC_HEALTH_METHOD, passes_success, passes_success_only
-from quorumshift.doctor.checks import Checklist, Group, because, listed
+from quorumshift.doctor.checks import (
+    REDEPLOY,
+    Checklist,
+    PendingStacks,
+    Unknown,
+    because,
+    check,
+    listed,
+)
+from quorumshift.doctor.deployment import DeploymentSetup, read_active, read_setup
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.facts import Facts, Listener, ServiceFacts, TargetGroup
-from quorumshift.doctor.stage import AGAIN, Stage
+from quorumshift.doctor.queries import Aws, Facts, query
+from quorumshift.doctor.service import Placement, ServiceFacts, read_service
 from quorumshift.domain.deployment.existing_service import LEFT_BEHIND, SHARED_LISTENER
 
-_NOT_ILL = ("healthy", "initial", "draining", "unused")
-"""States of a target that is well, new, about to leave, or without requests."""
-_CORRECT = f"correct [adopt], or {AGAIN}"
+_NO_BALANCER = ("LoadBalancerNotFound", "LoadBalancerNotFoundException")
+_NO_GROUP = ("TargetGroupNotFound", "TargetGroupNotFoundException")
+_MOMENT_SECONDS = 10
+_NOT_FAILING = ("healthy", "initial", "draining", "unused")
+"""The states of a target that is healthy, new, about to leave, or without requests."""
+_CORRECT = f"correct [adopt], or {REDEPLOY}"
 _PRODUCTION, _TEST = "production listener", "test listener"
 
 
-def traffic(expected: Expected, facts: Facts, stage: Stage) -> Group:
-    """The group ``traffic``."""
-    checks = Checklist("traffic")
+@dataclass(frozen=True, slots=True)
+class Balancer:
+    """The load balancer. ``kind``: ``application`` or ``network``."""
+
+    arn: str
+    state: str
+    kind: str
+    scheme: str
+    vpc: str
+    placement: Placement
+
+
+@dataclass(frozen=True, slots=True)
+class Listener:
+    """A listener of the load balancer.
+
+    ``weights``: ARN of a target group → weight, in the action that deployments change.
+    ``sticky``: that action keeps a client with one target group.
+    ``ruled``: the ARNs of the target groups that its other rules forward to.
+    """
+
+    arn: str
+    port: int
+    weights: Mapping[str, int]
+    sticky: bool
+    protocol: str = "HTTPS"
+    ruled: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True, slots=True)
+class TargetGroup:
+    """One of the two target groups.
+
+    ``kind``: the type of its targets.
+    ``health_port``: a port, or ``traffic-port``.
+    ``delay``: the deregistration delay in seconds.
+    ``targets``: address → state of its health, with the reason if it is not healthy.
+    ``protocol``: what it speaks to its targets: ``HTTP1``, ``HTTP2`` or ``GRPC``.
+    ``health_codes``: the statuses that pass the health check.
+    ``health_secured``: the health check speaks HTTPS.
+    """
+
+    arn: str
+    name: str
+    kind: str
+    port: int
+    health_port: str
+    health_path: str
+    delay: int
+    targets: Mapping[str, str]
+    protocol: str = "HTTP1"
+    health_codes: str = ""
+    health_secured: bool = False
+
+    @property
+    def healthy(self) -> int:
+        """How many targets are healthy."""
+        return sum(state == "healthy" for state in self.targets.values())
+
+
+@query("elasticloadbalancing:DescribeLoadBalancers", absent=_NO_BALANCER)
+def read_balancer(aws: Aws) -> Balancer | None:
+    """Read the load balancer in ``[adopt]``, or the one with the expected name."""
+    arn = aws.expected.adopt.load_balancer
+    which = {"LoadBalancerArns": [arn]} if arn else {"Names": [aws.expected.names.balancer]}
+    found = aws("elbv2").describe_load_balancers(**which)["LoadBalancers"]
+    return _parse_balancer(found[0]) if found else None
+
+
+@query(
+    "elasticloadbalancing:DescribeListeners",
+    "elasticloadbalancing:DescribeRules",
+    absent=_NO_BALANCER,
+)
+def read_listeners(aws: Aws) -> tuple[Listener, ...]:
+    """Read all listeners of the load balancer."""
+    balancer, setup, expected = aws[read_balancer].value, aws[read_setup].value, aws.expected
+    if balancer is None:
+        raise Unknown(because("the load balancer was not found"))
+    elbv2, rules = aws("elbv2"), setup.rules if setup else frozenset()
+    found = every(
+        elbv2.describe_listeners, "Listeners", "NextMarker", "Marker", LoadBalancerArn=balancer.arn
+    )
+    ours = _our_groups(expected) if expected.engine.shifts_by_rule(expected) else frozenset()
+    return tuple(_read_listener(elbv2, one, ours, rules) for one in found)
+
+
+@query(
+    "elasticloadbalancing:DescribeTargetGroups",
+    "elasticloadbalancing:DescribeTargetGroupAttributes",
+    "elasticloadbalancing:DescribeTargetHealth",
+    absent=_NO_GROUP,
+)
+def read_targets(aws: Aws) -> tuple[TargetGroup, ...]:
+    """Read both target groups. They are absent if one of them does not exist."""
+    adopt, names, elbv2 = aws.expected.adopt, aws.expected.names, aws("elbv2")
+    which = (
+        {"TargetGroupArns": [adopt.blue_target_group, adopt.green_target_group]}
+        if adopt.blue_target_group
+        else {"Names": [names.blue, names.green]}
+    )
+    found = elbv2.describe_target_groups(**which)["TargetGroups"]
+    return tuple(_read_group(elbv2, one) for one in found)
+
+
+def _parse_balancer(found: Mapping[str, Any]) -> Balancer:
+    return Balancer(
+        arn=str(found["LoadBalancerArn"]),
+        state=str((found.get("State") or {}).get("Code") or "unknown"),
+        kind=str(found["Type"]),
+        scheme=str(found["Scheme"]),
+        vpc=str(found["VpcId"]),
+        placement=Placement(
+            subnets=tuple(one["SubnetId"] for one in found.get("AvailabilityZones") or ()),
+            groups=tuple(found.get("SecurityGroups") or ()),
+        ),
+    )
+
+
+def _our_groups(expected: Expected) -> frozenset[str]:
+    """The names of both target groups."""
+    adopt, names = expected.adopt, expected.names
+    if adopt.blue_target_group:
+        return frozenset(map(group_name, (adopt.blue_target_group, adopt.green_target_group)))
+    return frozenset((names.blue, names.green))
+
+
+def _read_listener(
+    elbv2: Any, found: Mapping[str, Any], by_rule: frozenset[str], named: frozenset[str]
+) -> Listener:
+    """Read a listener's rules, and find the action that deployments change: that of a rule in
+    ``named``, or else of the first rule that forwards to a target group in ``by_rule``, or else the
+    default action."""
+    arn, actions = str(found["ListenerArn"]), found.get("DefaultActions") or ()
+    rules = [*every(elbv2.describe_rules, "Rules", "NextMarker", "Marker", ListenerArn=arn)]
+    others = [rule for rule in rules if not rule.get("IsDefault")]
+    leading = [
+        rule for rule in others if by_rule & {*map(group_name, weights(rule.get("Actions") or ()))}
+    ]
+    moved = next(
+        (rule for rule in rules if rule.get("RuleArn") in named),
+        min(leading, key=lambda rule: int(rule["Priority"]), default=None),
+    )
+    if moved is not None and moved in others:
+        others.remove(moved)
+        if not any(map(catches_all, rules)):
+            others.append({"Actions": actions})
+        actions = moved.get("Actions") or ()
+    forwards = (action.get("ForwardConfig") or {} for action in actions)
+    return Listener(
+        arn=arn,
+        port=int(found["Port"]),
+        weights=weights(actions),
+        sticky=any(map(_keeps_clients, forwards)),
+        protocol=str(found.get("Protocol") or ""),
+        ruled=frozenset(group for rule in others for group in used_groups(rule)),
+    )
+
+
+def used_groups(rule: Mapping[str, Any]) -> set[str]:
+    """ARNs of the target groups to which a rule sends requests."""
+    return {arn for arn, weight in weights(rule.get("Actions") or ()).items() if weight}
+
+
+def catches_all(rule: Mapping[str, Any]) -> bool:
+    """Whether a rule leaves no request to the default action."""
+    conditions = rule.get("Conditions") or ()
+    if len(conditions) != 1 or conditions[0].get("Field") != "path-pattern":
+        return False
+    paths = conditions[0].get("PathPatternConfig", conditions[0]).get("Values") or ()
+    return "/*" in paths or "*" in paths
+
+
+def _keeps_clients(forward: Mapping[str, Any]) -> bool:
+    """Whether clients stick to one group for longer than a moment. AWS requires that moment if the
+    target groups themselves are sticky."""
+    config = forward.get("TargetGroupStickinessConfig") or {}
+    return bool(config.get("Enabled")) and int(config.get("DurationSeconds") or 0) > _MOMENT_SECONDS
+
+
+def _read_group(elbv2: Any, found: Mapping[str, Any]) -> TargetGroup:
+    arn = str(found["TargetGroupArn"])
+    attributes = elbv2.describe_target_group_attributes(TargetGroupArn=arn)["Attributes"]
+    known = {one["Key"]: one["Value"] for one in attributes}
+    health = elbv2.describe_target_health(TargetGroupArn=arn)["TargetHealthDescriptions"]
+    return TargetGroup(
+        arn=arn,
+        name=str(found["TargetGroupName"]),
+        kind=str(found["TargetType"]),
+        port=int(found.get("Port") or 0),
+        health_port=str(found.get("HealthCheckPort") or ""),
+        health_path=str(found.get("HealthCheckPath") or ""),
+        delay=int(known.get("deregistration_delay.timeout_seconds") or 0),
+        targets={str(one["Target"]["Id"]): _state(one["TargetHealth"]) for one in health},
+        protocol=str(found.get("ProtocolVersion") or "HTTP1").upper(),
+        health_codes=str((found.get("Matcher") or {}).get("HttpCode") or ""),
+        health_secured=found.get("HealthCheckProtocol") == "HTTPS",
+    )
+
+
+def _state(health: Mapping[str, Any]) -> str:
+    """``unhealthy: Target.Timeout``, or the state alone."""
+    state, reason = str(health["State"]), health.get("Reason")
+    return f"{state}: {reason}" if reason else state
+
+
+@check("traffic")
+def check_traffic(
+    checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
+) -> None:
+    """Check that both listeners send all requests to one of two suitable target groups."""
     adopt, names = expected.adopt, expected.names
     balancer = checks.value(
-        facts.balancer,
+        facts[read_balancer],
         "load balancer",
         f"there is no {adopt.load_balancer or names.balancer}",
         _CORRECT,
-        "" if adopt.load_balancer else stage.service,
+        "" if adopt.load_balancer else pending.service,
     )
     if balancer is not None:
         checks.require(
@@ -40,26 +264,25 @@ def traffic(expected: Expected, facts: Facts, stage: Stage) -> Group:
             _scheme(checks, expected, balancer.scheme)
     blue, green = adopt.blue_target_group or names.blue, adopt.green_target_group or names.green
     groups = checks.value(
-        facts.targets,
+        facts[read_targets],
         "target groups",
         f"{blue} and {green} do not both exist",
         _CORRECT,
-        "" if adopt.blue_target_group else stage.service,
+        "" if adopt.blue_target_group else pending.service,
     )
-    _listeners(checks, expected, facts, groups or (), stage)
+    _listeners(checks, expected, facts, groups or (), pending)
     if groups is None:
         checks.skip(because("the target groups are not known"), "health check", "healthy targets")
-        return checks.group()
+        return
     _groups(checks, expected, groups)
-    _healthy(checks, groups, facts.service.value)
-    return checks.group()
+    _healthy(checks, groups, facts[read_service].value)
 
 
 def _scheme(checks: Checklist, expected: Expected, scheme: str) -> None:
-    """Add an NG if the created load balancer is not the kind that the configuration asks for."""
+    """Add a FAIL if the created load balancer is not the kind that the configuration asks for."""
     internal = scheme == "internal"
     if internal != expected.load_balancer.internal:
-        checks.ng(
+        checks.fail(
             "scheme",
             f"the load balancer is {scheme}",
             f"set load_balancer.internal = {str(internal).lower()}, or create a second service "
@@ -68,10 +291,15 @@ def _scheme(checks: Checklist, expected: Expected, scheme: str) -> None:
 
 
 def _listeners(
-    checks: Checklist, expected: Expected, facts: Facts, groups: Sequence[TargetGroup], stage: Stage
+    checks: Checklist,
+    expected: Expected,
+    facts: Facts,
+    groups: Sequence[TargetGroup],
+    pending: PendingStacks,
 ) -> None:
-    if facts.balancer.value is None or facts.listeners.value is None:
-        why = facts.listeners.unknown or because("the load balancer is not known")
+    listeners = facts[read_listeners].value
+    if facts[read_balancer].value is None or listeners is None:
+        why = facts[read_listeners].unknown or because("the load balancer is not known")
         checks.skip(why, _PRODUCTION, _TEST)
         return
     known = {one.arn: one.name for one in groups}
@@ -79,38 +307,35 @@ def _listeners(
         (_PRODUCTION, expected.load_balancer.listener_port, expected.adopt.production_listener),
         (_TEST, expected.load_balancer.test_listener_port, expected.adopt.test_listener),
     ):
-        found = listener_on(facts.listeners.value, port, arn)
-        if found is None and stage.service and not arn:
-            checks.skip(stage.service, name)
+        found = listener_on(listeners, port, arn)
+        if found is None and pending.service and not arn:
+            checks.skip(pending.service, name)
         elif found is None:
-            ports = ", ".join(str(one.port) for one in facts.listeners.value)
+            ports = ", ".join(str(one.port) for one in listeners)
             others = f"the listeners are on {ports}" if ports else "there are no listeners"
-            checks.ng(name, f"none on port {port}; {others}", _CORRECT)
+            checks.fail(name, f"none on port {port}; {others}", _CORRECT)
         elif fix := _wrong_protocol(expected, name == _TEST, found):
-            checks.ng(name, f"{found.protocol} on port {found.port}", fix)
+            checks.fail(name, f"{found.protocol} on port {found.port}", fix)
         else:
-            idle = () if name == _TEST else _idle(found, groups, facts.service.value)
-            shifting = bool(facts.active.value)
-            _listener(checks, name, found, known, shifting, idle, by_rule=expected.by_rule)
-    _left_behind(checks, expected, facts.listeners.value, known)
+            idle = () if name == _TEST else _idle(found, groups, facts[read_service].value)
+            shifting = bool(facts[read_active].value)
+            by_rule = expected.engine.shifts_by_rule(expected)
+            _listener(checks, name, found, known, shifting, idle, by_rule=by_rule)
+    _left_behind(checks, expected, listeners, known)
 
 
 def _left_behind(
     checks: Checklist, expected: Expected, listeners: Sequence[Listener], known: Mapping[str, str]
 ) -> None:
-    """Add an NG for each further listener that sends requests to one of the two groups."""
-    ports, adopt = expected.load_balancer, expected.adopt
-    moved = (
-        listener_on(listeners, ports.listener_port, adopt.production_listener),
-        listener_on(listeners, ports.test_listener_port, adopt.test_listener),
-    )
-    if None in moved:  # then a port may be wrong, which has its own NG
+    """Add a FAIL for each further listener that sends requests to one of the two groups."""
+    moved = our_listeners(expected, listeners)
+    if None in moved:  # then a port may be wrong, which has its own FAIL
         return
     for one in listeners:
         used = {*one.ruled, *(arn for arn, weight in one.weights.items() if weight)}
         if one not in moved and (ours := listed(known[arn] for arn in used & known.keys())):
             seen = f"{one.arn.partition(':listener/')[2] or one.arn} forwards to {ours}"
-            checks.ng(f"listener on port {one.port}", seen, LEFT_BEHIND)
+            checks.fail(f"listener on port {one.port}", seen, LEFT_BEHIND)
 
 
 def _wrong_protocol(expected: Expected, is_test: bool, found: Listener) -> str:
@@ -135,6 +360,15 @@ def _wrong_protocol(expected: Expected, is_test: bool, found: Listener) -> str:
 def listener_on(listeners: Sequence[Listener], port: int, arn: str = "") -> Listener | None:
     """The listener with this ARN, or, without an ARN, the one on this port."""
     return next((one for one in listeners if (one.arn == arn if arn else one.port == port)), None)
+
+
+def our_listeners(expected: Expected, listeners: Sequence[Listener]) -> tuple[Listener | None, ...]:
+    """Find the production listener and the test listener."""
+    ports, adopt = expected.load_balancer, expected.adopt
+    return (
+        listener_on(listeners, ports.listener_port, adopt.production_listener),
+        listener_on(listeners, ports.test_listener_port, adopt.test_listener),
+    )
 
 
 def _idle(
@@ -178,28 +412,28 @@ def _listener(
         other, remove = "another rule or the default action", "let only one forward there"
     ruled = listed(known[arn] for arn in found.ruled & known.keys())
     if ruled and not by_rule and not used.keys() & known.keys():
-        checks.ng(name, f"{seen}; only its rules forward to {ruled}", SHARED_LISTENER)
+        checks.fail(name, f"{seen}; only its rules forward to {ruled}", SHARED_LISTENER)
     elif foreign:
         fix = f"{forward}: a deployment fails if a listener uses a group that is not one of the two"
-        checks.ng(name, seen, fix)
+        checks.fail(name, seen, fix)
     elif ruled:
-        checks.ng(
+        checks.fail(
             name,
             f"{seen}; {other} forwards to {ruled}",
             f"{remove}: a deployment only changes {action}, so "
             "users whom the rule sends would reach an empty group",
         )
     elif not used or (len(used) > 1 and not shifting):
-        checks.ng(name, seen, f"{forward}: no deployment is shifting its traffic")
+        checks.fail(name, seen, f"{forward}: no deployment is shifting its traffic")
     elif idle:
-        checks.ng(
+        checks.fail(
             name,
             f"{seen}; {listed(idle)} has no healthy target, so requests are answered with 503",
             f"{forward}; if no group has healthy targets, see healthy targets below",
         )
     elif found.sticky:
         fix = "set the stickiness of its forward action to 1 second (`aws elbv2 modify-listener`)"
-        checks.ng(name, f"{seen}, sticky to the group", f"{fix}: it keeps users on blue")
+        checks.fail(name, f"{seen}, sticky to the group", f"{fix}: it keeps users on blue")
     else:
         checks.ok(name, seen)
 
@@ -226,10 +460,10 @@ def _groups(checks: Checklist, expected: Expected, groups: Sequence[TargetGroup]
 
 
 def _protocol(checks: Checklist, expected: Expected, groups: Sequence[TargetGroup]) -> None:
-    """Add an NG if the hooks' requests would not get through. ``HTTP2`` carries gRPC too."""
+    """Add a FAIL if the hooks' requests would not get through. ``HTTP2`` carries gRPC too."""
     grpc = expected.load_balancer.grpc
     if wrong := [one for one in groups if (one.protocol != "HTTP1") != grpc]:
-        checks.ng(
+        checks.fail(
             "protocol version",
             "; ".join(f"{one.name} speaks {one.protocol}" for one in wrong),
             f"set load_balancer.grpc = {str(not grpc).lower()}, or use other target groups: the "
@@ -295,16 +529,59 @@ def _healthy(
         checks.skip(because("not all tasks are running"), name)
         return
     healthy = max((one.healthy for one in groups), default=0)
-    ill = [
+    failing = [
         f"{address} of {one.name} is {state}"
         for one in groups
         for address, state in one.targets.items()
-        if state.split(":")[0] not in _NOT_ILL
+        if state.split(":")[0] not in _NOT_FAILING
     ]
     checks.require(
-        healthy >= service.desired and not ill,
+        healthy >= service.desired and not failing,
         name,
-        f"{healthy} of {service.desired}" + (f"; {listed(ill)}" if ill else ""),
+        f"{healthy} of {service.desired}" + (f"; {listed(failing)}" if failing else ""),
         "find out why the health check fails: its path, its port, the security groups above, or "
         "the task's log",
+    )
+
+
+def check_setup_listeners(
+    checks: Checklist, name: str, expected: Expected, facts: Facts, setup: DeploymentSetup, fix: str
+) -> None:
+    """Check that an engine's setup names the configured listeners."""
+    listeners = facts[read_listeners].value
+    if listeners is None:
+        checks.skip(because("the listeners are not known"), name)
+        return
+    ports = expected.load_balancer.listener_port, expected.load_balancer.test_listener_port
+    both = {"production": setup.production, "test": setup.test}.items()
+    wrong = []
+    for (kind, has), port, wanted in zip(
+        both, ports, our_listeners(expected, listeners), strict=True
+    ):
+        if not has:
+            wrong.append(f"no {kind} listener")
+        elif wanted is None or has != {wanted.arn}:
+            wrong.append(f"the {kind} listener is not the one on port {port}")
+    checks.require(
+        not wrong,
+        name,
+        "; ".join(wrong) or f"production {ports[0]}, test {ports[1]}",
+        f"{fix}; the hook AfterAllowTestTraffic needs a test listener of its own",
+    )
+
+
+def check_setup_targets(
+    checks: Checklist, name: str, facts: Facts, setup: DeploymentSetup, fix: str
+) -> None:
+    """Check that an engine's setup names the configured target groups."""
+    targets = facts[read_targets].value
+    if targets is None:
+        checks.skip(because("the target groups are not known"), name)
+        return
+    names = frozenset(one.name for one in targets)
+    checks.require(
+        setup.targets == names,
+        name,
+        listed(setup.targets) or "none",
+        f"they must be {listed(names)}: correct [adopt], or {fix}",
     )

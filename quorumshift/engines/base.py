@@ -7,6 +7,7 @@ what it needs when it is called.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from types import ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorumshift.config.keys import OwnKeys
@@ -132,3 +133,7 @@ class Engine:
     # Provisioning
 
     # Doctor, probe and adoption
+
+    def checks(self) -> ModuleType | None:
+        """Return the module with its own queries and checks for `quorumshift doctor`."""
+        return None

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 
+from quorumshift import registry
 from quorumshift.doctor.checks import Checklist, Group, because, listed
 from quorumshift.doctor.raft import check_health, check_nodes
 from quorumshift.domain.cluster.matching import combine
@@ -76,12 +77,12 @@ class RaftCheck:
         if silent or here:
             fix = known or f"{self._fields} has every field"
             fix += f" (Here: {'; '.join(here)}.)" if here else ""
-            checks.ng(_STATUS, "; ".join(silent) or "the nodes do not let us in", fix)
+            checks.fail(_STATUS, "; ".join(silent) or "the nodes do not let us in", fix)
             checks.skip(because("a node does not answer as agreed"), _MEMBERS, *_OF_A_CLUSTER)
             return checks.group()
         checks.ok(_STATUS, f"all {len(self._addresses)} nodes answer as agreed")
         if wrong := _odd_members(view, self._addresses):
-            checks.ng(_MEMBERS, *wrong)
+            checks.fail(_MEMBERS, *wrong)
             checks.skip(because("the members are not the nodes that were named"), *_OF_A_CLUSTER)
             return checks.group()
         checks.ok(_MEMBERS, listed(one.address for one in view.members))
@@ -98,7 +99,7 @@ class RaftCheck:
             view=view,
             learners_in_all=self._raft.dialect.learners_in_all,
         )
-        check_nodes(checks, found, kind=self._raft.dialect.name)
+        check_nodes(checks, found, registry.server_kind(self._raft.dialect.name))
         check_health(checks, found, self._raft.dialect, self._policy, path=True)
         return checks.group()
 
@@ -137,7 +138,7 @@ class RaftCheck:
         checks.require(bool(voters), "voters", seen, "name the voters of one cluster")
         checks.skip(because("this API tells too little"), "member list", "health")
         fix = f"map these in [raft.http] if the API has them; if not, read {admin_api.PAGE}"
-        checks.ng("handover", "; ".join(self._gaps), fix)
+        checks.fail("handover", "; ".join(self._gaps), fix)
 
     def _silent(self) -> list[str]:
         """Why each node that does not answer as agreed does not."""
@@ -187,7 +188,7 @@ class RaftCheck:
                 return _leader(now) == raft_id
 
             if why := self._until(move, leads, always=whom is first):
-                checks.ng(_LEADER, f"it did not move to {whom.address}: {why}", _PAGE)
+                checks.fail(_LEADER, f"it did not move to {whom.address}: {why}", _PAGE)
                 return
         checks.ok(_LEADER, f"moved to {other.address} and back")
 
@@ -213,7 +214,7 @@ class RaftCheck:
                 why = self._until(lambda: None, lambda now: not self._amiss(now, spare), spare)
                 why = why and self._amiss(self._raft.observe([*self._addresses, spare]), spare)
             if why:
-                checks.ng(name, why, _PAGE)
+                checks.fail(name, why, _PAGE)
                 checks.skip(because(f"{name} failed"), *_OF_A_SPARE[at + 1 :])
                 return
             checks.ok(name, f"{spare} is a {standing.value}")

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
-from types import MappingProxyType
+from types import MappingProxyType, ModuleType
 from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import LEARNERS, TRANSFER, OwnKeys
@@ -77,3 +77,10 @@ class ServerKind:
         return False
 
     # Doctor, probe and adoption
+
+    manual = "docs/your-own-raft.md"
+    """The page that says what the nodes must answer."""
+
+    def checks(self) -> ModuleType | None:
+        """Return the module with its own queries and checks for `quorumshift doctor`."""
+        return None

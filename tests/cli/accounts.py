@@ -193,7 +193,7 @@ class Account:
 @dataclass(frozen=True)
 class Trait:
     """``keeps``: attribute of the configuration → its value. ``says``: in what ``init`` prints.
-    ``fails``: the name of the check that is NG. ``ends``: ``refused`` without a file, a second
+    ``fails``: the name of the check that is FAIL. ``ends``: ``refused`` without a file, a second
     service ``beside`` it, or a file that is ``incomplete``. ``only``: with this controller."""
 
     change: Callable[[Account], object]

@@ -36,7 +36,7 @@ def run(account: Account, file: Path, *words: str) -> tuple[int, str, str]:
 
 
 def failed(account: Account, file: Path) -> dict[str, str]:
-    """Name of each check that is NG → its fix."""
+    """Name of each check that is FAIL → its fix."""
     groups = json.loads(run(account, file, "doctor", "--output", "json")[1])["groups"]
     checks = (check for group in groups for check in group["checks"])
     return {check["name"]: check["fix"] for check in checks if check["state"] == "ng"}

@@ -23,6 +23,7 @@ from quorumshift.cli.main import parser
 from quorumshift.config import Configuration
 from quorumshift.config.keys import PORT, KeyRule, keys_of, rule_of
 from quorumshift.config.schema import MOST_CHARACTERS, MOST_ITEMS, SELECTORS, rooms, sections
+from quorumshift.doctor.diagnose import all_queries
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.releases import FORMAT
@@ -199,6 +200,16 @@ def _needs(needs: callers.Needs) -> str:
     return f"{includes}{_actions(needs.each())}. {needs.note}".strip()
 
 
+def _commands() -> dict[tuple[str, ...], callers.Needs]:
+    """Add the actions that the doctor's queries declare, unless `status` needs them too."""
+    of_status = {
+        one for names in (("status", "plan"), ("verify",)) for one in callers.COMMANDS[names].each()
+    }
+    declared = {action for query in all_queries() for action in query.actions} - of_status
+    doctor = dataclasses.replace(callers.COMMANDS["doctor",], actions=" ".join(sorted(declared)))
+    return {**callers.COMMANDS, ("doctor",): doctor}
+
+
 def permissions() -> str:
     """docs/permissions.md."""
     holders: dict[str, set[str]] = {}
@@ -213,7 +224,7 @@ def permissions() -> str:
         "Permissions",
         "An action without a prefix has that of the one before it.",
         "## Commands",
-        "\n".join(f"- {_codes(names)}: {_needs(one)}" for names, one in callers.COMMANDS.items()),
+        "\n".join(f"- {_codes(names)}: {_needs(one)}" for names, one in _commands().items()),
         f"With the engine `ecs`, grant instead of CodeDeploy's actions: {_needs(callers.BY_ECS)}",
         f"{_codes(callers.WITHOUT_AWS)} need no account.",
         "## Functions",

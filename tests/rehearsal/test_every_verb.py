@@ -84,7 +84,7 @@ def a_description_of_what_runs(stage: Stage) -> None:
     assert todo.startswith("to do: adopt.service: quorumshift seems to deploy this service")
     assert todo.count("to do:") == 1
     page, _ = stage.run(0, "doctor", "--config", target)
-    assert "NG " not in page
+    assert "FAIL " not in page
     _, why = stage.run(2, "init", "--name", "sample", "--server", "etcd", "--config", target)
     assert "exists and is not overwritten" in why
     elsewhere = str(stage.folder / "other.toml")
@@ -95,7 +95,7 @@ def a_description_of_what_runs(stage: Stage) -> None:
 def while_nothing_runs(stage: Stage) -> None:
     profile = ("--profile", "stage", "--region", REGION, "--debug")
     page, _ = stage.run(0, "doctor", "--all", *profile)
-    assert "NG " not in page
+    assert "FAIL " not in page
     checks = {group["name"]: group for group in stage.json(0, "doctor")["groups"]}
     assert {check["state"] for check in checks["Raft"]["checks"]} == {"ok"}
     page, _ = stage.run(0, "status", *profile)
@@ -537,7 +537,7 @@ def when_the_cluster_is_not_well(stage: Stage) -> None:
     page, _ = stage.run(0, "status", *stricter)
     assert "tolerance is 1, the policy requires 2" in page
     page, _ = stage.run(4, "doctor", *stricter)
-    assert "NG   health: All 3 voters are healthy: tolerance is 1" in page
+    assert "FAIL health: All 3 voters are healthy: tolerance is 1" in page
     always = '[deployment]\nfreeze = ["Mon 00:00 - Thu 00:00", "Thu 00:00 - Mon 00:00"]'
     frozen = ("--config", str(quick(ETCD, stage.folder, {"[deployment]": always})))
     _, said = stage.run(4, "deploy", "--yes", *frozen)

@@ -100,7 +100,7 @@ OF_TASKS = {"service/steady", "traffic/healthy targets"}
 
 
 def wrong(told: dict[str, Any]) -> set[str]:
-    """The checks that are NG, without what tasks that end at once leave of their cluster, and of
+    """The checks that are FAIL, without what tasks that end at once leave of their cluster, and of
     the listener's targets."""
     return {
         name

@@ -12,9 +12,9 @@ import pytest
 from quorumshift.cli.documents import DOCUMENTS
 from quorumshift.cli.main import main, parser
 from quorumshift.domain.data import to_json
+from tests.doctor.test_report import TREE, as_json
 from tests.report.matching import misfits
 from tests.report.recorded import NAMES, replayed
-from tests.report.test_doctor import TREE, as_json
 from tests.report.test_plan import as_json as plan_as_json
 from tests.report.test_plan import prospect
 from tests.report.test_preview import PREVIEW

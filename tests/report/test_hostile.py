@@ -21,8 +21,8 @@ from quorumshift.cli.errors import ExitCode, broke, say
 from quorumshift.cli.main import main
 from quorumshift.cli.output import put_out
 from quorumshift.doctor import report as doctor
-from quorumshift.doctor.diagnose import Check as Finding
-from quorumshift.doctor.diagnose import CheckState, Group
+from quorumshift.doctor.checks import Check as Finding
+from quorumshift.doctor.checks import CheckState, Group
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import TrafficStep
@@ -209,7 +209,7 @@ def test_what_a_verb_finds(capsys: pytest.CaptureFixture[str]) -> None:
     seen = replace(fleet(3, 0), nodes=(replace(first, zone=HOSTILE, address=HOSTILE), *rest))
     put_out(status.status_page(found, node_rows(seen, Policy(), deploying=False)))
     put_out(status.status_page({**found, "cluster": None}))
-    groups = [Group("Raft", (Finding("health", CheckState.NG, HOSTILE, HOSTILE),))]
+    groups = [Group("Raft", (Finding("health", CheckState.FAIL, HOSTILE, HOSTILE),))]
     put_out(doctor.as_text(groups))
     service.put("json", doctor.as_json(groups), str)
     change = (Change("app.image", HOSTILE, HOSTILE),)

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.doctor.diagnose import Group
+from quorumshift.doctor.checks import Group
 from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import Transient

@@ -10,7 +10,8 @@ from quorumshift.cli.service import Service, add_options, explained, put
 from quorumshift.domain.errors import ObservationFailed
 
 if TYPE_CHECKING:
-    from quorumshift.doctor.diagnose import Expected, Facts
+    from quorumshift.doctor.expected import Expected
+    from quorumshift.doctor.queries import Facts
 
 FIT = 0
 
@@ -18,17 +19,17 @@ FIT = 0
 def add_to(verb: Any) -> None:
     """Add what the verb does, and its options."""
     verb.description = (
-        "Check everything that a deployment needs. Each check is OK, NG with the fix, or SKIP with "
-        "the reason. Before the stacks exist, it checks what must be there first. Nothing changes, "
-        "and no secret's value is read."
+        "Check everything that a deployment needs. Each check is OK, FAIL with the fix, or SKIP "
+        "with the reason. Before the stacks exist, it checks what must be there first. Nothing "
+        "changes, and no secret's value is read."
     )
     verb.epilog = (
-        "exit codes: 0 nothing is NG; 1 the command broke; 2 bad usage, or a bad configuration; "
-        "4 something is NG; 130 interrupted."
+        "exit codes: 0 no check failed; 1 the command broke; 2 bad usage, or a bad configuration; "
+        "4 a check failed; 130 interrupted."
     )
     add_options(verb)
     verb.add_argument(
-        "--all", action="store_true", help="also list the checks of groups in which nothing is NG"
+        "--all", action="store_true", help="also list the checks of groups without a FAIL"
     )
     verb.set_defaults(run=run)
 
@@ -39,7 +40,9 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _run(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.doctor.diagnose import CheckState, Expected, diagnose
+    from quorumshift.doctor.checks import CheckState
+    from quorumshift.doctor.diagnose import diagnose
+    from quorumshift.doctor.expected import Expected
     from quorumshift.doctor.report import as_json, as_text, coloured
     from quorumshift.registry import server_kind
 
@@ -50,15 +53,16 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     expected = Expected(service.configuration, file, can, needed)
     groups = diagnose(expected, _facts(service, expected))
     put(options.output, as_json(groups), lambda: as_text(groups, coloured(), brief=not options.all))
-    bad = any(group.state is CheckState.NG for group in groups)
+    bad = any(group.state is CheckState.FAIL for group in groups)
     return ExitCode.REFUSED if bad else FIT
 
 
 def _facts(service: Service, expected: Expected) -> Facts:
-    from quorumshift.doctor.diagnose import Fact, Facts
-    from quorumshift.doctor.gather import gather
+    from quorumshift.doctor.checks import Fact
+    from quorumshift.doctor.diagnose import gather
+    from quorumshift.doctor.queries import Facts, read_identity
 
     try:
         return gather(service.account, service.observe_at_once, expected)
-    except ObservationFailed as error:  # no such profile, no region: nobody can be asked
-        return Facts(identity=Fact(unknown=str(error)))
+    except ObservationFailed as error:  # no such profile, no region: no query can run
+        return Facts({read_identity: Fact(unknown=str(error))})

@@ -31,12 +31,12 @@ def add_to(verb: Any) -> None:
     """Add what the verb does, and its options."""
     verb.description = (
         "Test the nodes of a cluster against what a handover will ask of them. Each check is OK, "
-        "NG with the fix, or SKIP with the reason. Nothing changes without --change. Use a test "
+        "FAIL with the fix, or SKIP with the reason. Nothing changes without --change. Use a test "
         "cluster."
     )
     verb.epilog = (
-        f"environment: {TOKEN} is sent as a bearer token. exit codes: 0 nothing is NG; 1 the "
-        "command broke; 2 bad usage; 4 something is NG; 130 interrupted."
+        f"environment: {TOKEN} is sent as a bearer token. exit codes: 0 no check failed; 1 the "
+        "command broke; 2 bad usage; 4 a check failed; 130 interrupted."
     )
     verb.add_argument("action", choices=("check",), help="the only one so far")
     verb.add_argument(
@@ -137,7 +137,7 @@ def run(options: argparse.Namespace) -> int:
 def _run(options: argparse.Namespace) -> int:
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.cli.output import put_out
-    from quorumshift.doctor.diagnose import CheckState
+    from quorumshift.doctor.checks import CheckState
     from quorumshift.doctor.report import as_json, as_text, coloured
     from quorumshift.domain.text import as_json as written
     from quorumshift.probe.nodes import read_nodes
@@ -166,7 +166,7 @@ def _run(options: argparse.Namespace) -> int:
     put_out(written(as_json(groups)) if options.output == "json" else as_text(groups, coloured()))
     if stopped.is_set():
         return say("raft", "interrupted; the page says what was put back", ExitCode.INTERRUPTED)
-    bad = any(group.state is CheckState.NG for group in groups)
+    bad = any(group.state is CheckState.FAIL for group in groups)
     return ExitCode.REFUSED if bad else FIT
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.config.keys import OwnKeys
@@ -105,6 +106,11 @@ class CodeDeploy(Engine):
     # Provisioning
 
     # Doctor, probe and adoption
+
+    def checks(self) -> ModuleType:
+        from quorumshift.engines.codedeploy import doctor
+
+        return doctor
 
 
 def _group(w: Wiring) -> tuple[Client, str, str]:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import functools
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from botocore.exceptions import ClientError
 
+from quorumshift.adapters.aws.alarms import described
 from quorumshift.adapters.aws.client import code, every
 from quorumshift.domain.deployment.progress import Alarm, TrafficStep, at_once, canary, linear
 from quorumshift.domain.errors import InvalidRequest, MissingResource
@@ -78,11 +78,6 @@ def _content(revision: Mapping[str, Any]) -> str:
 # The alarms that watch a deployment group.
 
 
-_AT_ONCE = 100
-"""The most names that one call of DescribeAlarms takes."""
-_KINDS = ("MetricAlarms", "CompositeAlarms")
-
-
 @dataclass(frozen=True, slots=True)
 class AlarmConfiguration:
     """The alarms that watch deployments. ``off``: they stop nothing."""
@@ -104,13 +99,6 @@ def alarm_configuration(
     return AlarmConfiguration(tuple(dict.fromkeys((*brought, *(() if off else names)))), off=False)
 
 
-def described(cloudwatch: Any, names: Sequence[str]) -> Iterator[dict[str, Any]]:
-    """The alarms with these names that exist, as DescribeAlarms returns them."""
-    for at in range(0, len(names), _AT_ONCE):
-        some = list(names[at : at + _AT_ONCE])
-        yield from every(functools.partial(_page, cloudwatch), "both", "NextToken", AlarmNames=some)
-
-
 def alarms_of(cloudwatch: Any, found: AlarmConfiguration) -> tuple[Alarm, ...]:
     """How each of these alarms stands. None of them rings if they are off."""
     return tuple(
@@ -122,13 +110,6 @@ def alarms_of(cloudwatch: Any, found: AlarmConfiguration) -> tuple[Alarm, ...]:
         )
         for one in described(cloudwatch, found.names)
     )
-
-
-def _page(cloudwatch: Any, **arguments: Any) -> dict[str, Any]:
-    """One page of both lists, which share one token."""
-    page = cloudwatch.describe_alarms(AlarmTypes=["MetricAlarm", "CompositeAlarm"], **arguments)
-    both = [one for kind in _KINDS for one in page.get(kind) or ()]
-    return {"both": both, "NextToken": page.get("NextToken")}
 
 
 class GroupAlarms:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.config.keys import OwnKeys
@@ -110,6 +111,11 @@ class Ecs(Engine):
     # Provisioning
 
     # Doctor, probe and adoption
+
+    def checks(self) -> ModuleType:
+        from quorumshift.engines.ecs import doctor
+
+        return doctor
 
 
 ENGINE = Ecs()

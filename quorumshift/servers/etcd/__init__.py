@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from types import ModuleType
 from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import OwnKeys
@@ -58,6 +59,13 @@ class Etcd(ServerKind):
         return configuration.raft.grpc
 
     # Doctor, probe and adoption
+
+    manual = "docs/etcd.md"
+
+    def checks(self) -> ModuleType:
+        from quorumshift.servers.etcd import doctor
+
+        return doctor
 
 
 KIND = Etcd()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from types import MappingProxyType
+from types import MappingProxyType, ModuleType
 from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import OwnKeys
@@ -79,6 +79,13 @@ class Snaketron(ServerKind):
         return True
 
     # Doctor, probe and adoption
+
+    manual = "docs/snaketron.md"
+
+    def checks(self) -> ModuleType:
+        from quorumshift.servers.snaketron import doctor
+
+        return doctor
 
 
 KIND = Snaketron()

@@ -10,6 +10,7 @@ import botocore.session
 import pytest
 from botocore import xform_name
 
+from quorumshift.adapters.aws.alarms import described
 from quorumshift.adapters.aws.client import Client, every
 from quorumshift.adapters.aws.codebuild import CodeBuilds
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
@@ -21,7 +22,6 @@ from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import Transient
 from quorumshift.engines.codedeploy.deployments import CodeDeployDeployments
-from quorumshift.engines.codedeploy.groups import described
 from tests.adapters.aws.api import Api
 from tests.adapters.aws.operations import SERVICES, called
 

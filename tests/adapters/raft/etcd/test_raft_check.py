@@ -81,7 +81,7 @@ def test_a_read_replica_needs_room_as_in_a_deployment(
         until(bench, "its name", lambda: any(one.replica for one in look(bench.voters).members))
         monkeypatch.setattr(EtcdRaft.__init__, "__defaults__", (None, 30.0))
         refused = page()
-        assert "NG handover" in refused
+        assert "FAIL handover" in refused
         assert "this Raft takes no more than 1 at a time" in refused
         assert "takes no more" not in page("--max-learners", "2")
 

@@ -26,7 +26,7 @@ def test_raft_check_finds_nothing(
     urls = [f"http://{one}:{PORT}" for one in bench.voters]
     code = main(["raft", "check", *urls, "--change", "--spare", bench.spare(0)])
     page = capsys.readouterr().out
-    assert (code, page.splitlines()[-1]) == (0, "12 OK, 0 SKIP, 0 NG"), page
+    assert (code, page.splitlines()[-1]) == (0, "12 OK, 0 SKIP, 0 FAIL"), page
 
 
 def test_a_node_that_gets_a_snapshot_knows_its_cluster(bench: HashicorpBench) -> None:

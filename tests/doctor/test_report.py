@@ -5,9 +5,10 @@ from __future__ import annotations
 import json
 import re
 
-from quorumshift.doctor.diagnose import Check, CheckState, Group, diagnose
+from quorumshift.doctor.checks import Check, CheckState, Group
+from quorumshift.doctor.diagnose import diagnose
 from quorumshift.doctor.report import as_json, as_text
-from tests.domain.doctor.fit_account import EXPECTED, bare
+from tests.doctor.accounts import EXPECTED, bare
 
 WHY = "because there is no service"
 TREE = (
@@ -17,7 +18,7 @@ TREE = (
         (
             Check(
                 "service",
-                CheckState.NG,
+                CheckState.FAIL,
                 "there is no active service app " + 7 * "far and wide ",
                 "fix it",
             ),
@@ -37,13 +38,13 @@ def test_each_check_is_a_line_with_its_fix_below() -> None:
     assert as_text(TREE).splitlines() == [
         "OK   account",
         "  OK   region: us-east-1",
-        "NG   service",
-        "  NG   service: there is no active service app " + " ".join(4 * ["far and wide"]),
+        "FAIL service",
+        "  FAIL service: there is no active service app " + " ".join(4 * ["far and wide"]),
         "       far and wide far and wide far and wide",
         "       fix: fix it",
         "  SKIP controller, steady: because there is no service",
         "  SKIP cluster: not allowed: the permission ecs:DescribeClusters is missing",
-        "1 OK, 3 SKIP, 1 NG",
+        "1 OK, 3 SKIP, 1 FAIL",
     ]
 
 
@@ -53,14 +54,14 @@ def test_groups_that_say_the_same_share_their_lines() -> None:
     assert as_text(groups).splitlines()[2:] == [
         "SKIP network, service, voters",
         "  SKIP all of it: because there is no service",
-        "1 OK, 3 SKIP, 0 NG",
+        "1 OK, 3 SKIP, 0 FAIL",
     ]
 
 
 def test_colours_change_nothing_but_colours() -> None:
     plain = re.sub(r"\x1b\[[0-9;]*m", "", as_text(TREE, colour=True))
     assert plain == as_text(TREE)
-    assert "\x1b[31;1mNG  \x1b[0m service: " in as_text(TREE, colour=True)
+    assert "\x1b[31;1mFAIL\x1b[0m service: " in as_text(TREE, colour=True)
 
 
 def test_the_document_counts_and_holds_every_check() -> None:

@@ -1,8 +1,8 @@
-"""An account in which nothing is wrong, as ``quorumshift doctor`` sees it."""
+"""An account in which nothing is wrong, and the same account before its stacks exist."""
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import field, make_dataclass, replace
 from typing import Any
 
 from quorumshift.config.adopt import Adopt
@@ -12,36 +12,38 @@ from quorumshift.config.load_balancer import LoadBalancer
 from quorumshift.config.raft import Database, Discovery
 from quorumshift.config.service import Service
 from quorumshift.doctor.checks import Fact
+from quorumshift.doctor.deployment import DeploymentSetup, Function
+from quorumshift.doctor.diagnose import all_queries
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.facts import (
-    Balancer,
-    Canary,
+from quorumshift.doctor.images import Repository
+from quorumshift.doctor.network import SecurityGroup, SecurityGroupRule, Subnet
+from quorumshift.doctor.notifications import Canary, Topic
+from quorumshift.doctor.queries import Identity
+from quorumshift.doctor.roles import Role
+from quorumshift.doctor.service import (
     ClusterFacts,
     Container,
     Definition,
-    DeploymentGroup,
-    Facts,
-    Function,
-    Identity,
-    Listener,
-    Repository,
-    Role,
-    ServiceFacts,
-    TargetGroup,
-    TaskSet,
-    Topic,
-)
-from quorumshift.doctor.network_facts import (
-    NetworkFacts,
     Placement,
-    SecurityGroup,
-    SecurityGroupRule,
-    Subnet,
+    ServiceFacts,
+    TaskSet,
 )
+from quorumshift.doctor.traffic import Balancer, Listener, TargetGroup
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.cluster.state import ClusterState
 from tests.domain.cluster_builder import cluster
+
+Account = make_dataclass(
+    "Account",
+    [
+        (one.name.removeprefix("read_"), Any, field(default_factory=lambda one=one: one.default))
+        for one in all_queries()
+        if one.name.startswith("read_")
+    ],
+    namespace={"__getitem__": lambda self, query: getattr(self, query.name.removeprefix("read_"))},
+)
+"""The answers of all queries as a dataclass: ``service`` is the answer of ``read_service``."""
 
 OWN = "123456789012.dkr.ecr.us-east-1.amazonaws.com/app"
 """URI of the service's repository."""
@@ -91,26 +93,25 @@ def _group(id: str, *inbound: tuple[int, str]) -> SecurityGroup:
     )
 
 
-NETWORK = NetworkFacts(
-    vpc=Fact("vpc-1"),
-    subnets=Fact(
-        {id: _subnet(id, at, "nat-1") for at, id in enumerate(ZONES)}
-        | {f"p-{at}": _subnet(f"p-{at}", 10 + at, "igw-1") for at in range(3)}
+SUBNETS = {id: _subnet(id, at, "nat-1") for at, id in enumerate(ZONES)} | {
+    f"p-{at}": _subnet(f"p-{at}", 10 + at, "igw-1") for at in range(3)
+}
+SECURITY_GROUPS = {
+    "sg-lb": _group("sg-lb", (80, "0.0.0.0/0"), (9090, "198.51.100.7/32")),
+    "sg-fn": _group("sg-fn"),
+    "sg-task": _group(
+        "sg-task",
+        *((port, "sg-lb") for port in (8080, 3001)),
+        *((port, "sg-fn") for port in (8080, 3001, 2379)),
+        *((port, "sg-task") for port in (2379, 2380)),
     ),
-    groups=Fact(
-        {
-            "sg-lb": _group("sg-lb", (80, "0.0.0.0/0"), (9090, "198.51.100.7/32")),
-            "sg-fn": _group("sg-fn"),
-            "sg-task": _group(
-                "sg-task",
-                *((port, "sg-lb") for port in (8080, 3001)),
-                *((port, "sg-fn") for port in (8080, 3001, 2379)),
-                *((port, "sg-task") for port in (2379, 2380)),
-            ),
-        }
-    ),
-    endpoints=Fact(frozenset()),
-)
+}
+NETWORK = {
+    "vpc": Fact("vpc-1"),
+    "subnets": Fact(SUBNETS),
+    "security_groups": Fact(SECURITY_GROUPS),
+    "endpoints": Fact(frozenset()),
+}
 TASK_SET = TaskSet(
     id="ecs-svc/1",
     status="PRIMARY",
@@ -149,7 +150,7 @@ TARGETS = (
     TargetGroup(BLUE, "app-blue", "ip", 8080, "3001", "/health", 30, WELL),
     TargetGroup(GREEN, "app-green", "ip", 8080, "3001", "/health", 30, {}),
 )
-GROUP = DeploymentGroup(
+GROUP = DeploymentSetup(
     platform="ECS",
     role="arn:d",
     services=("app-cluster/app",),
@@ -171,15 +172,15 @@ def spread(*zones: str) -> ClusterObservation:
     return replace(seen, nodes=tuple(replace(node, zone=zone) for node, zone in placed))
 
 
-def fit(**changed: Any) -> Facts:
+def fit(**changed: Any) -> Account:
     """The account; ``changed`` replaces fields of it."""
     tasks = "ecs-tasks.amazonaws.com"
     functions = {name: Fact(Function("", "arn:f", None)) for name in EXPECTED.functions}
-    facts = Facts(
+    facts = Account(
         identity=Fact(Identity("123456789012", "arn:aws:iam::123456789012:user/ada", "us-east-1")),
         bootstrap=Fact("21"),
         github=Fact("arn:github"),
-        network=NETWORK,
+        **NETWORK,
         cluster=Fact(ClusterFacts("ACTIVE", frozenset({"FARGATE", "FARGATE_SPOT"}))),
         service=Fact(SERVICE),
         scaling=Fact(3),
@@ -188,7 +189,7 @@ def fit(**changed: Any) -> Facts:
         listeners=Fact(LISTENERS),
         targets=Fact(TARGETS),
         application=Fact("ECS"),
-        group=Fact(GROUP),
+        setup=Fact(GROUP),
         alarms=Fact({"slow": "OK", "ill": "INSUFFICIENT_DATA"}),
         active=Fact(""),
         functions={**functions, "app-observe": Fact(OBSERVE)},
@@ -208,15 +209,15 @@ def fit(**changed: Any) -> Facts:
         schedule=Fact(Canary(True, "cron(0 4 ? * MON-FRI *)", "arn:deploy")),
         quota={"FARGATE": Fact(6.0)},
         unreserved=Fact(988),
-        seen=Fact(ClusterState(spread("zone-0", "zone-1", "zone-2"), stopped=False)),
+        observation=Fact(ClusterState(spread("zone-0", "zone-1", "zone-2"), stopped=False)),
     )
     return replace(facts, **changed)
 
 
-def bare() -> Facts:
+def bare() -> Account:
     """Before the stacks: what must be there first is, and nothing else."""
     made = fit()
-    return Facts(
+    return Account(
         identity=made.identity,
         bootstrap=made.bootstrap,
         github=made.github,

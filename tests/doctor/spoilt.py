@@ -1,4 +1,4 @@
-"""One thing spoilt at a time in the account in which nothing is wrong."""
+"""The fit account with one fault at a time."""
 
 from __future__ import annotations
 
@@ -6,12 +6,13 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.doctor.diagnose import Fact
-from quorumshift.doctor.facts import Function, Repository, Topic
-from quorumshift.doctor.network_facts import SecurityGroupRule, Subnet
+from quorumshift.doctor.checks import Fact
+from quorumshift.doctor.deployment import Function
+from quorumshift.doctor.images import Repository
+from quorumshift.doctor.network import SecurityGroupRule, Subnet
+from quorumshift.doctor.notifications import Topic
 from quorumshift.domain.cluster.state import ClusterState
-from tests.domain.cluster_builder import cluster
-from tests.domain.doctor.fit_account import (
+from tests.doctor.accounts import (
     BALANCER,
     BLUE,
     CONTAINER,
@@ -20,14 +21,16 @@ from tests.domain.doctor.fit_account import (
     GREEN,
     GROUP,
     LISTENERS,
-    NETWORK,
     OWN,
+    SECURITY_GROUPS,
     SERVICE,
+    SUBNETS,
     TARGETS,
     TASK_SET,
     fit,
     spread,
 )
+from tests.domain.cluster_builder import cluster
 
 
 def service(**changed: Any) -> dict[str, Any]:
@@ -55,57 +58,54 @@ def listener(at: int, **changed: Any) -> dict[str, Any]:
 
 
 def ipv6_alone(id: str) -> dict[str, Subnet]:
-    known = dict(NETWORK.subnets.there)
+    known = dict(SUBNETS)
     known[id] = replace(known[id], cidr="")
     return known
 
 
 def group(**changed: Any) -> dict[str, Any]:
-    return {"group": Fact(replace(GROUP, **changed))}
+    return {"setup": Fact(replace(GROUP, **changed))}
 
 
 def guarded(id: str, **changed: Any) -> dict[str, Any]:
-    groups = {**NETWORK.groups.there}
+    groups = {**SECURITY_GROUPS}
     groups[id] = replace(groups[id], **changed)
-    return {"network": replace(NETWORK, groups=Fact(groups))}
+    return {"security_groups": Fact(groups)}
 
 
 def routed(**changed: Any) -> dict[str, Any]:
     """All private subnets changed."""
     subnets = {
-        id: replace(one, **changed) if id.startswith("s-") else one
-        for id, one in NETWORK.subnets.there.items()
+        id: replace(one, **changed) if id.startswith("s-") else one for id, one in SUBNETS.items()
     }
-    return {"network": replace(NETWORK, subnets=Fact(subnets))}
+    return {"subnets": Fact(subnets)}
 
 
-def function(name: str, look: Fact[Function]) -> dict[str, Any]:
-    return {"functions": {**fit().functions, name: look}}
+def function(name: str, fact: Fact[Function]) -> dict[str, Any]:
+    return {"functions": {**fit().functions, name: fact}}
 
 
 def role(kind: str, **changed: Any) -> dict[str, Any]:
     roles = {**fit().roles}
-    roles[kind] = Fact(replace(roles[kind].there, **changed))
+    roles[kind] = Fact(replace(roles[kind].required, **changed))
     return {"roles": roles}
 
 
-FREE_TASKS = [
-    rule for rule in NETWORK.groups.there["sg-task"].inbound if rule.groups != {"sg-task"}
-]
-FREE_BALANCER = [rule for rule in NETWORK.groups.there["sg-task"].inbound if rule.first != 3001]
+FREE_TASKS = [rule for rule in SECURITY_GROUPS["sg-task"].inbound if rule.groups != {"sg-task"}]
+FREE_BALANCER = [rule for rule in SECURITY_GROUPS["sg-task"].inbound if rule.first != 3001]
 SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
-    # what: (facts, the checks that are NG, a word of what they say)
+    # what: (facts, the checks that are FAIL, a word of what they say)
     "no bootstrap": ({"bootstrap": Fact()}, {"account/CDK bootstrap"}, "aws-cdk bootstrap"),
     "an old bootstrap": ({"bootstrap": Fact("3")}, {"account/CDK bootstrap"}, "version 3"),
     "no GitHub": ({"github": Fact()}, {"account/GitHub's identity provider"}, "open-id"),
     "two zones": (routed(zone="zone-1"), {"network/zones"}, "majority"),
     "no way out": (
-        routed(way=""),
+        routed(gateway=""),
         {"network/way out of tasks", "network/way out of functions"},
         "NAT",
     ),
     "an internet gateway alone": (
-        routed(way="igw-1"),
+        routed(gateway="igw-1"),
         {"network/way out of tasks", "network/way out of functions"},
         "public address",
     ),
@@ -185,7 +185,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "5 s; a leader needs 30 s",
     ),
     "two voters in one zone": (
-        {"seen": Fact(ClusterState(spread("zone-0", "zone-0", "zone-1"), stopped=False))},
+        {"observation": Fact(ClusterState(spread("zone-0", "zone-0", "zone-1"), stopped=False))},
         {"voters/zones"},
         "the loss of zone-0 would cost the quorum",
     ),
@@ -245,7 +245,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "one of its rules forwards to app-green",
     ),
     "a subnet of IPv6 alone": (
-        {"network": replace(NETWORK, subnets=Fact(ipv6_alone("s-2")))},
+        {"subnets": Fact(ipv6_alone("s-2"))},
         {"network/addresses"},
         "s-2 only has IPv6 addresses",
     ),
@@ -406,12 +406,12 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     ),
     "few vCPUs": ({"quota": {"FARGATE": Fact(1.0)}}, {"limits/vCPUs of FARGATE"}, "needs 1.5"),
     "a silent node": (
-        {"seen": Fact(ClusterState(cluster(down=["b3"]), stopped=False))},
+        {"observation": Fact(ClusterState(cluster(down=["b3"]), stopped=False))},
         {"Raft/every node answers", "Raft/health"},
         "b3",
     ),
     "Observe failed": (
-        {"seen": Fact(), "failed": "the function app-observe failed: Timeout"},
+        {"observation": Fact(), "failure": Fact("the function app-observe failed: Timeout")},
         {"Raft/look"},
         "Timeout",
     ),

@@ -1,4 +1,4 @@
-"""What ``quorumshift doctor`` finds: one thing spoilt at a time, and nothing else is blamed."""
+"""The whole diagnosis: each fault is named with its fix, and nothing else is blamed."""
 
 from __future__ import annotations
 
@@ -15,16 +15,15 @@ from quorumshift.config.adopt import Adopt
 from quorumshift.config.checks import OwnCheck
 from quorumshift.config.deployment import Deployment, Images
 from quorumshift.config.service import Scaling
-from quorumshift.doctor import diagnose as doctor
-from quorumshift.doctor.diagnose import Check, CheckState, Fact, Facts, diagnose
+from quorumshift.doctor.checks import Check, CheckState, Fact
+from quorumshift.doctor.deployment import DeploymentSetup, Function
+from quorumshift.doctor.diagnose import diagnose
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.facts import DeploymentGroup, Function
 from quorumshift.doctor.network import ENDPOINTS
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import InvalidRequest
 from tests.adapters.aws.api import Api
-from tests.domain.cluster_builder import cluster
-from tests.domain.doctor.fit_account import (
+from tests.doctor.accounts import (
     ADOPTED,
     BLUE,
     DIGEST,
@@ -34,43 +33,40 @@ from tests.domain.doctor.fit_account import (
     NETWORK,
     OWN,
     TARGETS,
+    Account,
     bare,
     expecting,
     fit,
 )
-from tests.domain.doctor.pages import DENIED, LOOKS, MAPS, changed
-from tests.domain.doctor.spoilt import (
-    SPOILT,
-    balanced,
-    container,
-    listener,
-    routed,
-    service,
-    task_set,
-)
+from tests.doctor.pages import DENIED, MAPS, SINGLE, case, changed
+from tests.doctor.spoilt import SPOILT, balanced, container, listener, routed, service, task_set
+from tests.domain.cluster_builder import cluster
 
 Found = dict[str, Check]
 
 
-def found(facts: Facts, expected: Expected = EXPECTED) -> Found:
+PRIVATE = routed(gateway="") | {"endpoints": Fact(ENDPOINTS)}
+
+
+def found(facts: Account, expected: Expected = EXPECTED) -> Found:
     """``group/check`` → check."""
     groups = diagnose(expected, facts)
     return {f"{group.name}/{check.name}": check for group in groups for check in group.checks}
 
 
-def of(state: CheckState, facts: Facts, expected: Expected = EXPECTED) -> dict[str, Check]:
+def of(state: CheckState, facts: Account, expected: Expected = EXPECTED) -> dict[str, Check]:
     return {name: one for name, one in found(facts, expected).items() if one.state is state}
 
 
 def test_nothing_is_wrong_with_a_fit_account() -> None:
-    assert {check.state for check in found(fit()).values()} == {CheckState.OK}
+    assert found(fit()).keys() - of(CheckState.OK, fit()).keys() == {"database/connection"}
 
 
 @pytest.mark.parametrize("what", SPOILT)
 def test_what_is_spoilt_is_named_with_its_fix_and_nothing_else_is(what: str) -> None:
     changed, names, word = SPOILT[what]
     checks = found(fit(**changed))
-    bad = {name: check for name, check in checks.items() if check.state is CheckState.NG}
+    bad = {name: check for name, check in checks.items() if check.state is CheckState.FAIL}
     assert bad.keys() == names
     assert any(word in f"{check.seen} {check.fix}" for check in bad.values())
     assert all(check.fix for check in bad.values())
@@ -80,7 +76,7 @@ def test_what_is_spoilt_is_named_with_its_fix_and_nothing_else_is(what: str) -> 
 
 def test_before_the_stack_what_it_makes_is_told_apart_from_what_must_be_there() -> None:
     here = bare()
-    assert not of(CheckState.NG, here)
+    assert not of(CheckState.FAIL, here)
     assert "not provisioned yet" in found(here)["service/service"].seen
     assert "not provisioned yet" in found(here)["deployment/application"].seen
     assert found(here)["images/first image"].state is CheckState.OK
@@ -89,10 +85,10 @@ def test_before_the_stack_what_it_makes_is_told_apart_from_what_must_be_there() 
     lacking = replace(
         here, first_image=Fact(), secrets={"app/token": Fact(), "app/database": Fact()}
     )
-    assert of(CheckState.NG, lacking).keys() == {"images/first image", "secrets/app/database"}
+    assert of(CheckState.FAIL, lacking).keys() == {"images/first image", "secrets/app/database"}
 
 
-@pytest.mark.parametrize(("unreserved", "state"), [(113, CheckState.OK), (112, CheckState.NG)])
+@pytest.mark.parametrize(("unreserved", "state"), [(113, CheckState.OK), (112, CheckState.FAIL)])
 def test_before_the_stack_the_account_must_have_room_for_what_is_reserved(
     unreserved: int, state: CheckState
 ) -> None:
@@ -103,14 +99,14 @@ def test_before_the_stack_the_account_must_have_room_for_what_is_reserved(
 
 def test_what_is_adopted_must_be_there_before_the_stack() -> None:
     lacking = {"service/cluster", "network/VPC", "network/subnets"}
-    assert of(CheckState.NG, bare(), ADOPTED).keys() == lacking
-    there = replace(bare(), cluster=fit().cluster, network=NETWORK)
-    assert not of(CheckState.NG, there, ADOPTED)
+    assert of(CheckState.FAIL, bare(), ADOPTED).keys() == lacking
+    there = replace(bare(), cluster=fit().cluster, **NETWORK)
+    assert not of(CheckState.FAIL, there, ADOPTED)
 
 
 def test_an_id_that_is_adopted_and_not_there_is_named_beside_what_is() -> None:
     adopt = replace(ADOPTED.adopt, public_subnets=("s-9",), tasks_security_group="sg-9")
-    bad = of(CheckState.NG, fit(), expecting(adopt=adopt))
+    bad = of(CheckState.FAIL, fit(), expecting(adopt=adopt))
     assert bad.keys() == {"network/subnets", "network/security groups"}
     assert "s-9" in bad["network/subnets"].seen
     assert "sg-9" in bad["network/security groups"].seen
@@ -118,8 +114,8 @@ def test_an_id_that_is_adopted_and_not_there_is_named_beside_what_is() -> None:
 
 def test_one_resource_of_the_stack_is_enough_to_miss_the_others() -> None:
     half = replace(bare(), application=Fact("ECS"))
-    assert "deployment/deployment group" in of(CheckState.NG, half)
-    assert "service/service" in of(CheckState.NG, half)
+    assert "deployment/deployment group" in of(CheckState.FAIL, half)
+    assert "service/service" in of(CheckState.FAIL, half)
 
 
 @pytest.mark.parametrize(
@@ -144,14 +140,14 @@ def test_listeners_speak_what_the_configuration_says_or_better(
     adopt = Adopt(production_listener=arns[0], test_listener=arns[1])
     expected = expecting(load_balancer=balancer, adopt=adopt)
     here = fit(listeners=Fact(tuple(spoken)))
-    bad = {name for name in of(CheckState.NG, here, expected) if name.endswith(" listener")}
+    bad = {name for name in of(CheckState.FAIL, here, expected) if name.endswith(" listener")}
     assert bad == ({f"traffic/{('production', 'test')[at]} listener"} if wrong else set())
 
 
 def test_a_deployment_under_way_is_no_fault_and_its_weights_are_not() -> None:
     weights = listener(0, weights={BLUE: 60, GREEN: 40})
     shifting = fit(active=Fact("d-1"), **weights, **balanced(1, targets={"10.0.0.9": "healthy"}))
-    assert not of(CheckState.NG, shifting)
+    assert not of(CheckState.FAIL, shifting)
     assert "d-1" in found(shifting)["deployment/under way"].seen
     assert found(shifting)["Raft/handover"].state is CheckState.SKIP
 
@@ -163,46 +159,48 @@ def test_while_a_deployment_moves_votes_and_traffic_what_is_passing_is_no_fault(
             cluster(green=["g1"], voters=["b1", "b2", "b3", "g1"], down=["g1"]), stopped=False
         )
     )
-    moving = fit(active=Fact("d-1"), targets=Fact((TARGETS[0], starting)), seen=silent)
-    assert not of(CheckState.NG, moving)
-    just_begun = replace(moving, active=Fact(""), seen=Fact(replace(silent.there, busy="d-1")))
-    assert "Raft/every node answers" not in of(CheckState.NG, just_begun)
+    moving = fit(active=Fact("d-1"), targets=Fact((TARGETS[0], starting)), observation=silent)
+    assert not of(CheckState.FAIL, moving)
+    just_begun = replace(
+        moving, active=Fact(""), observation=Fact(replace(silent.required, busy="d-1"))
+    )
+    assert "Raft/every node answers" not in of(CheckState.FAIL, just_begun)
     assert "d-1" in found(moving)["Raft/every node answers"].seen
-    assert "Raft/every node answers" in of(CheckState.NG, fit(seen=silent))
+    assert "Raft/every node answers" in of(CheckState.FAIL, fit(observation=silent))
 
 
 def test_one_task_more_while_a_node_is_replaced_is_no_fault() -> None:
     replacing = fit(**service(desired=4, desired_later=3))
-    assert not of(CheckState.NG, replacing)
+    assert not of(CheckState.FAIL, replacing)
     assert "3 again when a node has been replaced" in found(replacing)["service/desired count"].seen
 
 
 def test_a_service_of_codedeploys_is_led_to_ecs() -> None:
-    says = DeploymentGroup("ECS", "", ("app-cluster/app",), *(frozenset[str](),) * 4, alarms=())
+    says = DeploymentSetup("ECS", "", ("app-cluster/app",), *(frozenset[str](),) * 4, alarms=())
     roles = {kind: role for kind, role in fit().roles.items() if kind != "deployment"}
-    facts = fit(application=Fact(), group=Fact(says), roles=roles)
+    facts = fit(application=Fact(), setup=Fact(says), roles=roles)
     engine_alone, moved = (
         expecting(deployment=Deployment(engine="ecs", moved_from_codedeploy=moves))
         for moves in (False, True)
     )
-    wrong = of(CheckState.NG, facts, engine_alone)["service/controller"]
+    wrong = of(CheckState.FAIL, facts, engine_alone)["service/controller"]
     assert "set deployment.moved_from_codedeploy = true" in wrong.fix
-    assert of(CheckState.NG, facts, moved) == {}
+    assert of(CheckState.FAIL, facts, moved) == {}
     right = found(facts, moved)["service/controller"]
     assert "deploy the stack app-deployment, then `quorumshift deploy`" in right.seen
 
 
 def test_a_service_moves_to_ecs_only_if_a_listener_names_each_target_group() -> None:
     moved = expecting(deployment=Deployment(engine="ecs", moved_from_codedeploy=True))
-    production, test = fit().listeners.there
-    blue, green = fit().targets.there
+    production, test = fit().listeners.required
+    blue, green = fit().targets.required
     name = "deployment/target groups of the listeners"
 
     def says(tested: str) -> Check:
         both = replace(production, weights={blue.arn: 1}), replace(test, weights={tested: 1})
         return found(fit(listeners=Fact(both)), moved)[name]
 
-    assert (says(green.arn).state, says(blue.arn).state) == (CheckState.OK, CheckState.NG)
+    assert (says(green.arn).state, says(blue.arn).state) == (CheckState.OK, CheckState.FAIL)
     assert says(blue.arn).seen == f"neither listener names {green.name}"
     for unknown in ("listeners", "targets"):
         facts = fit(**{unknown: Fact(unknown="you may not look")})
@@ -210,10 +208,9 @@ def test_a_service_moves_to_ecs_only_if_a_listener_names_each_target_group() -> 
 
 
 def test_endpoints_stand_in_for_a_way_out() -> None:
-    network = replace(routed(way="")["network"], endpoints=Fact(ENDPOINTS))
-    assert not of(CheckState.NG, fit(network=network))
-    network = replace(network, endpoints=Fact(ENDPOINTS - {"ecr.dkr"}))
-    assert "ecr.dkr" in found(fit(network=network))["network/way out of tasks"].seen
+    assert not of(CheckState.FAIL, fit(**PRIVATE))
+    fewer = replace(fit(**PRIVATE), endpoints=Fact(ENDPOINTS - {"ecr.dkr"}))
+    assert "ecr.dkr" in found(fewer)["network/way out of tasks"].seen
 
 
 def test_a_function_that_a_check_names_must_be_there_and_be_reached() -> None:
@@ -221,72 +218,58 @@ def test_a_function_that_a_check_names_must_be_there_and_be_reached() -> None:
     name = "deployment/function orders-smoke"
     functions: dict[CheckState, tuple[Fact[Function], ...]] = {
         CheckState.OK: (Fact(Function("", "arn:r", None)),),
-        CheckState.NG: (Fact(Function("Pending creating", "arn:r", None)), Fact()),
+        CheckState.FAIL: (Fact(Function("Pending creating", "arn:r", None)), Fact()),
         CheckState.SKIP: (Fact(unknown="you may not look"),),
     }
     for state, function in ((state, one) for state, some in functions.items() for one in some):
         facts = fit(own_functions={"orders-smoke": function})
         assert found(facts, expected)[name].state is state
-    network = replace(routed(way="")["network"], endpoints=Fact(ENDPOINTS))
-    bad = of(CheckState.NG, fit(network=network), expected)
+    bad = of(CheckState.FAIL, fit(**PRIVATE), expected)
     assert "no endpoint for lambda" in bad["network/way out of functions"].seen
 
 
 def test_the_bootstrap_needs_a_way_to_its_table() -> None:
     raft = replace(EXPECTED.raft, bootstrap_port=2381)
     expected = replace(EXPECTED, configuration=replace(EXPECTED.configuration, raft=raft))
-    network = replace(routed(way="")["network"], endpoints=Fact(ENDPOINTS))
-    bad = of(CheckState.NG, fit(network=network), expected)
+    bad = of(CheckState.FAIL, fit(**PRIVATE), expected)
     assert "no endpoint for dynamodb" in bad["network/way out of functions"].seen
 
 
 def test_who_nobody_knows_is_asked_nothing() -> None:
-    checks = found(Facts(identity=Fact(unknown="no AWS credentials were found")))
-    assert checks["account/who am I"].state is CheckState.NG
+    checks = found(Account(identity=Fact(unknown="no AWS credentials were found")))
+    assert checks["account/who am I"].state is CheckState.FAIL
     assert {one.state for name, one in checks.items() if "/all of it" in name} == {CheckState.SKIP}
 
 
-def test_the_groups_are_the_same_whether_the_account_is_known_or_not() -> None:
-    unknown, known = ([one.name for one in diagnose(EXPECTED, facts)] for facts in (Facts(), fit()))
-    assert unknown == known
-
-
-def test_the_package_offers_all_that_a_diagnosis_needs() -> None:
-    offered = {name: getattr(doctor, name) for name in doctor.__all__}
-    assert isinstance(offered["diagnose"](EXPECTED, offered["Facts"]())[0], offered["Group"])
-
-
-some_looks = st.sets(st.sampled_from([*LOOKS, *MAPS, "network"])).map(
-    lambda names: names - {"identity"}
-)
+some_queries = st.sets(st.sampled_from([*SINGLE, *MAPS])).map(lambda names: names - {"identity"})
 
 
 @settings(max_examples=50, deadline=None)
-@given(some_looks)
+@given(some_queries)
 def test_not_being_allowed_to_look_is_never_ng(names: set[str]) -> None:
     facts = changed(names, DENIED)
     checks = found(facts).values()
-    assert not [check for check in checks if check.state is CheckState.NG]
+    assert not [check for check in checks if check.state is CheckState.FAIL]
     assert all(check.seen for check in checks)
 
 
 @settings(max_examples=50, deadline=None)
-@given(some_looks, some_looks)
+@given(some_queries, some_queries)
 def test_whatever_is_missing_it_is_told_and_never_raises(gone: set[str], denied: set[str]) -> None:
     facts = changed(gone, Fact())
-    both: dict[str, Any] = {name: DENIED for name in denied if name in LOOKS}
+    both: dict[str, Any] = {name: DENIED for name in denied if name in SINGLE}
     facts = replace(facts, **both)
     for check in found(facts).values():
         assert check.seen
-        assert bool(check.fix) == (check.state is CheckState.NG)
+        assert bool(check.fix) == (check.state is CheckState.FAIL)
 
 
 @pytest.mark.parametrize(
     ("image", "allow", "state"),
     [
         (f"ghcr.io/owner/app@{DIGEST}", ("ghcr.io/owner/*",), CheckState.OK),
-        (f"ghcr.io/owner/app@{DIGEST}", ("ghcr.io/owner/other",), CheckState.NG),
-        ("ghcr.io/owner/app:v1", ("ghcr.io/owner/app",), CheckState.NG),
+        (f"ghcr.io/owner/app@{DIGEST}", ("ghcr.io/owner/other",), CheckState.FAIL),
+        ("ghcr.io/owner/app:v1", ("ghcr.io/owner/app",), CheckState.FAIL),
         (f"{OWN}:v1", (), CheckState.OK),
         (f"123456789012.dkr-ecr.us-east-1.on.aws/app@{DIGEST}", (), CheckState.OK),
     ],
@@ -315,7 +298,7 @@ def test_without_an_image_nobody_says_that_it_is_allowed() -> None:
         assert found(fit(**lacking))[name].state is CheckState.SKIP
 
 
-@pytest.mark.parametrize(("base", "state"), [(1, CheckState.NG), (2, CheckState.OK)])
+@pytest.mark.parametrize(("base", "state"), [(1, CheckState.FAIL), (2, CheckState.OK)])
 def test_a_quorum_of_the_voters_runs_on_demand(base: int, state: CheckState) -> None:
     spot = {"FARGATE": 0, "FARGATE_SPOT": 1}
     here = fit(**task_set(providers=spot, on_demand_base=base))
@@ -328,7 +311,7 @@ def test_a_quorum_of_the_voters_runs_on_demand(base: int, state: CheckState) -> 
 def test_without_locks_between_deployments_ecs_must_not_rebalance() -> None:
     expected = expecting(raft=replace(EXPECTED.raft, reconcile=False))
     check = found(fit(), expected)["voters/rebalancing"]
-    assert (check.state, "would end voters" in check.fix) == (CheckState.NG, True)
+    assert (check.state, "would end voters" in check.fix) == (CheckState.FAIL, True)
 
 
 def test_a_service_without_automatic_scaling_keeps_its_tasks() -> None:
@@ -338,24 +321,8 @@ def test_a_service_without_automatic_scaling_keeps_its_tasks() -> None:
 
 
 @pytest.mark.parametrize(
-    ("path", "state"),
-    [
-        ("/health", CheckState.NG),
-        ("/readyz", CheckState.NG),
-        ("/health?serializable=true", CheckState.OK),
-        ("/livez", CheckState.OK),
-    ],
-)
-def test_the_tasks_outlive_their_quorum(path: str, state: CheckState) -> None:
-    service = replace(EXPECTED.service, health_port=EXPECTED.raft.port, health_path=path)
-    raft = replace(EXPECTED.raft, dialect="etcd")
-    assert found(fit(), expecting(service=service, raft=raft))["voters/health check"].state is state
-    assert "voters/health check" not in found(fit())
-
-
-@pytest.mark.parametrize(
     ("bucket", "state"),
-    [(Fact(True), CheckState.OK), (Fact(False), CheckState.NG), (Fact(), CheckState.NG)],
+    [(Fact(True), CheckState.OK), (Fact(False), CheckState.FAIL), (Fact(), CheckState.FAIL)],
 )
 def test_snapshots_need_a_bucket_that_is_closed(bucket: Fact[bool], state: CheckState) -> None:
     name = "Raft/bucket for snapshots"
@@ -366,9 +333,9 @@ def test_snapshots_need_a_bucket_that_is_closed(bucket: Fact[bool], state: Check
 
 def test_an_adopted_load_balancer_is_no_sign_that_the_stacks_exist() -> None:
     made = fit()
-    there = replace(bare(), balancer=made.balancer, listeners=made.listeners, network=NETWORK)
-    assert list(of(CheckState.NG, there, expecting(adopt=Adopt(load_balancer="arn:lb")))) == []
-    assert "service/service" in of(CheckState.NG, there)
+    there = replace(bare(), balancer=made.balancer, listeners=made.listeners, **NETWORK)
+    assert list(of(CheckState.FAIL, there, expecting(adopt=Adopt(load_balancer="arn:lb")))) == []
+    assert "service/service" in of(CheckState.FAIL, there)
 
 
 @pytest.mark.parametrize(
@@ -386,7 +353,25 @@ def test_before_the_stacks_only_listeners_that_are_adopted_must_exist() -> None:
     there = replace(bare(), balancer=fit().balancer, listeners=Fact(()))
     expected = expecting(adopt=Adopt(load_balancer="arn:lb", production_listener="arn:listener/80"))
     checks = found(there, expected)
-    assert checks["traffic/production listener"].state is CheckState.NG
+    assert checks["traffic/production listener"].state is CheckState.FAIL
     assert checks["traffic/test listener"].state is CheckState.SKIP
     early = replace(there, listeners=fit().listeners)
     assert found(early, expected)["traffic/test listener"].state is CheckState.OK
+
+
+def test_the_values_of_variables_are_in_no_text() -> None:
+    definition = container(environment={"DB_PASS": "hunter2"})["definition"].required
+    assert definition.short in repr(definition)
+    assert "hunter2" not in repr(definition)
+
+
+def test_the_function_for_slack_is_expected_only_with_a_webhook() -> None:
+    expected, _ = case({}, notifications={"slack_secret": "webhook"})
+    assert expected.functions == (*EXPECTED.functions, "app-slack")
+
+
+def test_all_secrets_of_an_adopted_service_must_be_there_and_each_is_looked_for_once() -> None:
+    adopt = {"service": True, "secrets": {"USER": "login#user", "PASS": "login#password"}}
+    expected, _ = case({}, adopt=adopt, raft={"secret": "etcd"})
+    assert expected.generated_secrets == ()
+    assert expected.given_secrets == ("app/database", "etcd", "login")

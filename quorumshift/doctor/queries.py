@@ -1,0 +1,171 @@
+"""Runs queries of AWS, each at most once. An error becomes that query's answer, and the others go
+on."""
+
+from __future__ import annotations
+
+import functools
+import threading
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from botocore.exceptions import BotoCoreError, ClientError
+from botocore.parsers import ResponseParserError
+
+from quorumshift.adapters.aws.account import one_line
+from quorumshift.adapters.aws.client import Client, code, message, missing_action
+from quorumshift.doctor.checks import Fact, Unknown
+from quorumshift.doctor.expected import Expected
+from quorumshift.domain.errors import QuorumshiftError, Transient
+
+if TYPE_CHECKING:
+    from quorumshift.adapters.aws.functions import ObserveFunction
+
+T = TypeVar("T")
+K = TypeVar("K")
+
+WORKERS = 12
+"""The most calls that one query makes at a time."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Query(Generic[T]):
+    """A function that reads the account.
+
+    ``actions``: the IAM actions that it needs. docs/permissions.md is generated from them.
+    ``default``: its answer if it was not run.
+    """
+
+    name: str
+    read: Callable[[Aws], T]
+    actions: tuple[str, ...]
+    default: T
+
+
+def query(
+    *actions: str, absent: Sequence[str] = ()
+) -> Callable[[Callable[[Aws], T | None]], Query[Fact[T]]]:
+    """Register a query of one resource. The resource does not exist if the function returns
+    ``None``, or if AWS answers with one of the error codes in ``absent``."""
+
+    def register(read: Any) -> Query[Fact[T]]:
+        return Query(
+            read.__name__, lambda aws: look_up(lambda: read(aws), *absent), actions, Fact()
+        )
+
+    return register
+
+
+def query_each(
+    *actions: str,
+) -> Callable[[Callable[[Aws], Mapping[str, T]]], Query[Mapping[str, T]]]:
+    """Register a query of several resources, which returns a fact for each: see ``Aws.each``."""
+
+    def register(read: Any) -> Query[Mapping[str, T]]:
+        return Query(read.__name__, read, actions, {})
+
+    return register
+
+
+class Facts:
+    """The answers of all queries: ``facts[read_service]``."""
+
+    def __init__(self, answers: Mapping[Query[Any], Any]) -> None:
+        self._answers = answers
+
+    def __getitem__(self, query: Query[T]) -> T:
+        return self._answers.get(query, query.default)
+
+
+class Aws:
+    """The account as a query sees it: ``aws("ecs")`` is a client, and ``aws[read_service]`` the
+    answer of another query. Several threads may use it."""
+
+    def __init__(
+        self,
+        client: Callable[[str], Client],
+        region: str,
+        observe: ObserveFunction,
+        expected: Expected,
+    ) -> None:
+        self.region = region
+        self.observe = observe
+        self.expected = expected
+        self.answers: dict[Query[Any], Any] = {}
+        self._client = functools.cache(client)
+        self._lock = threading.Lock()
+        self._running: dict[Query[Any], threading.Lock] = {}
+
+    def __call__(self, service: str) -> Client:
+        # A botocore session may not create two clients at the same time, but several threads may
+        # use one client (boto3's guide, "Multithreading").
+        with self._lock:
+            return self._client(service)
+
+    def __getitem__(self, query: Query[T]) -> T:
+        with self._running.setdefault(query, threading.Lock()):
+            if query not in self.answers:
+                self.answers[query] = query.read(self)
+            return self.answers[query]
+
+    def each(
+        self, read: Callable[[Aws, K], T], keys: Iterable[K], workers: int = WORKERS
+    ) -> dict[K, T]:
+        """Call ``read`` for all keys in parallel, and return the answers in their order."""
+        pool = ThreadPoolExecutor(workers)
+        try:
+            started = {key: pool.submit(read, self, key) for key in dict.fromkeys(keys)}
+            return {key: one.result() for key, one in started.items()}
+        finally:
+            pool.shutdown(wait=False, cancel_futures=True)  # an interrupt must not wait
+
+
+@dataclass(frozen=True, slots=True)
+class Identity:
+    """The account's id, the caller's ARN, and the region."""
+
+    account: str
+    arn: str
+    region: str
+
+    def arn_of(self, service: str, resource: str) -> str:
+        """Return the ARN of a resource in this account and region."""
+        partition = self.arn.split(":")[1]
+        return f"arn:{partition}:{service}:{self.region}:{self.account}:{resource}"
+
+
+@query()
+def read_identity(aws: Aws) -> Identity:
+    """Read who the caller is. The other queries run only if this one has an answer."""
+    found = aws("sts").get_caller_identity()
+    return Identity(str(found["Account"]), str(found["Arn"]), aws.region)
+
+
+def look_up(read: Callable[[], T | None], *absent: str) -> Fact[T]:
+    """Call ``read``, and turn its result or its error into a fact. ``absent``: the error codes with
+    which AWS says that the resource does not exist."""
+    try:
+        return Fact(read())
+    except Unknown as error:
+        return Fact(unknown=str(error))
+    except ClientError as error:
+        return _refused(error, absent)
+    # ResponseParserError: a proxy answered instead of AWS; ValueError: the endpoint is not usable
+    except (QuorumshiftError, BotoCoreError, ResponseParserError, ValueError) as error:
+        cause = error.__cause__
+        if isinstance(error, Transient) or not isinstance(cause, ClientError):
+            return Fact(unknown=one_line(error))
+        return _refused(cause, absent)
+
+
+def _refused(error: ClientError, absent: tuple[str, ...]) -> Fact[T]:
+    return Fact() if code(error) in absent else Fact(unknown=_refusal(error))
+
+
+def _refusal(error: ClientError) -> str:
+    """Say why AWS refused a call, and name the IAM action if one is missing."""
+    if what := missing_action(error):
+        return f"not allowed: the permission {what} is missing"
+    first, *_ = message(error).split(". ")
+    return one_line(f"{error.operation_name}: {code(error)}: {first}")

@@ -1,0 +1,215 @@
+"""Checks CodeDeploy's application and deployment group."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from quorumshift.doctor.checks import REDEPLOY, Checklist, PendingStacks, because, check, listed
+from quorumshift.doctor.deployment import DeploymentSetup, check_active, check_alarms, read_setup
+from quorumshift.doctor.expected import SECOND_SERVICE, EngineNeeds, Expected
+from quorumshift.doctor.queries import Aws, Facts, query, read_identity
+from quorumshift.doctor.roles import Permission, to_invoke, to_pass_roles
+from quorumshift.doctor.service import read_definition
+from quorumshift.doctor.traffic import check_setup_listeners, check_setup_targets
+from quorumshift.domain.deployment.appspec import MOST_ALARMS, ROLLBACK_EVENTS, TOO_MANY_ALARMS
+from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
+from quorumshift.domain.deployment.strategy import minutes_in_all
+from quorumshift.engines.codedeploy.groups import (
+    alarm_configuration,
+    blue_green,
+    group_of,
+    services_of,
+)
+
+_MISSING = ("ApplicationDoesNotExistException", "DeploymentGroupDoesNotExistException")
+_IN_THE_GROUP = "have its owner change the group (`aws deploy update-deployment-group`)"
+_SERVICE, _LISTENERS, _TARGETS = (
+    "service of the group",
+    "listeners of the group",
+    "target groups of the group",
+)
+_REST = ("auto rollback", "alarms", "under way")
+
+
+@query("codedeploy:GetApplication", absent=_MISSING)
+def read_application(aws: Aws) -> str:
+    """Read the application's compute platform."""
+    found = aws("codedeploy").get_application(applicationName=aws.expected.names.application)
+    return str(found["application"].get("computePlatform") or "")
+
+
+@query("codedeploy:ListApplications", "codedeploy:ListDeploymentGroups")
+def read_rival(aws: Aws) -> tuple[str, str] | None:
+    """Read application and name of the group that deploys an adopted service already, if the stack
+    is to create one."""
+    adopt, names = aws.expected.adopt, aws.expected.names
+    if adopt.deployment_group or not adopt.service:
+        return None
+    found = group_of(aws("codedeploy"), names.cluster, names.service)
+    return (found["applicationName"], found["deploymentGroupName"]) if found else None
+
+
+class CodeDeployNeeds(EngineNeeds):
+    controller = OF_CODEDEPLOY
+    principal = "codedeploy.amazonaws.com"
+    not_found = not_deployable = _MISSING
+    stack_resources = (read_application,)
+
+    def read_setup(self, aws: Aws) -> DeploymentSetup:
+        names = aws.expected.names
+        found = aws("codedeploy").get_deployment_group(
+            applicationName=names.application, deploymentGroupName=names.deployment_group
+        )
+        return _parse_group(found["deploymentGroupInfo"], aws.expected.configuration.brought_alarms)
+
+    def role_permissions(self, aws: Aws, setup: DeploymentSetup) -> tuple[Permission, ...]:
+        identity, names = aws[read_identity].required, aws.expected.names
+        sets = identity.arn_of("ecs", f"task-set/{names.cluster}/{names.service}/*")
+        listeners = tuple(sorted(setup.production | setup.test))
+        return (
+            Permission("ecs:CreateTaskSet", (sets,)),
+            Permission("elasticloadbalancing:ModifyListener", listeners),
+            to_invoke(identity, aws.expected.hooks),
+            *to_pass_roles(aws[read_definition].required),
+        )
+
+    def controller_fix(self, expected: Expected, controller: str) -> str:
+        if expected.adopt.service and controller == "ECS":
+            return 'set deployment.engine = "ecs" (docs/engines.md)'
+        return f"{SECOND_SERVICE}: a controller cannot be changed to CODE_DEPLOY"
+
+
+NEEDS = CodeDeployNeeds()
+
+
+def _parse_group(found: Mapping[str, Any], brought: list[str] | None) -> DeploymentSetup:
+    pairs = (found.get("loadBalancerInfo") or {}).get("targetGroupPairInfoList") or []
+    rollback = found.get("autoRollbackConfiguration") or {}
+    alarms, (ready, ends) = alarm_configuration(found, brought), blue_green(found)
+    manual = ready.get("actionOnTimeout") == "STOP_DEPLOYMENT"
+    return DeploymentSetup(
+        platform=str(found.get("computePlatform") or ""),
+        role=str(found.get("serviceRoleArn") or ""),
+        services=services_of(found),
+        targets=frozenset(one["name"] for pair in pairs for one in pair.get("targetGroups") or ()),
+        production=_listeners(pairs, "prodTrafficRoute"),
+        test=_listeners(pairs, "testTrafficRoute"),
+        rollback=frozenset(rollback.get("events") or () if rollback.get("enabled") else ()),
+        alarms=alarms.names,
+        alarms_off=alarms.off,
+        waits=(ready.get("waitTimeInMinutes", 0) if manual else 0)
+        + ends.get("terminationWaitTimeInMinutes", 0),
+        keeps_blue=ends.get("action") == "KEEP_ALIVE",
+    )
+
+
+def _listeners(pairs: list[dict[str, Any]], route: str) -> frozenset[str]:
+    return frozenset(
+        arn for pair in pairs for arn in (pair.get(route) or {}).get("listenerArns") or ()
+    )
+
+
+@check("deployment")
+def check_codedeploy(
+    checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
+) -> None:
+    """Check that the application and the group exist, and deploy this service."""
+    name, wanted = expected.names.application, expected.names.deployment_group
+    adopted = expected.adopt.deployment_group
+    rival = facts[read_rival].value
+    if rival and (pending.deployment or rival != (name, wanted)):
+        checks.fail(
+            "deployment group",
+            f"{rival[1]} of the application {rival[0]} deploys the service, and CodeDeploy refuses "
+            "a second group",
+            f'set adopt.deployment_group = true, names.application = "{rival[0]}" and '
+            f'names.deployment_group = "{rival[1]}"',
+        )
+        checks.skip(because("it is not adopted"), _SERVICE, _LISTENERS, _TARGETS, *_REST)
+        return
+    fix, not_yet = ("correct [names]", "") if adopted else (REDEPLOY, pending.deployment)
+    missing = f"there is no application {name}"
+    application = checks.value(facts[read_application], "application", missing, fix, not_yet)
+    if application is not None and not_yet:
+        seen = f"{name} exists, and the stack would create it"
+        checks.fail("application", seen, "give another name in names.application")
+    elif application is not None:
+        checks.require(
+            application == "ECS",
+            "application",
+            f"{name}, for {application}",
+            "an application's platform cannot be changed: delete the application, or give another "
+            f"name in names.application, and {REDEPLOY}",
+        )
+    missing = f"there is no {wanted} in {name}"
+    group = checks.value(facts[read_setup], "deployment group", missing, fix, not_yet)
+    if group is None:
+        why = because("the deployment group is not known")
+        checks.skip(why, _SERVICE, _LISTENERS, _TARGETS, *_REST)
+        return
+    checks.ok("deployment group", wanted)
+    _group(checks, expected, facts, group)
+    if adopted:
+        _adopted_group(checks, expected, facts, group, pending)
+    else:
+        _rollback(checks, group)
+        check_alarms(checks, facts, group)
+    check_active(checks, facts)
+
+
+def _group(checks: Checklist, expected: Expected, facts: Facts, group: DeploymentSetup) -> None:
+    fix = _IN_THE_GROUP if expected.adopt.deployment_group else REDEPLOY
+    wanted = f"{expected.names.cluster}/{expected.names.service}"
+    checks.require(
+        group.services == (wanted,),
+        _SERVICE,
+        listed(group.services) or "none",
+        f"it must be {wanted}: correct [names], or {fix}",
+    )
+    check_setup_listeners(checks, _LISTENERS, expected, facts, group, fix)
+    check_setup_targets(checks, _TARGETS, facts, group, fix)
+
+
+def _rollback(checks: Checklist, group: DeploymentSetup) -> None:
+    lacking = {*ROLLBACK_EVENTS} - group.rollback
+    checks.require(
+        not lacking,
+        "auto rollback",
+        f"not on {listed(lacking)}" if lacking else "on failure, alarm and request",
+        f"{REDEPLOY}; otherwise a deployment that fails is not rolled back",
+    )
+
+
+def _adopted_group(
+    checks: Checklist,
+    expected: Expected,
+    facts: Facts,
+    group: DeploymentSetup,
+    pending: PendingStacks,
+) -> None:
+    """Check an adopted group's waits and alarms. Each deployment brings its own rollback settings
+    and our alarms."""
+    checks.ok("auto rollback", "each deployment of quorumshift switches it on")
+    deployment = expected.configuration.deployment
+    needed = group.waits + minutes_in_all(deployment.config)
+    if group.keeps_blue:
+        seen = "the group keeps the old tasks (KEEP_ALIVE)"
+        checks.fail("waits", seen, f"{_IN_THE_GROUP}, so that it terminates them")
+    else:
+        checks.require(
+            needed < deployment.deadline_minutes,
+            "waits",
+            f"{needed} min with the traffic's steps; the deadline is {deployment.deadline_minutes}",
+            f"raise deployment.deadline_minutes above {needed}: every deployment would roll back",
+        )
+    not_created = expected.names.alarms if pending.deployment else ()
+    existing = tuple(name for name in group.alarms if name not in not_created)
+    if len(group.alarms) > MOST_ALARMS:
+        seen = f"{len(group.alarms)} with ours, and CodeDeploy takes {MOST_ALARMS}"
+        checks.fail("alarms", seen, f"in the group and in alarms.own, {TOO_MANY_ALARMS}")
+    elif existing:
+        check_alarms(checks, facts, replace(group, alarms=existing))
+    else:
+        checks.skip(pending.deployment, "alarms")

@@ -1,0 +1,208 @@
+"""Checks the lifecycle hooks, listener rules and alarms that a service under the ECS controller
+names."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Any
+
+from quorumshift.adapters.aws.ecs import service as active_service
+from quorumshift.adapters.aws.listeners import group_name
+from quorumshift.doctor.checks import REDEPLOY, Checklist, PendingStacks, because, check, listed
+from quorumshift.doctor.deployment import DeploymentSetup, check_active, check_alarms, read_setup
+from quorumshift.doctor.expected import SECOND_SERVICE, EngineNeeds, Expected
+from quorumshift.doctor.queries import Aws, Facts
+from quorumshift.doctor.roles import Permission
+from quorumshift.doctor.service import NO_SERVICE, read_service
+from quorumshift.doctor.traffic import (
+    check_setup_listeners,
+    check_setup_targets,
+    our_listeners,
+    read_listeners,
+    read_targets,
+)
+from quorumshift.domain.deployment.existing_service import (
+    OF_CODEDEPLOY,
+    ROLLS,
+    hook_roles,
+    listener_of,
+)
+from quorumshift.domain.deployment.strategy import stages_of_hooks
+
+_RULES = ("productionListenerRule", "testListenerRule")
+_READS = ("DescribeListeners", "DescribeRules", "DescribeTargetGroups", "DescribeTargetHealth")
+_REST = ("rules", "target groups of the service", "alarms", "under way")
+
+
+class EcsNeeds(EngineNeeds):
+    not_found = NO_SERVICE
+
+    def read_setup(self, aws: Aws) -> DeploymentSetup | None:
+        names = aws.expected.names
+        found = active_service.find(aws("ecs"), names.cluster, names.service)
+        return _parse_setup(found, f"{names.cluster}/{names.service}") if found else None
+
+    def role_permissions(self, aws: Aws, setup: DeploymentSetup) -> tuple[Permission, ...]:
+        """Return those of AmazonECSInfrastructureRolePolicyForLoadBalancers."""
+        needed = {
+            **dict.fromkeys(_READS, frozenset({"*"})),
+            "RegisterTargets": setup.target_arns,
+            "DeregisterTargets": setup.target_arns,
+            "ModifyRule": setup.rules,
+            "ModifyListener": setup.production | setup.test,
+        }
+        return tuple(
+            Permission(f"elasticloadbalancing:{name}", tuple(sorted(on)))
+            for name, on in needed.items()
+        )
+
+    def shifts_by_rule(self, expected: Expected) -> bool:
+        return not expected.configuration.deployment.moved_from_codedeploy
+
+    def takes_over(self, expected: Expected, controller: str) -> bool:
+        return (
+            expected.configuration.deployment.moved_from_codedeploy and controller == OF_CODEDEPLOY
+        )
+
+    def controller_fix(self, expected: Expected, controller: str) -> str:
+        if controller != OF_CODEDEPLOY:
+            return SECOND_SERVICE
+        return (
+            "set deployment.moved_from_codedeploy = true, and deploy no stack before that: the "
+            "service would end, with all its votes (docs/engines.md)"
+        )
+
+
+NEEDS = EcsNeeds()
+
+
+def _parse_setup(service: Mapping[str, Any], name: str) -> DeploymentSetup:
+    has = service.get("deploymentConfiguration") or {}
+    alarms = has.get("alarms") or {}
+    balancers = [one for one in service.get("loadBalancers") or () if one.get("targetGroupArn")]
+    advanced = [one.get("advancedConfiguration") or {} for one in balancers]
+    production, test = (
+        frozenset(str(one[key]) for one in advanced if one.get(key)) for key in _RULES
+    )
+    groups = [
+        *(str(one["targetGroupArn"]) for one in balancers),
+        *(str(one["alternateTargetGroupArn"]) for one in advanced if one),
+    ]
+    return DeploymentSetup(
+        platform="ECS",
+        role=next((str(one.get("roleArn") or "") for one in advanced), ""),
+        services=(name,),
+        targets=frozenset(map(group_name, groups)),
+        production=frozenset(map(listener_of, production)),
+        test=frozenset(map(listener_of, test)),
+        rollback=frozenset(),
+        alarms=tuple(alarms.get("alarmNames") or ()),
+        alarms_off=alarms.get("enable") is False,
+        rules=production | test,
+        hooks=frozenset(_parse_hooks(has)),
+        hook_roles=hook_roles(has),
+        target_arns=frozenset(groups),
+    )
+
+
+def _parse_hooks(configuration: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    for hook in configuration.get("lifecycleHooks") or ():
+        function = str(hook.get("hookTargetArn") or "").rpartition(":")[2]
+        yield from ((str(stage), function) for stage in hook.get("lifecycleStages") or ())
+
+
+def required_hooks(expected: Expected) -> frozenset[tuple[str, str]]:
+    """List each lifecycle stage at which ECS must invoke a hook, with the hook's function."""
+    return frozenset(
+        (stage, expected.names.function(each.hook))
+        for each in stages_of_hooks()
+        for stage in each.stages
+    )
+
+
+@check("deployment")
+def check_ecs(checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks) -> None:
+    """Check that the service names our hooks, both rules, both target groups and the alarms."""
+    name = "lifecycle hooks"
+    missing = f"there is no active service {expected.names.service}"
+    found = checks.value(facts[read_setup], name, missing, REDEPLOY, pending.deployment)
+    if found is None:
+        checks.skip(because("the service is not known"), *_REST)
+        return
+    if (service := facts[read_service].value) and NEEDS.takes_over(expected, service.controller):
+        why = because("the deployment that gives the service to ECS brings them along")
+        checks.skip(why, name, *_REST[:-1])
+        _takeover(checks, expected, facts)
+        check_active(checks, facts)
+        return
+    adopted = expected.configuration.adopted_from_ecs
+    if adopted and not found.production:
+        checks.fail(name, "the service names no rule and no second target group", ROLLS)
+        checks.skip(because("ECS cannot move its traffic"), *_REST)
+        return
+    _hooks(checks, name, expected, found, pending)
+    before_first = adopted and not required_hooks(expected) & found.hooks
+    if before_first and not found.test:  # the first deployment names the rule
+        found = replace(found, test=frozenset({expected.adopt.test_listener}))
+    check_setup_listeners(
+        checks, "rules", expected, facts, found, "correct [adopt]" if adopted else REDEPLOY
+    )
+    fix = "check [names]" if adopted else REDEPLOY
+    check_setup_targets(checks, "target groups of the service", facts, found, fix)
+    lost = {*found.alarms} - {*expected.configuration.alarms.own, *expected.names.alarms}
+    if before_first and lost and not found.alarms_off:
+        seen = f"{listed(lost)} would no longer watch the service"
+        checks.fail("alarms", seen, "add that to alarms.own: the first deployment would be refused")
+    elif before_first:
+        checks.skip(because("the first deployment brings them along"), "alarms")
+    else:
+        check_alarms(checks, facts, found)
+    check_active(checks, facts)
+
+
+def _takeover(checks: Checklist, expected: Expected, facts: Facts) -> None:
+    """ECS deploys only if the production or the test listener names each target group. CodeDeploy
+    does not need that."""
+    name = "target groups of the listeners"
+    listeners, targets = facts[read_listeners].value, facts[read_targets].value
+    if listeners is None or targets is None:
+        checks.skip(because("the listeners or the target groups are not known"), name)
+        return
+    both = our_listeners(expected, listeners)
+    named = {group for one in both if one for group in one.weights}
+    lacking = [one.name for one in targets if one.arn not in named]
+    checks.require(
+        not lacking,
+        name,
+        f"neither listener names {listed(lacking)}" if lacking else "both are named",
+        "add it to the default action of both listeners, with weight 0 (`aws elbv2 "
+        "modify-listener`): ECS deploys only between groups that a listener names",
+    )
+
+
+def _hooks(
+    checks: Checklist, name: str, expected: Expected, found: DeploymentSetup, pending: PendingStacks
+) -> None:
+    brought, required = expected.configuration.brings_hooks, required_hooks(expected)
+    lacking = {at for at, _ in required - found.hooks}
+    if pending.deployment:
+        checks.skip(pending.deployment, name)
+    else:
+        checks.require(
+            not lacking,
+            name,
+            f"none of ours at {listed(lacking)}" if lacking else f"{len(required)} stages",
+            f"{'run `quorumshift deploy`, which adds them' if brought else REDEPLOY}; otherwise "
+            "nothing guards the Raft cluster there",
+        )
+    roles = {role for function, role in found.hook_roles if function not in expected.hooks}
+    if brought and roles:
+        unknown = roles - set(expected.adopt.hook_roles)
+        checks.require(
+            not unknown,
+            "roles of its own hooks",
+            listed(unknown or roles),
+            f"add this to adopt.hook_roles, and {REDEPLOY}: a deployment keeps these hooks, so it "
+            "must be allowed to pass their roles",
+        )

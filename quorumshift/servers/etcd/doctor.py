@@ -1,0 +1,58 @@
+"""Checks that no health check of etcd needs a quorum.
+
+Such a check fails on every node when the quorum is lost. ECS then stops all tasks, and with them
+all data that could be recovered (etcd, ``server/etcdserver/api/etcdhttp/health.go``).
+"""
+
+from __future__ import annotations
+
+import re
+
+from quorumshift.doctor.checks import Checklist, PendingStacks, check
+from quorumshift.doctor.expected import Expected
+from quorumshift.doctor.queries import Facts
+from quorumshift.doctor.service import read_definition
+
+_LOCAL = ("serializable=true", "/livez")
+"""Parts of the paths at which etcd reports its own health, without a quorum. etcd 3.5.1 accepts
+``serializable=true`` and still needs a quorum."""
+
+
+@check("voters")
+def check_health_path(
+    checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
+) -> None:
+    """Check the path that ECS and the load balancer request, if it is on etcd's port."""
+    port, path = expected.service.health
+    also = ", and the path of both target groups," if expected.adopt.blue_target_group else ""
+    if expected.raft.port == port:
+        checks.require(
+            any(each in path for each in _LOCAL),
+            "health check",
+            path,
+            f"set service.health_path{also} to /health?serializable=true (etcd 3.5.3 or newer): "
+            "this one fails on every node when the quorum is lost, and ECS then ends all tasks, "
+            "with the data",
+        )
+
+
+@check("voters")
+def check_health_commands(
+    checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
+) -> None:
+    """Check the containers of an adopted revision. ``etcdctl endpoint health`` reads a key, which
+    needs a quorum."""
+    definition = facts[read_definition].value
+    if not (expected.adopt.service and definition):
+        return
+    needs_quorum = re.compile(rf"endpoint\W+health|:{expected.raft.port}/(health|readyz)\b")
+    for one in definition.containers:
+        command = one.health_command
+        local = any(each in command for each in _LOCAL)
+        if needs_quorum.search(command) and not (local or one.optional):
+            checks.fail(
+                f"health check of {one.name}",
+                "it fails on every node when the quorum is lost, and ECS then ends all tasks",
+                "register and deploy a revision that runs `etcdctl endpoint status`, or requests "
+                "/health?serializable=true",
+            )

@@ -1,0 +1,20 @@
+"""Checks the database in which SnakeTron's nodes register."""
+
+from __future__ import annotations
+
+from quorumshift.doctor.checks import Checklist, PendingStacks, because, check
+from quorumshift.doctor.expected import Expected
+from quorumshift.doctor.queries import Facts
+from quorumshift.doctor.raft import read_observation
+
+
+@check("database")
+def check_database(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
+    """Only the functions can reach the database, so their observation is the test."""
+    if expected.configuration.discovery.kind != "postgres":
+        return
+    if facts[read_observation].value is not None:
+        checks.ok("connection", "the function Observe has read the table of servers")
+    else:
+        why = "only the functions can reach it, and the function Observe has not looked"
+        checks.skip(because(why), "connection")

@@ -1,0 +1,533 @@
+"""Each group of checks, against its page of results."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from quorumshift.doctor.checks import NOT_YET, CheckState, Fact, PendingStacks
+from quorumshift.doctor.diagnose import diagnose, diagnose_group
+from quorumshift.doctor.network import ENDPOINTS, SecurityGroupRule, Side, allows, closed, side
+from quorumshift.doctor.notifications import Canary, Topic
+from quorumshift.doctor.roles import Role, hook_callers
+from quorumshift.doctor.service import Placement
+from quorumshift.doctor.traffic import listener_on
+from quorumshift.domain.cluster.observation import ClusterObservation, Membership
+from quorumshift.domain.cluster.state import ClusterState
+from quorumshift.engines.ecs.doctor import required_hooks
+from quorumshift.function_specs import READ_SECRET, SPECS, SPECS_BY_ECS
+from tests.doctor.accounts import (
+    BALANCER,
+    BLUE,
+    DEFINITION,
+    EXPECTED,
+    GREEN,
+    GROUP,
+    NETWORK,
+    OBSERVE,
+    SECURITY_GROUPS,
+    SUBNETS,
+    ZONES,
+    Account,
+    bare,
+    fit,
+    spread,
+)
+from tests.doctor.pages import DENIED, Case, case, compare, judged
+from tests.doctor.spoilt import (
+    balanced,
+    container,
+    function,
+    group,
+    guarded,
+    ipv6_alone,
+    listener,
+    routed,
+    service,
+    task_set,
+)
+from tests.domain.cluster_builder import cluster
+
+
+def test_the_file_is_named_with_what_it_adopts() -> None:
+    cases = {"adopted": case({}, adopt={"vpc": "vpc-1", "cluster": True})}
+    compare("configuration", cases)
+
+
+def test_an_account_needs_the_bootstrap_stack_in_version_6() -> None:
+    cases = {f"bootstrap {one}": case({"bootstrap": Fact(one)}) for one in ("5", "6", "new")}
+    compare("account", cases)
+
+
+def test_the_limits_must_leave_room_for_a_deployment() -> None:
+    cases = {
+        "just enough": case({"quota": {"FARGATE": Fact(1.5)}, "unreserved": Fact(100)}),
+        "AWS tells no limits": case({"quota": {"FARGATE": Fact()}, "unreserved": Fact()}),
+        "nothing is reserved": case({"unreserved": Fact(10)}, functions={"reserve": False}),
+        "one hook is gone": case(function("app-after-install", Fact())),
+    }
+    compare("limits", cases)
+
+
+def functions_at(placement: Placement | None) -> dict[str, Any]:
+    return function("app-observe", Fact(replace(OBSERVE, placement=placement)))
+
+
+def adopted_networks() -> dict[str, Case]:
+    adopt = {"vpc": "vpc-1", "private_subnets": ZONES}
+    early = replace(bare(), **NETWORK)
+    vpc_alone = replace(bare(), vpc=Fact("vpc-1"), subnets=DENIED)
+    return {
+        "adopted, before the stacks": case(vpc_alone, adopt=adopt),
+        "adopted, half of the stacks": case(
+            replace(vpc_alone, application=Fact("ECS")), adopt=adopt
+        ),
+        "adopted with a group for tasks": case(
+            early, adopt={**adopt, "tasks_security_group": "sg-task"}
+        ),
+        "adopted with a group for functions": case(
+            early, adopt={**adopt, "functions_security_group": "sg-fn"}
+        ),
+        "another VPC is adopted": case({}, adopt={"vpc": "vpc-2"}),
+        "other outgoing addresses": case(
+            routed(public_addresses=()), adopt={"outgoing_addresses": ("203.0.113.9",)}
+        ),
+    }
+
+
+def test_each_side_must_reach_aws_and_the_others() -> None:
+    shut_in = routed(gateway="")
+    public = task_set(placement=Placement(ZONES, ("sg-task",), public_ip=True))
+    public |= functions_at(Placement(ZONES, ("sg-fn",), public_ip=True))
+    cases = {
+        "subnets may not be read": case({"subnets": DENIED}),
+        "no security groups": case({"security_groups": Fact()}),
+        "only the load balancer is known": case({"service": DENIED, "functions": {}}),
+        "functions outside the VPC": case(functions_at(None)),
+        "subnets in another VPC": case(routed(vpc="vpc-2")),
+        "a group in another VPC": case(guarded("sg-fn", vpc="vpc-2")),
+        "a load balancer in another VPC": case({"balancer": Fact(replace(BALANCER, vpc="vpc-2"))}),
+        "public addresses": case(routed(gateway="igw-1") | public),
+        "endpoints may not be read": case(shut_in | {"endpoints": DENIED}),
+        "no endpoints": case(shut_in | {"endpoints": Fact()}),
+        "a gateway without a known address": case(routed(public_addresses=())),
+        "an internal load balancer": case({"balancer": Fact(replace(BALANCER, scheme="internal"))}),
+    }
+    compare("network", cases | adopted_networks())
+
+
+def test_there_must_be_an_endpoint_for_all_that_is_called_from_inside_the_vpc() -> None:
+    inside = [spec for spec in (*SPECS, *SPECS_BY_ECS) if spec.reaches_nodes]
+    called = {one.partition(":")[0] for spec in inside for one in (*spec.actions, *READ_SECRET)}
+    other_names = {"cloudwatch": "monitoring", "ecr": "ecr.api"}
+    to_pull_images = {"ecr.dkr", "s3"}
+    assert {other_names.get(one, one) for one in called} | to_pull_images == ENDPOINTS
+
+
+@pytest.mark.parametrize(
+    ("scheme", "adopt", "state"),
+    [
+        ("internet-facing", {"outgoing_addresses": ("203.0.113.9",)}, "skip"),
+        ("internet-facing", {}, "ng"),
+        ("internal", {}, "skip"),
+        ("internal", {"functions_security_group": "sg-fn"}, "ng"),
+    ],
+)
+def test_nobody_is_told_to_add_the_rule_that_a_stack_will_add(
+    scheme: str, adopt: dict[str, Any], state: str
+) -> None:
+    """EC2 refuses a rule twice, so the stack would fail."""
+    closed = NETWORK | guarded(BALANCER.placement.groups[0], inbound=())
+    facts = replace(bare(), balancer=Fact(replace(BALANCER, scheme=scheme)), **closed)
+    given = case(facts, adopt={"vpc": "vpc-1", "private_subnets": ZONES, **adopt})
+    last = diagnose_group("network", *given, PendingStacks("", NOT_YET)).checks[-1]
+    assert (last.name, last.state) == ("functions → test listener", state)
+
+
+def test_the_test_listener_must_be_open_to_the_address_that_the_gateway_has() -> None:
+    opened = SUBNETS[ZONES[0]].public_addresses
+    given = case(routed(public_addresses=("203.0.113.99",)), adopt={"outgoing_addresses": opened})
+    assert (
+        diagnose_group("network", *given, PendingStacks("", "")).checks[-1].seen
+        == "port 9090 is closed to 203.0.113.99"
+    )
+
+
+PEER = ("10.0.0.0/24", "10.0.1.0/24")
+
+
+@pytest.mark.parametrize(
+    ("protocol", "ranges", "peer", "allowed"),
+    [
+        ("tcp", ("10.0.0.0/16",), PEER, True),
+        ("6", PEER, PEER, True),
+        ("-1", PEER, PEER, True),
+        ("udp", PEER, PEER, False),
+        ("tcp", ("10.0.0.7/16",), PEER, True),
+        ("tcp", PEER[:1], PEER, False),
+        ("tcp", ("::/0",), PEER, False),
+        ("tcp", ("10.0.0.0/8",), (), False),
+        ("tcp", ("0.0.0.0/0",), (), True),
+    ],
+)
+def test_a_rule_must_allow_tcp_with_every_address_that_the_peer_may_have(
+    protocol: str, ranges: tuple[str, ...], peer: tuple[str, ...], allowed: bool
+) -> None:
+    rule = SecurityGroupRule(protocol, 80, 80, cidrs=ranges)
+    assert allows([rule], Side(frozenset(), peer), 80) is allowed
+
+
+def test_a_prefix_list_counts_as_a_yes() -> None:
+    assert allows([SecurityGroupRule("tcp", 80, 80, lists=("pl-1",))], Side(frozenset(), PEER), 80)
+
+
+def test_a_side_has_the_ipv4_addresses_of_the_subnets_that_are_known() -> None:
+    found = side(Placement(("s-1", "s-2", "s-9"), ("sg",)), ipv6_alone("s-2"))
+    assert found == Side(frozenset({"sg"}), ("10.0.0.0/24",))
+
+
+def test_closed_ports_are_told_in_order() -> None:
+    tasks, functions = (Side(frozenset({one}), ()) for one in ("sg-task", "sg-fn"))
+    found = closed(tasks, functions, (8080, 443), SECURITY_GROUPS)
+    assert found == ["443 not into sg-fn", "8080 not into sg-fn"]
+
+
+def providers() -> dict[str, Case]:
+    mixed = {"FARGATE_SPOT": 3, "FARGATE": 1}
+    both = {"capacity_providers": mixed}
+    return {
+        "one provider of another weight": case(task_set(providers={"FARGATE": 5})),
+        "two providers": case(task_set(providers=mixed), service=both),
+        "two providers of other weights": case(
+            task_set(providers=mixed | {"FARGATE": 2}), service=both
+        ),
+        "another base": case(task_set(on_demand_base=2)),
+        "adopted, without providers": case(task_set(providers={}), adopt={"service": True}),
+    }
+
+
+def test_the_service_must_be_as_configured_unless_it_is_adopted() -> None:
+    ecs, slow = {"engine": "ecs"}, {"stop_timeout_seconds": 60}
+    half = replace(bare(), cluster=fit().cluster, balancer=fit().balancer)
+    cases = {
+        "adopted, and not there": case(bare(), adopt={"service": True}),
+        "adopted, with the wrong engine": case(service(controller="ECS"), adopt={"service": True}),
+        "of ECS, with the wrong engine": case(service(controller="ECS")),
+        "adopted, of neither engine": case(service(controller="EXTERNAL"), adopt={"service": True}),
+        "by ECS": case(service(controller="ECS"), deployment=ecs),
+        "by ECS, before the second stack": case(half, deployment=ecs),
+        "by CodeDeploy, before the second stack": case(half),
+        "about to move to ECS": case({}, deployment={**ecs, "moved_from_codedeploy": True}),
+        "a short ARN": case(service(short_arn=True), adopt={"service": True}),
+        "one task": case(service(desired=1)),
+        **{
+            f"platform {one!r}": case(task_set(platform=one))
+            for one in ("", "LATEST", "1.4", "1.x")
+        },
+        "bridge mode": case({"definition": Fact(replace(DEFINITION, network_mode="bridge"))}),
+        "a longer stop timeout is configured": case({}, service=slow),
+        "the same, adopted": case({}, service=slow, adopt={"service": True}),
+    }
+    compare("service", cases | providers())
+
+
+def zones(*names: str, busy: str = "") -> dict[str, Any]:
+    return {"observation": Fact(ClusterState(spread(*names), stopped=False, busy=busy))}
+
+
+def test_a_quorum_must_outlive_a_zone_spot_rebalancing_and_scaling() -> None:
+    cases = {
+        "zones in another order": case(zones("zone-2", "zone-1", "zone-0")),
+        "one zone is not known": case(zones("a", "a", "")),
+        "no voters": case({"observation": Fact(ClusterState(cluster(blue=()), stopped=False))}),
+        "a deployment runs": case(zones("a", "a", "b") | {"active": Fact("d-1")}),
+        "a deployment has just begun": case(zones("a", "a", "b", busy="d-2")),
+        "Spot, and no task set": case(service(sets=(), providers={"FARGATE_SPOT": 1})),
+        "rebalancing is not told": case(service(rebalancing="")),
+        "no locks, no rebalancing": case(
+            service(rebalancing="DISABLED"), raft={"reconcile": False}
+        ),
+        "scaling is only configured": case(
+            {"scaling": Fact()}, scaling={"enabled": True, "minimum": 5}
+        ),
+        "adopted, with too few tasks": case({"scaling": Fact(2)}, adopt={"service": True}),
+    }
+    for path in ("/health", "/health?serializable=true", "/livez"):
+        cases[f"etcd's {path}"] = case({}, service={"health_port": 2379, "health_path": path})
+    compare("voters", cases)
+
+
+def targets() -> dict[str, Case]:
+    passing = {"a": "initial: Elb.Registering", "b": "draining", "c": "unused: Target.NotInUse"}
+    return {
+        "no target groups": case({"targets": Fact()}),
+        "an empty list of target groups": case({"targets": Fact(())}),
+        "no task runs": case(task_set(running=0) | balanced(0, targets={})),
+        "no target is healthy yet": case(balanced(0, targets=passing)),
+        "an ill target beside enough healthy ones": case(balanced(1, targets={"a": "unhealthy"})),
+        "a long delay, adopted": case(balanced(0, delay=300), adopt={"blue_target_group": BLUE}),
+        "the service may not be read": case({"service": DENIED}),
+    }
+
+
+def kinds() -> dict[str, Case]:
+    internal = {"balancer": Fact(replace(BALANCER, scheme="internal"))}
+    grpc = {"grpc": True}
+    checked = balanced(0, protocol="GRPC", health_path="/AWS.ALB/healthcheck", health_port="8080")
+    own = balanced(0, protocol="GRPC", health_path="/shop.Orders/Ping")
+    return {
+        "internal": case(internal, load_balancer={"internal": True}),
+        "internal, not in the file": case(internal),
+        "internal only in the file": case({}, load_balancer={"internal": True}),
+        "internal, adopted": case(internal, adopt={"load_balancer": "arn:lb"}),
+        "one gRPC group, not in the file": case(checked),
+        "one gRPC group of two": case(checked, load_balancer=grpc),
+        "another gRPC method": case(own, load_balancer=grpc),
+        "another gRPC method, adopted": case(
+            own, load_balancer=grpc, adopt={"blue_target_group": BLUE}
+        ),
+    }
+
+
+def test_each_listener_must_send_all_requests_to_one_of_the_two_groups() -> None:
+    adopt = {"load_balancer": "arn:lb", "blue_target_group": BLUE, "green_target_group": GREEN}
+    cases = {
+        "adopted, and not there": case(bare(), adopt=adopt),
+        "not active yet": case({"balancer": Fact(replace(BALANCER, state="provisioning"))}),
+        "the load balancer may not be read": case({"balancer": DENIED}),
+        "no listeners": case({"listeners": Fact(())}),
+        "a listener that forwards nothing": case(listener(1, weights={})),
+        "split, by ECS": case(
+            listener(1, weights={GREEN: 10, BLUE: 90}), deployment={"engine": "ecs"}
+        ),
+    }
+    compare("traffic", cases | targets() | kinds())
+
+
+def test_a_listener_is_found_by_its_arn_or_else_by_its_port() -> None:
+    both = production, test = fit().listeners.required
+    assert (listener_on(both, 80), listener_on(both, 80, test.arn)) == (production, test)
+
+
+def by_ecs() -> dict[str, Case]:
+    ecs, hooks = {"engine": "ecs"}, required_hooks(EXPECTED)
+    fewer = frozenset(one for one in hooks if one[0] != "POST_PRODUCTION_TRAFFIC_SHIFT")
+    return {
+        "by ECS": case(group(hooks=hooks), deployment=ecs),
+        "by ECS, before the stacks": case(bare(), deployment=ecs),
+        "by ECS, a hook is gone": case(group(hooks=fewer) | {"service": DENIED}, deployment=ecs),
+        "by ECS, alarms off": case(group(hooks=hooks, alarms_off=True), deployment=ecs),
+        "by ECS, alarms off, and one rings": case(
+            group(hooks=hooks, alarms_off=True) | {"alarms": Fact({"slow": "ALARM", "ill": "OK"})},
+            deployment=ecs,
+        ),
+        "by ECS, stripped of rules and of our hooks": case(
+            group(production=frozenset(), test=frozenset(), hook_roles=frozenset({("a", "arn")})),
+            deployment=ecs,
+        ),
+        "about to move to ECS": case({}, deployment={**ecs, "moved_from_codedeploy": True}),
+    }
+
+
+def adopted(facts: Account | dict[str, Any], **more: Any) -> Case:
+    adopt = {"service": True, "test_listener": "arn:listener/9090", **more}
+    return case(facts, deployment={"engine": "ecs"}, adopt=adopt)
+
+
+def adopted_from_ecs() -> dict[str, Case]:
+    roles = frozenset({("smoke", "arn:its"), (EXPECTED.hooks[0], "arn:ours")})
+    guarded = group(hooks=required_hooks(EXPECTED), hook_roles=roles)
+    return {
+        "adopted, and it rolls": adopted(group(production=frozenset())),
+        "adopted, before the first deployment": adopted(group(test=frozenset(), alarms=())),
+        "adopted, tests on another listener": adopted(group(test=frozenset({"arn:other"}))),
+        "adopted, with a hook of its own": adopted(guarded, hook_roles=("arn:its",)),
+        "adopted, the role of its hook is not named": adopted(guarded),
+        "adopted, one of two roles is named": adopted(
+            group(hooks=required_hooks(EXPECTED), hook_roles=roles | {("more", "arn:more")}),
+            hook_roles=("arn:its",),
+        ),
+        "adopted, the test rule is gone": adopted(
+            group(hooks=required_hooks(EXPECTED), test=frozenset())
+        ),
+    }
+
+
+@pytest.mark.parametrize(
+    ("deploys", "service", "by_rule"),
+    [
+        ({}, True, False),
+        ({"engine": "ecs"}, False, True),
+        ({"engine": "ecs"}, True, True),
+        ({"engine": "ecs", "moved_from_codedeploy": True}, True, False),
+    ],
+)
+def test_rules_move_the_traffic_of_a_service_that_was_always_of_ecs(
+    deploys: dict[str, Any], service: bool, by_rule: bool
+) -> None:
+    expected, _ = case({}, deployment=deploys, adopt={"service": service})
+    assert expected.engine.shifts_by_rule(expected) is by_rule
+
+
+def test_an_adopted_service_of_ecs_is_no_sign_of_our_stack() -> None:
+    groups = diagnose(*adopted(replace(bare(), **group(alarms=()))))
+    (checks,) = (one.checks for one in groups if one.name == "deployment")
+    assert [one.name for one in checks if one.state == "ng"] == []
+    assert (checks[0].name, checks[0].seen) == ("lifecycle hooks", NOT_YET)
+
+
+def test_all_that_deploys_must_be_there_and_belong_to_the_service() -> None:
+    unread = dict.fromkeys(("listeners", "targets", "alarms", "active"), DENIED)
+    own = {"smoke": Fact(OBSERVE), "new": Fact(replace(OBSERVE, problem="Pending"))}
+    cases = {
+        "an empty group": case(group(services=(), targets=frozenset())),
+        "production on the test listener": case(group(production=frozenset({"arn:listener/9090"}))),
+        "only the group may be read": case(unread),
+        "alarms were not looked for": case({"alarms": Fact()}),
+        "one function may not be read": case(function("app-observe", DENIED)),
+        "before the stacks, functions may not be read": case(
+            replace(bare(), functions=dict.fromkeys(EXPECTED.functions, DENIED))
+        ),
+        "functions of the team": case({"own_functions": own}),
+        "a state machine is deleted": case(
+            {"machines": {**fit().machines, "app-deploy": Fact("DELETING")}}
+        ),
+    }
+    compare("deployment", cases | by_ecs() | adopted_from_ecs())
+
+
+FIT = ("ecs.amazonaws.com", ())
+
+
+def with_hook_roles(
+    callers: dict[str, str], hook: tuple[str, tuple[str, ...]] | None = None
+) -> Case:
+    """``callers``: function → role. ``hook``: whom the first role trusts, and what it is denied."""
+    held = {**fit().roles, "deployment": Fact(Role("d", "arn:d", frozenset({FIT[0]})))}
+    denied = dict(fit().denied)
+    if hook:
+        held |= {"hook": Fact(Role("h", "arn:h", frozenset({hook[0]}))), "hook 2": Fact()}
+        denied |= {"hook": Fact(hook[1]), "hook 2": Fact()}
+    group = Fact(replace(GROUP, hook_roles=frozenset(callers.items())))
+    return case({"setup": group, "roles": held, "denied": denied}, deployment={"engine": "ecs"})
+
+
+def test_each_role_must_trust_its_service_and_be_allowed_its_work() -> None:
+    cases = {
+        "no role is named": case({"roles": {}, "denied": {}}),
+        "only the stack of the service": case(replace(bare(), service=fit().service)),
+        "adopted, and not looked for": case(
+            bare(), adopt={"task_role": "arn:t", "execution_role": "arn:e"}
+        ),
+        "no role to simulate": case({"denied": {**fit().denied, "register": Fact()}}),
+        "ECS deploys, with the role of CodeDeploy": case({}, deployment={"engine": "ecs"}),
+        "ECS calls the hooks": with_hook_roles(dict.fromkeys(EXPECTED.hooks, "arn:h"), hook=FIT),
+        "ECS cannot call the hooks": with_hook_roles(
+            dict.fromkeys(EXPECTED.hooks, "arn:h"),
+            hook=("lambda.amazonaws.com", ("lambda:InvokeFunction on a-hook is denied",)),
+        ),
+        "one hook has a role that is gone": with_hook_roles(
+            {**dict.fromkeys(EXPECTED.hooks, "arn:h"), EXPECTED.hooks[-1]: "arn:other"}, hook=FIT
+        ),
+        "only a hook of the service's own": with_hook_roles({"smoke": "arn:its"}),
+    }
+    compare("roles", cases)
+
+
+def test_roles_and_their_hooks_are_named_in_the_same_order_each_time() -> None:
+    first, *others = sorted(EXPECTED.hooks)
+    given = frozenset({(first, "arn:z"), *((one, "arn:a") for one in others)})
+    found = hook_callers(EXPECTED, replace(GROUP, hook_roles=given))
+    assert found == {"hook": ("arn:a", others), "hook 2": ("arn:z", [first])}
+
+
+def test_the_image_that_serves_must_be_there_and_be_allowed() -> None:
+    cases = {
+        "the first image is gone": case({"first_image": Fact()}),
+        "allowed, but by a tag": case(
+            container(image="ghcr.io/owner/app:v1"), images={"allow": ("ghcr.io/owner/app",)}
+        ),
+    }
+    compare("images", cases)
+
+
+def test_the_project_must_build_the_repository_that_is_configured() -> None:
+    cases = {
+        "nothing is built": case({"project": Fact()}, build={"repository": ""}),
+        "configured with .git": case({}, build={"repository": "https://github.com/owner/app.git"}),
+    }
+    compare("build", cases)
+
+
+def test_each_secret_must_exist() -> None:
+    arn = "arn:aws:secretsmanager:us-east-1:123456789012:secret:login-AbCdEf"
+    compare(
+        "secrets",
+        {"none": case({"secrets": {}}), "by its ARN": case({"secrets": {arn: Fact(False)}})},
+    )
+
+
+def test_an_observation_of_the_cluster_shows_that_the_database_answers() -> None:
+    snaketron = {"dialect": "snaketron"}
+    cases = {"no database": case({}, raft=snaketron, discovery={"kind": "ecs"})}
+    compare("database", cases, case({}, raft=snaketron)[0])
+
+
+def test_whoever_is_to_get_messages_must_have_confirmed() -> None:
+    none = {"email": ""}
+    cases = {
+        "the subscription has expired": case({"topic": Fact(Topic(0, 0))}),
+        "no e-mail, no subscriber": case({"topic": Fact(Topic(0, 0))}, notifications=none),
+        "no e-mail, one is pending": case({"topic": Fact(Topic(0, 1))}, notifications=none),
+        "no e-mail, one has confirmed": case({}, notifications=none),
+    }
+    compare("notifications", cases)
+
+
+def test_a_canary_that_is_off_is_no_fault() -> None:
+    cases = {
+        "not wanted": case({"schedule": Fact()}, schedule={"enabled": False}),
+        "switched off": case({"schedule": Fact(Canary(False, "rate(1 day)", "arn:deploy"))}),
+    }
+    compare("schedule", cases)
+
+
+def observed(found: ClusterObservation, busy: str = "") -> dict[str, Any]:
+    return {"observation": Fact(ClusterState(found, stopped=False, busy=busy))}
+
+
+def test_the_cluster_is_judged_as_a_deployment_would_judge_it() -> None:
+    local = replace(cluster(membership=Membership.LOCAL), unknown=("No quorum answers.",))
+    unable = replace(EXPECTED, dialect=replace(EXPECTED.dialect, removal=False))
+    late = cluster(green="xyz", voters=["b1", *"xyz"], leader="x")
+    locked = (replace(one, locked_until=1e5) if one.address in "xyz" else one for one in late.nodes)
+    cases = {
+        "one step is left": case(observed(replace(late, nodes=tuple(locked)))),
+        "green lacks tasks": case(observed(cluster(green=["g1"]))),
+        "Observe is gone": case(function("app-observe", Fact()) | {"observation": Fact()}),
+        "no functions": case({"functions": {}, "observation": Fact()}),
+        "no nodes": case(observed(cluster(blue=()))),
+        "a deployment has just begun": case(observed(cluster(green=["g1"]), busy="d-1")),
+        "a list that is not confirmed": case(observed(local)),
+        "two nodes are silent": case(observed(cluster(down=["b2", "b3"]))),
+        "five nodes, one is silent": case(observed(cluster(blue="abcde", down="e"))),
+        "members cannot be removed": (unable, fit()),
+        "one task is wanted": case(observed(replace(cluster(), desired=1))),
+        "a deployment has no hooks": case(
+            {
+                "observation": Fact(ClusterState(cluster(), False, unguarded="d-1")),
+                "active": Fact("d-1"),
+            }
+        ),
+        "snapshots": case({"snapshots": Fact(True)}, raft={"snapshot_days": 1}),
+    }
+    compare("Raft", cases)
+
+
+def test_locks_that_must_be_renewed_first_do_not_make_a_handover_impossible() -> None:
+    found = cluster()
+    nodes = tuple(replace(one, locked_until=found.at + 60) for one in found.nodes)
+    checks = judged("Raft", EXPECTED, fit(**observed(replace(found, nodes=nodes)))).checks
+    assert [one.name for one in checks if one.state is not CheckState.OK] == ["guard"]

@@ -1,0 +1,671 @@
+"""Each query, against moto or a scripted API."""
+
+from __future__ import annotations
+
+import json
+import threading
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Any
+
+import botocore.exceptions
+import pytest
+from botocore.parsers import ResponseParserError
+from moto import mock_aws
+
+from awsstage.core.world import ACCOUNT
+from awsstage.testing import service_deployments
+from awsstage.testing.service_deployments import Shifting
+from quorumshift.adapters.aws.client import Client
+from quorumshift.adapters.aws.functions import ObserveFunction
+from quorumshift.config.adopt import Adopt
+from quorumshift.doctor.account import (
+    BOOTSTRAP,
+    is_usable,
+    read_bootstrap,
+    read_github,
+    read_unreserved,
+)
+from quorumshift.doctor.checks import CheckState, Fact
+from quorumshift.doctor.deployment import get_function, read_setup
+from quorumshift.doctor.diagnose import all_queries, diagnose, gather
+from quorumshift.doctor.expected import Expected
+from quorumshift.doctor.images import read_first_image, read_live_image, read_repository
+from quorumshift.doctor.network import read_endpoints, read_security_groups, read_subnets, read_vpc
+from quorumshift.doctor.notifications import read_topic
+from quorumshift.doctor.queries import Aws, Identity, look_up, query
+from quorumshift.doctor.raft import read_failure, read_observation, read_snapshots
+from quorumshift.doctor.roles import (
+    Permission,
+    get_role,
+    read_denied,
+    read_roles,
+    simulate,
+    to_start_tasks,
+)
+from quorumshift.doctor.service import Definition, Placement, read_definition, read_service
+from quorumshift.doctor.traffic import read_listeners, read_targets
+from quorumshift.domain.cluster.state import ClusterState as ClusterLook
+from quorumshift.domain.errors import ObservationFailed, Transient
+from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.loopback import session
+from tests.doctor.accounts import BALANCER, EXPECTED, GROUP, OBSERVE, expecting, fit
+from tests.doctor.pages import judged
+from tests.doctor.spoilt import container, task_set
+from tests.domain.cluster_builder import cluster
+
+shifting = service_deployments.service
+
+REGION = "us-east-1"
+IDENTITY = Identity("123456789012", "arn:aws:iam::123456789012:user/ada", REGION)
+PINNED = "sha256:" + "1" * 64
+ECR = "123456789012.dkr.ecr.us-east-1.amazonaws.com"
+
+
+@pytest.fixture
+def clients() -> Iterator[Any]:
+    with mock_aws():
+        yield lambda name: session().create_client(name, region_name=REGION)
+
+
+def answering(**apis: Api) -> Any:
+    return lambda name: Client(lambda: apis[name])
+
+
+def account(clients: Any, expected: Expected = EXPECTED, observe: Any = None, **known: Any) -> Aws:
+    """``known``: the answers of the queries that are not to run."""
+    aws, known = Aws(clients, REGION, observe, expected), {"identity": Fact(IDENTITY), **known}
+    by_name = {one.name: one for one in all_queries()}
+    aws.answers |= {by_name[f"read_{name}"]: answer for name, answer in known.items()}
+    return aws
+
+
+def serving(**changed: Any) -> Fact[Definition]:
+    return container(**changed)["definition"]
+
+
+def network_of(clients: Any, place: Placement, **adopt: Any) -> Aws:
+    balancer = Fact(replace(BALANCER, placement=place))
+    return account(
+        clients, expecting(adopt=Adopt(**adopt)), service=Fact(), functions={}, balancer=balancer
+    )
+
+
+def test_each_query_runs_once_and_beside_the_others() -> None:
+    both, runs = threading.Barrier(2, timeout=60), []
+    shared = query()(lambda _: runs.append(1))
+
+    def waits(aws: Aws) -> Any:
+        both.wait()
+        return aws[shared]
+
+    aws = account(answering())
+    aws.each(Aws.__getitem__, [query()(waits), query()(waits)])
+    assert runs == [1]
+
+
+def access_denied(action: str) -> Exception:
+    error: Exception = botocore.exceptions.ClientError(
+        {
+            "Error": {
+                "Code": "AccessDeniedException",
+                "Message": f"User: arn:u is not authorized to perform: {action} on resource: *",
+            }
+        },
+        "Operation",
+    )
+    return error
+
+
+def fail(error: Exception) -> Any:
+    def ask() -> None:
+        raise error
+
+    return ask
+
+
+@pytest.mark.parametrize(
+    ("error", "says"),
+    [
+        (
+            access_denied("ecs:DescribeServices"),
+            "not allowed: the permission ecs:DescribeServices is missing",
+        ),
+        (refusal("UnauthorizedOperation", "DescribeSubnets"), "DescribeSubnets is missing"),
+        (Transient("AWS could not serve x: slow down; try again"), "slow down"),
+        (botocore.exceptions.NoCredentialsError(), "credentials"),
+        (refusal("Unheard", "GetRole"), "GetRole: Unheard: Unheard was said"),
+        (ValueError("Invalid endpoint: nowhere"), "nowhere"),
+        (ResponseParserError("Unable to parse response: <html>"), "Unable to parse response"),
+    ],
+)
+def test_a_query_that_fails_says_why(error: Exception, says: str) -> None:
+    found = look_up(fail(error), "Missing")
+    assert found.value is None
+    assert says in found.unknown
+
+
+def test_what_is_not_there_is_told_apart_from_what_nobody_may_see() -> None:
+    assert look_up(fail(refusal("Missing")), "Missing").absent
+    wrapped = ObservationFailed("the service is not deployed here")
+    wrapped.__cause__ = refusal("Missing")
+    assert look_up(fail(wrapped), "Missing").absent
+    assert not look_up(fail(wrapped), "Else").absent
+
+
+class Watching(ObserveFunction):
+    """Sees what a test gives it."""
+
+    def __init__(self, answer: ClusterLook | ObservationFailed) -> None:
+        self._answer = answer
+
+    def under_way(self) -> str | None:
+        raise ObservationFailed("AWS refused ListDeployments") from access_denied(
+            "codedeploy:ListDeployments"
+        )
+
+    def look(self, deployment: str | None) -> ClusterLook:
+        if isinstance(self._answer, ClusterLook):
+            return self._answer
+        raise self._answer
+
+
+class Refusing:
+    """Stands for ``Account``: everything but its own name is denied."""
+
+    region = REGION
+
+    def client(self, service: str, read_seconds: int) -> Any:
+        assert read_seconds <= 10
+        if service == "sts":
+            said = {"Account": "123456789012", "Arn": "arn:aws:iam::123456789012:user/ada"}
+            return Api("sts", get_caller_identity=said)
+        return Client(lambda: _Denied(service))
+
+
+class _Denied:
+    def __init__(self, service: str) -> None:
+        self._service = service
+        self.meta = Api(service).meta
+
+    def __getattr__(self, name: str) -> Any:
+        action = f"{self._service}:{''.join(part.title() for part in name.split('_'))}"
+        return lambda **_: fail(access_denied(action))()
+
+
+def test_who_may_look_at_nothing_is_told_each_action_and_gets_no_ng() -> None:
+    facts = gather(Refusing(), Watching(ClusterLook(cluster(), stopped=False)), EXPECTED)
+    groups = diagnose(EXPECTED, facts)
+    checks = [check for group in groups for check in group.checks]
+    assert not [check for check in checks if check.state is CheckState.FAIL]
+    told = " ".join(check.seen for check in checks if check.state is CheckState.SKIP)
+    for action in ("ecs:DescribeServices", "elbv2:DescribeLoadBalancers", "ssm:GetParameter"):
+        assert f"{action} is missing" in told
+
+
+def test_a_function_that_was_reached_and_failed_is_told_from_one_that_was_not() -> None:
+    refused = ObservationFailed("AWS refused Invoke")
+    refused.__cause__ = access_denied("lambda:InvokeFunction")
+    for error, unknown, failure in (
+        (ObservationFailed("it failed: Timeout"), "", "it failed: Timeout"),
+        (refused, "not allowed: the permission lambda:InvokeFunction is missing", None),
+    ):
+        aws = account(answering(), observe=Watching(error))
+        assert (aws[read_observation], aws[read_failure]) == (Fact(unknown=unknown), Fact(failure))
+
+
+def test_secrets_are_described_and_never_read(clients: Any) -> None:
+    secrets = clients("secretsmanager")
+    for name in ("kept", "dying"):
+        secrets.create_secret(Name=name, SecretString="hunter2")
+    secrets.delete_secret(SecretId="dying")
+    assert is_usable(clients, "kept").value is True
+    assert is_usable(clients, "dying").value is False
+    assert is_usable(clients, "none").absent
+    api = Api("secretsmanager", describe_secret={"Name": "kept"})
+    is_usable(answering(secretsmanager=api), "kept")
+    assert [name for name, _ in api.calls] == ["describe_secret"]
+
+
+def test_images_and_their_repository(clients: Any) -> None:
+    ecr = clients("ecr")
+    assert account(clients)[read_repository].absent
+    assert account(clients)[read_first_image].absent
+    ecr.create_repository(repositoryName="app", imageTagMutability="IMMUTABLE")
+    assert account(clients)[read_repository].required.immutable
+    assert account(clients)[read_first_image].absent
+    manifest = json.dumps(
+        {"schemaVersion": 2, "mediaType": "application/vnd.oci.image.manifest.v1+json"}
+    )
+    ecr.put_image(repositoryName="app", imageManifest=manifest, imageTag="v1")
+    digest = account(clients)[read_first_image].required
+    assert (
+        account(clients, definition=serving(image=f"{ECR}/app@{digest}"))[read_live_image].value
+        == digest
+    )
+
+
+@pytest.mark.parametrize("status", ["ACTIVE", "ARCHIVED", "ACTIVATING"])
+def test_an_image_in_the_archive_is_not_there_to_be_pulled(status: str) -> None:
+    detail = {"imageDigest": PINNED, "imageStatus": status}
+    ecr = Api("ecr", describe_images={"imageDetails": [detail]})
+    assert account(answering(ecr=ecr))[read_first_image].absent is (status != "ACTIVE")
+
+
+def test_a_topic_an_identity_provider_and_a_parameter(clients: Any) -> None:
+    assert account(clients)[read_topic].absent
+    arn = clients("sns").create_topic(Name=EXPECTED.names.topic)["TopicArn"]
+    assert account(clients)[read_topic].required.confirmed == 0
+    clients("sns").subscribe(TopicArn=arn, Protocol="email", Endpoint="ada@example.com")
+    assert account(clients)[read_topic].required.confirmed == 1
+    assert account(clients)[read_github].absent
+    clients("iam").create_open_id_connect_provider(
+        Url="https://token.actions.githubusercontent.com", ThumbprintList=["0" * 40]
+    )
+    assert account(clients)[read_github].value
+    assert account(clients)[read_bootstrap].absent
+    clients("ssm").put_parameter(Name=BOOTSTRAP, Value="21", Type="String")
+    assert account(clients)[read_bootstrap].value == "21"
+
+
+def test_a_subscription_without_an_arn_waits_to_be_confirmed() -> None:
+    listed = [
+        {"SubscriptionArn": "PendingConfirmation"},
+        {"SubscriptionArn": "arn:aws:sns:x:1:t:2"},
+    ]
+    api = Api(
+        "sns",
+        get_topic_attributes={"Attributes": {}},
+        list_subscriptions_by_topic={"Subscriptions": listed},
+    )
+    found = account(answering(sns=api))[read_topic].required
+    assert (found.confirmed, found.pending) == (1, 1)
+
+
+def test_the_rolling_controller_is_what_ecs_leaves_out() -> None:
+    service = {"serviceName": "app", "status": "ACTIVE", "desiredCount": 3, "runningCount": 2}
+    api = Api("ecs", describe_services={"services": [service]})
+    found = account(answering(ecs=api))[read_service].required
+    assert (found.controller, found.running, found.primary) == ("ECS", 2, None)
+    gone = Api("ecs", describe_services={"services": [{**service, "status": "INACTIVE"}]})
+    assert account(answering(ecs=gone))[read_service].absent
+
+
+def test_what_is_switched_off_in_a_deployment_group_is_told_as_that() -> None:
+    off = {
+        "autoRollbackConfiguration": {"enabled": False, "events": ["DEPLOYMENT_FAILURE"]},
+        "alarmConfiguration": {"enabled": False, "alarms": [{"name": "slow"}]},
+    }
+    api = Api("codedeploy", get_deployment_group={"deploymentGroupInfo": off})
+    found = account(answering(codedeploy=api))[read_setup].required
+    assert (found.rollback, found.alarms, found.alarms_off) == (frozenset(), ("slow",), True)
+
+
+def test_what_no_function_has_reserved_is_told() -> None:
+    limits = {"ConcurrentExecutions": 1000, "UnreservedConcurrentExecutions": 988}
+    api = Api("lambda", get_account_settings={"AccountLimit": limits, "AccountUsage": {}})
+    assert account(answering(**{"lambda": api}))[read_unreserved].value == 988
+
+
+def test_a_listener_that_forwards_to_one_group_gives_it_all() -> None:
+    action = {"Type": "forward", "TargetGroupArn": "arn:g"}
+    listener = {
+        "ListenerArn": "arn:l",
+        "Port": 443,
+        "Protocol": "HTTPS",
+        "DefaultActions": [action],
+    }
+    elsewhere = {"Type": "forward", "TargetGroupArn": "arn:other"}
+    rules = [
+        {"IsDefault": True, "Actions": [action]},
+        {"IsDefault": False, "Actions": [elsewhere]},
+        {"IsDefault": False, "Actions": [{"Type": "redirect"}]},
+    ]
+    api = Api(
+        "elbv2", describe_listeners={"Listeners": [listener]}, describe_rules={"Rules": rules}
+    )
+    (found,) = account(answering(elbv2=api), EXPECTED, balancer=Fact(BALANCER), setup=Fact())[
+        read_listeners
+    ].required
+    assert (found.weights, found.sticky) == ({"arn:g": 1}, False)
+    assert (found.protocol, found.ruled) == ("HTTPS", frozenset({"arn:other"}))
+
+
+def test_on_a_shared_listener_the_rule_of_our_groups_is_read() -> None:
+    names = EXPECTED.names
+    mine, theirs = (f"arn:targetgroup/{name}/1" for name in (names.green, "another"))
+    listener = {"ListenerArn": "arn:l", "Port": 443, "Protocol": "HTTPS", "DefaultActions": []}
+    rules = [
+        {"Priority": priority, "Actions": [{"Type": "forward", "TargetGroupArn": group}]}
+        for priority, group in (("1", theirs), ("2", mine))
+    ]
+    api = Api(
+        "elbv2", describe_listeners={"Listeners": [listener]}, describe_rules={"Rules": rules}
+    )
+    described = replace(EXPECTED.configuration.deployment, engine="ecs")
+    by_ecs = replace(EXPECTED, configuration=replace(EXPECTED.configuration, deployment=described))
+    (found,) = account(answering(elbv2=api), by_ecs, balancer=Fact(BALANCER), setup=Fact())[
+        read_listeners
+    ].required
+    assert (found.weights, found.ruled) == ({mine: 1}, frozenset({theirs}))
+
+
+@pytest.mark.parametrize(
+    ("state", "problem"),
+    [
+        ({}, ""),
+        ({"State": "Inactive"}, ""),
+        ({"State": "Pending", "StateReason": "creating"}, "Pending creating"),
+        ({"State": "Active", "LastUpdateStatus": "Failed"}, "its update failed: no reason given"),
+    ],
+)
+def test_a_function_that_cannot_be_called_says_why(state: dict[str, str], problem: str) -> None:
+    api = Api("lambda", get_function={"Configuration": state})
+    clients = answering(**{"lambda": api})
+    assert get_function(clients, "f").required.problem == problem
+
+
+@pytest.mark.parametrize(
+    ("image", "which"),
+    [
+        (f"{ECR}/team/app@{PINNED}", PINNED),
+        (f"{ECR}/team/app:v2", "v2"),
+        (f"{ECR}/team/app:v2@{PINNED}", PINNED),
+        ("123456789012.dkr.ecr-fips.us-east-1.amazonaws.com/team/app:v2", "v2"),
+        ("123456789012.dkr-ecr.us-east-1.on.aws/team/app:v2", "v2"),
+    ],
+)
+def test_an_image_is_looked_for_in_its_own_registry(image: str, which: str) -> None:
+    ecr = Api("ecr", describe_images={"imageDetails": [{"imageDigest": PINNED}]})
+    for elsewhere in ("nginx", "nginx:1", ECR.replace("us-east-1", "eu-west-1") + "/team/app:v2"):
+        assert account(answering(), definition=serving(image=elsewhere))[read_live_image].unknown
+    assert account(answering(ecr=ecr), definition=serving(image=image))[read_live_image].value
+    (asked,) = ecr.asked("describe_images")
+    assert (asked["registryId"], asked["repositoryName"]) == ("123456789012", "team/app")
+    assert [*asked["imageIds"][0].values()] == [which]
+
+
+def test_a_bucket_for_snapshots_is_closed_only_if_its_settings_say_so(clients: Any) -> None:
+    s3 = clients("s3")
+    functions = {EXPECTED.observe: Fact(replace(OBSERVE, snapshots="app-snapshots"))}
+    assert account(clients, functions=functions)[read_snapshots].absent
+    s3.create_bucket(Bucket="app-snapshots")
+    assert not account(clients, functions=functions)[read_snapshots].required
+    names = ("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets")
+    for blocked in (names[:3], names):
+        settings = {name: name in blocked for name in names}
+        s3.put_public_access_block(Bucket="app-snapshots", PublicAccessBlockConfiguration=settings)
+        assert account(clients, functions=functions)[read_snapshots].required is (blocked == names)
+
+
+def test_a_function_knows_the_bucket_for_snapshots() -> None:
+    variables = {"QUORUMSHIFT_SNAPSHOTS": "app-snapshots"}
+    for environment, bucket in (({"Variables": variables}, "app-snapshots"), ({}, "")):
+        api = Api("lambda", get_function={"Configuration": {"Environment": environment}})
+        found = get_function(answering(**{"lambda": api}), "app-observe")
+        assert found.required.snapshots == bucket
+
+
+@pytest.mark.parametrize(("path", "short"), [("app", True), ("cluster/app", False)])
+def test_a_short_arn_of_the_service_is_noticed(path: str, short: bool) -> None:
+    arn = f"arn:aws:ecs:us-east-1:123456789012:service/{path}"
+    found = {"serviceArn": arn, "status": "ACTIVE", "desiredCount": 3, "runningCount": 3}
+    api = Api("ecs", describe_services={"services": [found]})
+    assert account(answering(ecs=api))[read_service].required.short_arn is short
+
+
+def test_a_deregistered_revision_is_described_but_does_not_count(clients: Any) -> None:
+    container = {"name": "app", "image": "app:v1", "memory": 512}
+    made = clients("ecs").register_task_definition(family="app", containerDefinitions=[container])
+    arn = made["taskDefinition"]["taskDefinitionArn"]
+    service = task_set(definition=arn)
+    assert account(clients, **service)[read_definition].required.short == "app:1"
+    clients("ecs").deregister_task_definition(taskDefinition=arn)
+    assert account(clients, **service)[read_definition].absent
+
+
+def test_the_protocol_version_is_read():
+    group = {"TargetGroupArn": "arn:group", "TargetGroupName": "blue", "TargetType": "ip"}
+    elbv2 = Api(
+        "elbv2",
+        describe_target_groups={"TargetGroups": [group, group | {"ProtocolVersion": "GRPC"}]},
+        describe_target_group_attributes={"Attributes": []},
+        describe_target_health={"TargetHealthDescriptions": []},
+    )
+    found = account(answering(elbv2=elbv2))[read_targets].required
+    assert [one.protocol for one in found] == ["HTTP1", "GRPC"]
+
+
+def made_network(ec2: Any) -> tuple[dict[str, str], str]:
+    """A VPC with one subnet behind a NAT gateway, one behind an internet gateway and one that leads
+    nowhere; their ids, and the NAT gateway's address."""
+    vpc = ec2.create_vpc(CidrBlock="10.0.0.0/16")["Vpc"]["VpcId"]
+    ids = {"vpc": vpc}
+    for at, name in enumerate(("nat", "public", "nowhere")):
+        made = ec2.create_subnet(
+            VpcId=vpc, CidrBlock=f"10.0.{at}.0/24", AvailabilityZone="us-east-1a"
+        )
+        ids[name] = made["Subnet"]["SubnetId"]
+    gateway = ec2.create_internet_gateway()["InternetGateway"]["InternetGatewayId"]
+    ec2.attach_internet_gateway(InternetGatewayId=gateway, VpcId=vpc)
+    address = ec2.allocate_address(Domain="vpc")
+    nat = ec2.create_nat_gateway(SubnetId=ids["public"], AllocationId=address["AllocationId"])
+    for name, way in (
+        ("nat", {"NatGatewayId": nat["NatGateway"]["NatGatewayId"]}),
+        ("public", {"GatewayId": gateway}),
+    ):
+        table = ec2.create_route_table(VpcId=vpc)["RouteTable"]["RouteTableId"]
+        ec2.create_route(RouteTableId=table, DestinationCidrBlock="0.0.0.0/0", **way)
+        ec2.associate_route_table(RouteTableId=table, SubnetId=ids[name])
+    return ids, address["PublicIp"]
+
+
+def test_default_routes_are_read_from_route_tables(clients: Any) -> None:
+    ids, address = made_network(clients("ec2"))
+    place = Placement((ids["nat"], ids["public"], ids["nowhere"]))
+    found = network_of(clients, place, vpc=ids["vpc"], private_subnets=("subnet-12345678",))
+    subnets = found[read_subnets].required
+    assert found[read_vpc].value == ids["vpc"]
+    assert set(subnets) == {ids["nat"], ids["public"], ids["nowhere"]}  # the strange id is left out
+    assert subnets[ids["nat"]].gateway.startswith("nat-")
+    assert subnets[ids["nat"]].public_addresses == (address,)
+    assert subnets[ids["public"]].gateway.startswith("igw-")
+    assert subnets[ids["nowhere"]].gateway == ""
+
+
+def test_a_subnet_without_a_table_has_the_main_one(clients: Any) -> None:
+    ec2 = clients("ec2")
+    ids, _ = made_network(ec2)
+    tables = ec2.describe_route_tables(Filters=[{"Name": "vpc-id", "Values": [ids["vpc"]]}])
+    (main,) = (
+        one["RouteTableId"]
+        for one in tables["RouteTables"]
+        if any(each.get("Main") for each in one["Associations"])
+    )
+    peer = ec2.create_internet_gateway()["InternetGateway"]["InternetGatewayId"]
+    ec2.create_route(RouteTableId=main, DestinationCidrBlock="0.0.0.0/0", GatewayId=peer)
+    found = network_of(clients, Placement((ids["nowhere"],)))
+    assert found[read_subnets].required[ids["nowhere"]].gateway == peer
+
+
+def test_security_groups_are_read_with_both_directions(clients: Any) -> None:
+    ec2 = clients("ec2")
+    vpc = ec2.create_vpc(CidrBlock="10.0.0.0/16")["Vpc"]["VpcId"]
+    one, other = (
+        ec2.create_security_group(VpcId=vpc, GroupName=name, Description=name)["GroupId"]
+        for name in ("one", "other")
+    )
+    ec2.authorize_security_group_ingress(
+        GroupId=one,
+        IpPermissions=[
+            {
+                "IpProtocol": "tcp",
+                "FromPort": 2379,
+                "ToPort": 2380,
+                "UserIdGroupPairs": [{"GroupId": other}],
+            }
+        ],
+    )
+    found = network_of(clients, Placement((), (one,)), tasks_security_group=other)[
+        read_security_groups
+    ].required
+    (rule,) = found[one].inbound
+    assert (rule.first, rule.last) == (2379, 2380)
+    assert rule.groups == {other}
+    (everything,) = found[other].outbound
+    assert (everything.protocol, everything.first) == ("-1", -1)
+    assert everything.cidrs == ("0.0.0.0/0",)
+
+
+def test_nothing_of_a_network_that_is_not_there(clients: Any) -> None:
+    found = network_of(clients, Placement(("subnet-12345678",), ("sg-1",)), vpc="vpc-12345678")
+    assert found[read_vpc].absent
+    assert found[read_subnets].absent
+    assert found[read_security_groups].absent
+
+
+def test_pages_follow_each_other_and_endpoints_are_called_by_their_service() -> None:
+    def describe(NextToken: str = "", **_: Any) -> dict[str, Any]:
+        name = "ecr.dkr" if NextToken else "ecr.api"
+        state = {"ServiceName": f"com.amazonaws.eu-west-1.{name}", "State": "available"}
+        deleting = {"ServiceName": "com.amazonaws.eu-west-1.s3", "State": "deleting"}
+        more = {} if NextToken else {"NextToken": "2"}
+        return {"VpcEndpoints": [state, deleting], **more}
+
+    ec2 = Api("ec2", describe_vpc_endpoints=describe, describe_vpcs={"Vpcs": [{"VpcId": "vpc-1"}]})
+    found = network_of(answering(ec2=ec2), Placement(), vpc="vpc-1")
+    assert found[read_endpoints].required == {"ecr.api", "ecr.dkr"}
+
+
+def test_who_may_take_a_role_is_read_from_its_trust(clients: Any) -> None:
+    iam = clients("iam")
+    trust = {
+        "Version": "2012-10-17",
+        "Statement": [
+            {
+                "Effect": "Allow",
+                "Principal": {"Service": ["ecs-tasks.amazonaws.com", "lambda.amazonaws.com"]},
+                "Action": "sts:AssumeRole",
+            },
+            {
+                "Effect": "Deny",
+                "Principal": {"Service": "codedeploy.amazonaws.com"},
+                "Action": "sts:AssumeRole",
+            },
+        ],
+    }
+    made = iam.create_role(
+        RoleName="tasks", Path="/app/", AssumeRolePolicyDocument=json.dumps(trust)
+    )
+    found = get_role(clients, made["Role"]["Arn"]).required
+    assert found.trusts == {"ecs-tasks.amazonaws.com", "lambda.amazonaws.com"}
+    assert get_role(clients, "arn:aws:iam::123456789012:role/nobody").absent
+
+
+def test_a_simulation_names_what_is_denied_on_what() -> None:
+    def evaluate(ResourceArns: list[str], **_: Any) -> dict[str, Any]:
+        results = [
+            {
+                "EvalResourceName": arn,
+                "EvalResourceDecision": "allowed" if arn.endswith("/t") else "implicitDeny",
+            }
+            for arn in ResourceArns
+        ]
+        result = {
+            "EvalActionName": "iam:PassRole",
+            "EvalDecision": "implicitDeny",
+            "ResourceSpecificResults": results,
+        }
+        return {"EvaluationResults": [result]}
+
+    iam = answering(iam=Api("iam", simulate_principal_policy=evaluate))
+    role = "arn:aws:iam::123456789012:role/{}"
+    asked = Permission("iam:PassRole", (role.format("t"), role.format("e")))
+    found = simulate(iam, role.format("codedeploy"), [asked])
+    assert found.value == ("iam:PassRole on role/e is denied",)
+
+
+def test_the_execution_role_is_asked_for_whole_arns_of_secrets() -> None:
+    arn = "arn:aws:secretsmanager:us-east-1:123456789012:secret:app/{}"
+    secrets = {"A": arn.format("one-a1B2c3:password::"), "B": arn.format("two"), "C": "parameter"}
+    _, reads = to_start_tasks(IDENTITY, EXPECTED, serving(secrets=secrets).required)
+    assert reads.resources == (arn.format("one-a1B2c3"), arn.format("two-AAAAAA"))
+
+
+def test_codedeploy_is_asked_for_what_a_deployment_does() -> None:
+    identity = Identity("123456789012", "arn:aws-cn:iam::123456789012:user/ada", "cn-north-1")
+    aws = account(answering(), identity=Fact(identity), definition=serving())
+    asked = EXPECTED.engine.role_permissions(aws, GROUP)
+    by_action = {one.action: one.resources for one in asked}
+    assert by_action["iam:PassRole"] == ("arn:t", "arn:e")
+    assert by_action["lambda:InvokeFunction"][0] == (
+        "arn:aws-cn:lambda:cn-north-1:123456789012:function:app-before-install"
+    )
+
+
+def add_hooks(shifting: Shifting, iam: Any, functions: set[str]) -> str:
+    """Returns the ARN of the role that is to call them, and which ECS cannot assume."""
+    stage = shifting.stage
+    trust = {
+        "Effect": "Allow",
+        "Action": "sts:AssumeRole",
+        "Principal": {"Service": "lambda.amazonaws.com"},
+    }
+    document = json.dumps({"Version": "2012-10-17", "Statement": [trust]})
+    calls = iam.create_role(RoleName="calls", AssumeRolePolicyDocument=document)["Role"]["Arn"]
+    hooks = [
+        {"hookTargetArn": one, "roleArn": calls, "lifecycleStages": ["PRE_SCALE_UP"]}
+        for one in functions
+    ]
+    shifting.ecs.update_service(
+        cluster=stage.name,
+        service=stage.name,
+        deploymentConfiguration={
+            "strategy": "BLUE_GREEN",
+            "bakeTimeInMinutes": 0,
+            "lifecycleHooks": hooks,
+        },
+    )
+    return str(calls)
+
+
+def test_both_roles_are_asked_for_all_that_ecs_does_with_them(
+    shifting: Shifting, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The embedded AWS does not simulate policies. So here IAM only notes what it is asked."""
+    stage, iam = shifting.stage, shifting.stage.world.client("iam")
+    usual = EXPECTED.configuration
+    expected = expecting(
+        deployment=replace(usual.deployment, engine="ecs"),
+        given_names=replace(usual.given_names, cluster=stage.name, service=stage.name),
+    )
+    functions = {f"arn:aws:lambda:{REGION}:{ACCOUNT}:function:{one}" for one in expected.hooks}
+    calls = add_hooks(shifting, iam, functions)
+    noting = Api("iam", simulate_principal_policy={"EvaluationResults": []})
+    monkeypatch.setattr(iam, "simulate_principal_policy", noting.simulate_principal_policy)
+    clients: Any = lambda name: Client(  # noqa: E731 # stands for the account
+        lambda: iam if name == "iam" else stage.world.client(name)
+    )
+    aws = account(clients, expected, definition=serving(), functions=fit().functions)
+    facts = fit(setup=aws[read_setup], roles=aws[read_roles], denied=aws[read_denied])
+
+    def asked(role: str) -> dict[str, set[str]]:
+        return {
+            one["ActionNames"][0].partition(":")[2]: set(one["ResourceArns"])
+            for one in noting.asked("simulate_principal_policy")
+            if one["PolicySourceArn"] == role
+        }
+
+    assert asked(calls) == {"InvokeFunction": functions}
+    reads = ("Listeners", "Rules", "TargetGroups", "TargetHealth")
+    assert asked(shifting.role) == {
+        **{f"Describe{what}": {"*"} for what in reads},
+        "RegisterTargets": {stage.blue, stage.green},
+        "DeregisterTargets": {stage.blue, stage.green},
+        "ModifyRule": {shifting.production, shifting.test},
+        "ModifyListener": {stage.production, stage.test},
+    }
+    checks = {one.name: one for one in judged("roles", expected, facts).checks}
+    assert checks["hook role"].state is CheckState.FAIL
+    assert checks["hook role"].seen == "calls, assumed by lambda.amazonaws.com"
+    assert checks["hook role may call the hooks"].state is CheckState.OK
