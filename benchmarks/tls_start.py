@@ -19,8 +19,8 @@ from botocore.httpsession import DEFAULT_CA_BUNDLE
 
 from quorumshift.names import module
 from quorumshift.states import VERIFY_RAFT
-from tests.adapters.raft.etcd.cluster import ROOT_USER, Authority, EtcdBench
 from tests.sample import SETTINGS
+from tests.servers.etcd.cluster import ROOT_USER, Authority, EtcdBench
 
 STATE = VERIFY_RAFT
 """Of all that ask nodes, it needs the fewest clients. So TLS weighs most here."""

@@ -11,9 +11,9 @@ from pathlib import Path
 
 _PACKAGE = Path(__file__).resolve().parent
 _INSIDE = _PACKAGE / "_bundle"
-NOT_FOR_LAMBDA = ("adopt", "cli", "doctor", "launcher", "probe", "report", "starter")
-"""The subpackages that stay out of the functions' zip. An import contract keeps handlers from
-importing them."""
+NOT_FOR_LAMBDA = ("adopt", "cli", "doctor", "launcher", "probe", "report")
+"""The subpackages that stay out of the functions' zip, also inside a server kind. An import
+contract keeps handlers from importing them."""
 
 
 def root() -> Path:
@@ -34,7 +34,7 @@ def function_sources(root: Path) -> dict[str, Path]:
         file.relative_to(folder.parent).as_posix(): file
         for folder in (root / "tasks", package)
         for file in folder.rglob("*.py")
-        if file.relative_to(folder).parts[0] not in left_out
+        if left_out.isdisjoint(file.relative_to(folder).parts)
     }
 
 

@@ -21,7 +21,7 @@ for release in "$@"; do
     version=$("$QUORUMSHIFT_TEST_ETCD" --version | sed -n 1p)
     echo "$version"
     if [[ $version == *" 3.4."* ]]; then # it is refused, so that is all there is to test
-        .venv/bin/pytest tests/adapters/raft/etcd/test_limits.py -k judged_by_the_version
+        .venv/bin/pytest tests/servers/etcd/test_limits.py -k judged_by_the_version
     else
         .venv/bin/pytest -n 3 tests/adapters -k 'etcd or snapshots'
         PATH=$here/usr/bin:$PATH .venv/bin/pytest -n 3 tests/launcher

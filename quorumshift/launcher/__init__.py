@@ -1,8 +1,7 @@
 """The launcher: the main process of a task that runs an unmodified server.
 
-It is packed into one file for the image (``quorumshift/starter``), so it imports only itself and
-the standard library. It needs no AWS permission.
-
-For any server: ``task`` (what the task knows), ``control`` (the bootstrap and recovery port),
-``process``, ``tls`` and ``wire`` (HTTP/1.1). What is etcd's stands in ``etcd/``.
+This package has what every server needs: ``task`` (variables, process and certificate), ``control``
+(the port for bootstrap and recovery) and ``wire`` (HTTP/1.1). The rest is in a server kind's own
+package ``launcher``. ``quorumshift/starter.py`` packs the two into one file for the image, so they
+import only each other and the standard library. They need no AWS permission.
 """

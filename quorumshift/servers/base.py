@@ -71,6 +71,11 @@ class ServerKind:
 
     # Provisioning
 
+    launcher: str = ""
+    """The module whose ``launch(options, health_socket)`` runs the unmodified server as a task's
+    main process; empty: there is none. It is in the kind's package ``launcher``, and the kind's
+    folder ``starter`` holds the other files that ``init --server`` writes."""
+
     def needs_libraries(self, configuration: Configuration) -> bool:
         """Whether the client imports libraries that Lambda's runtime lacks. The functions then get
         the layer that ``infra/packaging/libraries.txt`` lists."""

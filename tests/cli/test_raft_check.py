@@ -17,10 +17,10 @@ import pytest
 
 from quorumshift.cli.main import main
 from quorumshift.servers.http.control import HttpRaft
-from tests.adapters.raft.bench import persist, until
-from tests.adapters.raft.http.admin_api import COMPLETE
-from tests.adapters.raft.http.cluster import PATIENCE, PORT, Answer, HttpBench, serve
 from tests.report.matching import fitting
+from tests.servers.bench import persist, until
+from tests.servers.http.admin_api import COMPLETE
+from tests.servers.http.cluster import PATIENCE, PORT, Answer, HttpBench, serve
 
 DEAF = 3
 """Which address outside is of a node that never starts."""

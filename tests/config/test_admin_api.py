@@ -11,9 +11,9 @@ from quorumshift.config import checked, load
 from quorumshift.config.settings import RESOURCES, Settings
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.http.mapped import MappedRaft
-from tests.adapters.raft.http.admin_api import COMPLETE, EXAMPLES
 from tests.config.files import SMALLEST, refusal
 from tests.sample import SETTINGS, wired
+from tests.servers.http.admin_api import COMPLETE, EXAMPLES
 
 
 def described(name: str) -> str:

@@ -59,7 +59,7 @@ def test_every_new_file_names_its_format():
     shipped = [ROOT / "quorumshift.toml", *ROOT.glob("examples/**/quorumshift.toml")]
     texts = [
         *(file.read_text() for file in shipped),
-        *(starter.files(one, "a1")[starter.CONFIGURATION].decode() for one in starter.SERVERS),
+        *(starter.files(one, "a1")[starter.CONFIGURATION].decode() for one in starter.servers()),
         draft("orders"),
         draft_of(RunningService("shop", "orders", "ECS", 3)),
     ]

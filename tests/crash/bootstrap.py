@@ -33,12 +33,12 @@ from quorumshift.domain.data import from_json
 from quorumshift.domain.recovery.lone_restart import Recovered
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from tests.adapters.aws.api import refusal
-from tests.adapters.raft.memory_cluster import MemoryNode
 from tests.crash.faults import CALLS, Fault, Schedule, read, tell
 from tests.crash.functions import FunctionError
 from tests.crash.recording import strikes
 from tests.crash.service import LOST, Task
 from tests.crash.world import BEGAN, World
+from tests.servers.memory_cluster import MemoryNode
 
 LISTENS_SECONDS = (0.0, 2.0, 1.0)
 """From a task's start until its process answers, in turn."""

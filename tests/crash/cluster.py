@@ -7,8 +7,8 @@ import operator
 from collections.abc import Hashable, Sequence
 
 from quorumshift.domain.cluster.observation import RaftView, quorum
-from tests.adapters.raft.memory_cluster import SETTLED, TICK, Config, MemoryCluster, MemoryNode
-from tests.adapters.raft.memory_raft import MemoryRaft
+from tests.servers.memory_cluster import SETTLED, TICK, Config, MemoryCluster, MemoryNode
+from tests.servers.memory_raft import MemoryRaft
 
 _PROGRESS = operator.attrgetter("up", "applied")
 _SHOWN = operator.attrgetter("up", "applied", "term", "cut", "full")

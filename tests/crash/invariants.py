@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 from quorumshift.domain.cluster.observation import RaftRole, quorum
 from quorumshift.domain.handover.lock_record import SLACK_SECONDS
-from tests.adapters.raft.memory_cluster import MemoryNode
 from tests.crash.service import LOST, MEASURED_SECONDS
+from tests.servers.memory_cluster import MemoryNode
 
 if TYPE_CHECKING:
     from tests.crash.world import World

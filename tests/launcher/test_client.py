@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from quorumshift.launcher import wire
-from quorumshift.launcher.etcd.client import Gateway, NoAnswer
+from quorumshift.servers.etcd.launcher.client import Gateway, NoAnswer
 
 
 @pytest.mark.parametrize(

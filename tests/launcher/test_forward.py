@@ -12,8 +12,8 @@ import json
 import pytest
 
 from quorumshift.launcher import wire
-from quorumshift.launcher.etcd.client import Gateway, Leader, View
-from quorumshift.launcher.etcd.proxy import Forwarder
+from quorumshift.servers.etcd.launcher.client import Gateway, Leader, View
+from quorumshift.servers.etcd.launcher.proxy import Forwarder
 from tests.launcher.tasks import b64, call, get, launched, put
 
 

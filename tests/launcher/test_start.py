@@ -7,8 +7,8 @@ import signal
 
 import pytest
 
-from quorumshift.launcher.etcd.client import Member
-from quorumshift.launcher.etcd.member import Start, admission
+from quorumshift.servers.etcd.launcher.client import Member
+from quorumshift.servers.etcd.launcher.member import Start, admission
 from tests.launcher.tasks import PYTHON, call, get, launched, put, run
 from tests.rehearsal.fleet import change, control, leader, members, status, until
 

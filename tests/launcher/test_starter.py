@@ -11,7 +11,7 @@ import pytest
 from quorumshift import starter
 from quorumshift.cli.main import main
 from quorumshift.config import load
-from quorumshift.launcher.etcd.proxy import HEALTH_PATH
+from quorumshift.servers.etcd.launcher.proxy import HEALTH_PATH
 
 FILES = ["Dockerfile", "launcher.pyz", "quorumshift.toml"]
 
@@ -64,6 +64,6 @@ def test_a_running_service_has_its_own_image(folder, capsys):
 
 
 def test_the_launcher_does_not_change_with_the_time(monkeypatch):
-    first = starter.launcher()
+    first = starter.launcher("etcd")
     monkeypatch.setattr("time.time", lambda: 2e9)
-    assert starter.launcher() == first
+    assert starter.launcher("etcd") == first

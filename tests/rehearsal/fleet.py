@@ -20,7 +20,7 @@ from typing import Any, TypeVar
 from awsstage.cloudmap.hosts import resolver_variables, write_hosts
 from awsstage.core.block import take_block
 from awsstage.core.world import World
-from quorumshift.launcher.etcd.client import (
+from quorumshift.servers.etcd.launcher.client import (
     Gateway,
     Member,
     NoAnswer,

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from quorumshift.adapters.nodes.http import post
-from quorumshift.launcher.etcd.client import Gateway
+from quorumshift.servers.etcd.launcher.client import Gateway
 from quorumshift_rehearsal.service.members_api import MembersApi
-from tests.adapters.raft.bench import ids, leader, persist
-from tests.adapters.raft.etcd.cluster import EtcdBench
-from tests.adapters.raft.http.cluster import PORT
+from tests.servers.bench import ids, leader, persist
+from tests.servers.etcd.cluster import EtcdBench
+from tests.servers.http.cluster import PORT
 
 pytestmark = pytest.mark.slow
 

@@ -11,7 +11,7 @@ from urllib import request
 
 import pytest
 
-from quorumshift.launcher.etcd.client import Declined, Gateway, NoAnswer, Status
+from quorumshift.servers.etcd.launcher.client import Declined, Gateway, NoAnswer, Status
 from quorumshift_rehearsal.faults.peer_cuts import CannotCut, PeerCuts
 from tests.rehearsal.fleet import (
     Fleet,

@@ -150,7 +150,7 @@ def test_a_program_that_dies_at_its_start_ends_the_rehearsal_with_its_last_words
 
 @pytest.mark.slow
 def test_a_command_is_deployed_and_its_writes_are_not_measured(tmp_path):
-    (tmp_path / "node.pyz").write_bytes(starter.launcher())
+    (tmp_path / "node.pyz").write_bytes(starter.launcher("etcd"))
     # etcd's /health is a linearizable read, which a leadership transfer may fail.
     own = quick(ETCD, tmp_path, {"launcher = true": "", '"/health"': '"/version"'})
     ran = rehearse(own, [sys.executable, str(tmp_path / "node.pyz"), "etcd"])

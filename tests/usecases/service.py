@@ -14,8 +14,8 @@ from quorumshift.domain.cluster.replacement import mark_leaving
 from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.ports.tasks import Roster
-from tests.adapters.raft.memory_cluster import TICK, MemoryCluster
-from tests.adapters.raft.memory_raft import MemoryRaft
+from tests.servers.memory_cluster import TICK, MemoryCluster
+from tests.servers.memory_raft import MemoryRaft
 
 DEPLOYMENT = "d-1"
 

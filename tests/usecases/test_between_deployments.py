@@ -18,7 +18,7 @@ from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.handover.turns import next_iteration
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
-from tests.adapters.raft.memory_cluster import MemoryNode
+from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import MemoryService
 from tests.usecases.test_turns import POLICY, machine
 

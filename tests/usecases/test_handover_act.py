@@ -12,7 +12,7 @@ from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.handover.turns import next_iteration
-from tests.adapters.raft.memory_cluster import MemoryNode
+from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import DEPLOYMENT, MemoryService
 from tests.usecases.test_turns import POLICY, machine
 

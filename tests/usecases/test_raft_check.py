@@ -15,9 +15,9 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import Transient
 from quorumshift.probe.raft_check import NOBODY, RaftCheck
 from quorumshift.servers.http.config import AdminApi
-from tests.adapters.raft.memory_cluster import SETTLED, MemoryCluster, MemoryNode
-from tests.adapters.raft.memory_raft import MemoryRaft
 from tests.domain.strategies import NEITHER
+from tests.servers.memory_cluster import SETTLED, MemoryCluster, MemoryNode
+from tests.servers.memory_raft import MemoryRaft
 from tests.usecases.service import MemoryClock
 
 POLICY = Policy(settle_deadline_seconds=2)

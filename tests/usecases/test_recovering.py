@@ -22,7 +22,7 @@ from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconciling import Reconciler
 from quorumshift.usecases.recovering import QuorumRecovery
 from tasks import recover
-from tests.adapters.raft.memory_cluster import MemoryNode
+from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import MemoryService
 from tests.usecases.test_between_deployments import has_quorum, quiet, reconcile
 from tests.usecases.test_turns import POLICY, machine

@@ -13,7 +13,7 @@ from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.handover.memory import Memory, UnhealthyMember
 from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_iteration
-from tests.adapters.raft.memory_cluster import MemoryNode
+from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import DEPLOYMENT, MemoryService
 from tests.usecases.test_turns import POLICY, machine
 

@@ -7,8 +7,8 @@ import dataclasses
 from typing import Any
 
 from quorumshift.config import Configuration
-from quorumshift.launcher.etcd.client import USER
 from quorumshift.launcher.task import CA, CA_KEY
+from quorumshift.servers.etcd.launcher.client import USER
 
 _FIRST_FREE_PORT = 1024
 """Below it a listener is root's."""

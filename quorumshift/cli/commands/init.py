@@ -47,7 +47,7 @@ def add_to(verb: Any) -> None:
     )
     verb.add_argument(
         "--server",
-        choices=starter.SERVERS,
+        choices=starter.servers(),
         help="also write a Dockerfile and the launcher, which run this server unmodified",
     )
     verb.add_argument("--region", metavar="NAME", help="AWS region (default: as for AWS's tools)")

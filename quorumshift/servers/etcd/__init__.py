@@ -55,6 +55,8 @@ class Etcd(ServerKind):
 
     # Provisioning
 
+    launcher = f"{__name__}.launcher.member"
+
     def needs_libraries(self, configuration: Configuration) -> bool:
         return configuration.raft.grpc
 

@@ -7,7 +7,7 @@ import time
 from pathlib import Path
 
 from quorumshift.domain.cluster.observation import RaftRole
-from quorumshift.launcher.etcd.client import Gateway, Member, NoAnswer, Silent, Status
+from quorumshift.servers.etcd.launcher.client import Gateway, Member, NoAnswer, Silent, Status
 from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.observer.record import (
     GONE_SECONDS,

@@ -11,9 +11,9 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.launcher.control import ControlPort
-from quorumshift.launcher.etcd.client import Gateway, View
-from quorumshift.launcher.etcd.member import Etcd, Membership
 from quorumshift.launcher.task import LaunchError
+from quorumshift.servers.etcd.launcher.client import Gateway, View
+from quorumshift.servers.etcd.launcher.member import Etcd, Membership
 from quorumshift_rehearsal.service.forward import Store
 from quorumshift_rehearsal.service.health import Health
 from quorumshift_rehearsal.service.node import CLIENT_PORT, PEER_PORT, RELAYED_PEER_PORT, Node

@@ -8,7 +8,7 @@ import json
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.launcher.etcd.client import Gateway, NoAnswer, View
+from quorumshift.servers.etcd.launcher.client import Gateway, NoAnswer, View
 
 RETRY_SECONDS = 8.0
 """A client is answered within this time, whatever happens to the cluster."""

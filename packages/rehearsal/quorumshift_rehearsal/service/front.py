@@ -9,7 +9,7 @@ from typing import Any
 
 from aiohttp import web
 
-from quorumshift.launcher.etcd.client import Invalid
+from quorumshift.servers.etcd.launcher.client import Invalid
 from quorumshift_rehearsal.service.forward import RETRY_SECONDS, NotServed, Store
 from quorumshift_rehearsal.service.health import Health
 from quorumshift_rehearsal.service.node import Node

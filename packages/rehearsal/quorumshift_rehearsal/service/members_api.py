@@ -8,7 +8,7 @@ from typing import Any
 
 from aiohttp import web
 
-from quorumshift.launcher.etcd.client import Gateway, Invalid, Member, NoAnswer
+from quorumshift.servers.etcd.launcher.client import Gateway, Invalid, Member, NoAnswer
 from quorumshift_rehearsal.service.node import PEER_PORT
 
 _STATUS_SECONDS = 0.4

@@ -8,7 +8,7 @@ import signal
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from quorumshift.launcher.etcd.client import Gateway, Invalid, Member, NoAnswer, View
+from quorumshift.servers.etcd.launcher.client import Gateway, Invalid, Member, NoAnswer, View
 from quorumshift_rehearsal.service.core import Core
 from quorumshift_rehearsal.service.front import Front
 from quorumshift_rehearsal.service.members_api import MembersApi

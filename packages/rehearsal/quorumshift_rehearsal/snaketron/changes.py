@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from functools import partial
 
-from quorumshift.launcher.etcd.client import Invalid, Member, NoAnswer
+from quorumshift.servers.etcd.launcher.client import Invalid, Member, NoAnswer
 from quorumshift_rehearsal.service.core import Core
 from quorumshift_rehearsal.service.node import PEER_PORT
 from quorumshift_rehearsal.snaketron.directory import Directory

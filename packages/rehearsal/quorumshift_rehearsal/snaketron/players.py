@@ -17,7 +17,7 @@ from typing import Any
 
 from aiohttp import web
 
-from quorumshift.launcher.etcd.client import Invalid
+from quorumshift.servers.etcd.launcher.client import Invalid
 from quorumshift_rehearsal.service.forward import NotServed, Store
 from quorumshift_rehearsal.service.front import SLOW_SECONDS
 from quorumshift_rehearsal.service.node import Node

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Mapping
 
-from quorumshift.launcher.etcd.client import Member, NoAnswer, Status
+from quorumshift.servers.etcd.launcher.client import Member, NoAnswer, Status
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift_rehearsal.service.core import Core
 from quorumshift_rehearsal.snaketron.directory import Directory

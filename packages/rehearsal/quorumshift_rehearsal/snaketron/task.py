@@ -9,7 +9,7 @@ import signal
 from aiohttp import web
 from grpclib.server import Server
 
-from quorumshift.launcher.etcd.client import Member, NoAnswer, Status
+from quorumshift.servers.etcd.launcher.client import Member, NoAnswer, Status
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift_rehearsal.service.core import Core
 from quorumshift_rehearsal.service.front import Front

@@ -4,7 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.launcher.etcd.client import Declined, Gateway, Member, Members, Silent, Status
+from quorumshift.servers.etcd.launcher.client import (
+    Declined,
+    Gateway,
+    Member,
+    Members,
+    Silent,
+    Status,
+)
 from quorumshift_rehearsal.service.forward import Page, Store
 
 

@@ -12,7 +12,7 @@ from http import HTTPStatus
 from aiohttp import web
 
 from quorumshift.launcher.control import Bootstrap, Conflict, ControlPort
-from quorumshift.launcher.etcd.client import View
+from quorumshift.servers.etcd.launcher.client import View
 from quorumshift_rehearsal.service.forward import RETRY_SECONDS
 from quorumshift_rehearsal.service.front import Front, Handler
 from quorumshift_rehearsal.service.health import Health

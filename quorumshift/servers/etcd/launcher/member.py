@@ -1,0 +1,421 @@
+"""Runs one task's etcd: as a non-member, admitted, removed, and perhaps admitted again.
+
+etcd starts on an empty disk in two cases only: the task is named as a bootstrap node, or the leader
+lists a new learner at its address. The disk is wiped only when a quorum confirms the removal.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+import re
+import shutil
+import signal
+import sys
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from quorumshift.launcher.control import Bootstrap, Conflict, ControlPort
+from quorumshift.launcher.task import (
+    Certificate,
+    LaunchError,
+    Task,
+    check_ports,
+    ending,
+    issue,
+    output,
+    read_task,
+    spawn,
+    stop,
+)
+from quorumshift.servers.etcd.launcher.client import (
+    USER,
+    WATCHFUL_SECONDS,
+    Gateway,
+    Member,
+    NoAnswer,
+    View,
+)
+from quorumshift.servers.etcd.launcher.proxy import Proxy
+
+OLDEST = (3, 5)
+"""The first version in which a quorum confirms the member list."""
+_STOP_SECONDS = 1.0
+"""For etcd to hand its leadership over, which takes a tenth of that."""
+_REVISIONS_AHEAD = 1_000_000_000
+"""Added by a restore, so that watchers list again and miss nothing (etcd-io/etcd issue 16028)."""
+_RESERVED_OPTIONS = re.compile(
+    r"name|(data|wal)-dir|listen-(client|peer)-urls|advertise-client-urls|initial-advertise-peer-urls"
+    r"|initial-cluster.*|force-new-cluster|config-file|discovery.*|enable-grpc-gateway|proxy"
+    r"|(peer-)?(cert-file|key-file|trusted-ca-file|auto-tls)"
+)
+log = logging.getLogger(__name__)
+_ASK_SECONDS = 2.0
+_STARTS = 5
+"""How often etcd may fail in a row."""
+_STEADY_SECONDS = 60.0
+"""After etcd has run this long, its failures are counted from zero again."""
+_LAST_SECONDS = 3.0
+"""The part of the stop timeout that is reserved for stopping etcd."""
+
+
+@dataclass(frozen=True, slots=True)
+class Start:
+    """How etcd starts for the first time."""
+
+    members: Mapping[str, str]
+    """Address → name of every member."""
+    token: str = ""
+    """The token of a new cluster; empty: it joins one."""
+    raft_id: str = ""
+    """This member's id, if it joins."""
+
+
+def member_name(address: str, node: str) -> str:
+    """The name in etcd of the task with this address and node id."""
+    return f"{address.replace('.', '-')}-{node}"
+
+
+def version_of(printed: str) -> tuple[int, ...]:
+    """The version in the output of ``etcd --version``; empty: there is none."""
+    found = re.search(r"etcd Version: (\d+)\.(\d+)\.(\d+)", printed)
+    return tuple(map(int, found.groups())) if found else ()
+
+
+async def check(options: Sequence[str], environment: Mapping[str, str] = os.environ) -> str:
+    """Return etcd's version. Raises :class:`LaunchError` if it cannot run or is too old, or if the
+    user's options or variables set what the launcher decides."""
+    given = {each: each.lstrip("-").partition("=")[0] for each in options if each.startswith("-")}
+    for name in environment:
+        if name.startswith("ETCD_"):
+            given[name] = name.removeprefix("ETCD_").lower().replace("_", "-")
+    for written, option in given.items():
+        if _RESERVED_OPTIONS.fullmatch(option):
+            raise LaunchError(f"{written.partition('=')[0]} is the launcher's to set; remove it")
+    # With the options: etcd refuses one that it does not know before it prints its version.
+    version = version_of(await output("etcd", *options, "--version"))
+    shown = ".".join(map(str, version)) or "of an unknown version"
+    if version < OLDEST:
+        raise LaunchError(f"etcd {shown} is too old; put 3.5.26 or later into the image")
+    return shown
+
+
+class Etcd:
+    """The etcd process. ``options``: the user's own. ``program``: what is run as ``etcd``."""
+
+    def __init__(
+        self,
+        task: Task,
+        options: Sequence[str] = (),
+        certificate: Certificate | None = None,
+        program: Sequence[str] = ("etcd",),
+    ) -> None:
+        self.name = member_name(task.address, task.node)
+        self._task = task
+        self._own = options
+        self._certificate = certificate
+        self._program = program
+        self._directory = task.directory / "etcd"
+        self._process: asyncio.subprocess.Process | None = None
+
+    @property
+    def runs(self) -> bool:
+        """Whether it was started and has not ended."""
+        return self._process is not None and self._process.returncode is None
+
+    @property
+    def has_data(self) -> bool:
+        """Whether it has written a log, so that it may have voted or acknowledged a write."""
+        return (self._directory / "member" / "wal").exists()
+
+    async def run(self, start: Start, *, alone: bool = False) -> int:
+        """Run etcd to its end; return its exit code, negative for a signal. If it has data, it
+        ignores ``start``. ``alone``: it drops every other member."""
+        self._directory.mkdir(mode=0o700, exist_ok=True)
+        flags = _flags(self._identity(start) | self._serving(start))
+        forced = ["--force-new-cluster"] if alone else []
+        self._process = await spawn([*self._program, *flags, *forced, *self._own])
+        return await self._process.wait()
+
+    async def restore(self, snapshot: Path, start: Start) -> None:
+        """Write the data directory from a snapshot. Raises :class:`LaunchError`."""
+        self.wipe()
+        tool = ("etcdutl", "snapshot", "restore")
+        flags = _flags(self._identity(start))
+        try:
+            if "--bump-revision" in await output(*tool, "--help"):
+                flags += [f"--bump-revision={_REVISIONS_AHEAD}", "--mark-compacted"]
+            await output(*tool, str(snapshot), *flags)
+        except LaunchError:
+            self.wipe()
+            raise
+
+    def wipe(self) -> None:
+        """Delete the data."""
+        shutil.rmtree(self._directory, ignore_errors=True)
+
+    async def ended(self) -> None:
+        """Wait until it does not run."""
+        if self._process is not None:
+            await self._process.wait()
+
+    async def stop(self, seconds: float = _STOP_SECONDS) -> None:
+        """Stop it, with SIGKILL after ``seconds``."""
+        if self._process is not None:
+            await stop(self._process, seconds)
+
+    def _url(self, address: str, port: int) -> str:
+        return f"{'https' if self._certificate else 'http'}://{address}:{port}"
+
+    def _identity(self, start: Start) -> dict[str, object]:
+        task = self._task
+        peers = (f"{name}={self._url(at, task.peer_port)}" for at, name in start.members.items())
+        return {
+            "name": self.name,
+            "data-dir": self._directory,
+            "initial-advertise-peer-urls": self._url(task.address, task.peer_port),
+            "initial-cluster": ",".join(peers),
+            **({"initial-cluster-token": start.token} if start.token else {}),
+        }
+
+    def _serving(self, start: Start) -> dict[str, object]:
+        task = self._task
+        flags: dict[str, object] = {
+            "initial-cluster-state": "new" if start.token else "existing",
+            "listen-peer-urls": self._url(task.address, task.peer_port),
+            "listen-client-urls": self._url(task.address, task.raft_port),
+            "advertise-client-urls": self._url(task.address, task.raft_port),
+        }
+        if tls := self._certificate:
+            for side in ("", "peer-"):
+                flags |= {f"{side}cert-file": tls.certificate, f"{side}key-file": tls.key}
+            # With an authority, etcd demands a certificate of whoever connects.
+            flags["peer-trusted-ca-file"] = tls.authority
+            asked = os.environ.get("ETCD_CLIENT_CERT_AUTH", "").lower() in ("1", "t", "true")
+            if asked or {"--client-cert-auth", "--client-cert-auth=true"} & set(self._own):
+                flags["trusted-ca-file"] = tls.authority
+        return flags
+
+
+def _flags(options: Mapping[str, object]) -> list[str]:
+    return [f"--{name}={value}" for name, value in options.items()]
+
+
+def admission(
+    address: str, name: str, members: Sequence[Member], removed: Collection[str] = ()
+) -> Start | None:
+    """How the task at ``address`` joins as ``name``; ``None``: it is not admitted. Pure.
+
+    A voter at this address, or a learner that has started, belongs to an earlier task. On an empty
+    disk it would forget its votes and its log. ``removed``: ids that were ours.
+    """
+    us = next((one for one in members if one.address == address), None)
+    if us is None or not us.learner or us.name or us.raft_id in removed:
+        return None
+    names = {one.address: one.name or one.raft_id for one in members}
+    return Start(names | {address: name}, raft_id=us.raft_id)
+
+
+class Membership:
+    """Starts etcd once it is a member, and keeps it running (implements ``control.Controlled``).
+
+    ``taken_out``: set when our member has been removed.
+    """
+
+    def __init__(self, task: Task, etcd: Etcd, gateway: Gateway, view: View) -> None:
+        self.etcd = etcd
+        self.taken_out = asyncio.Event()
+        self._task = task
+        self._gateway = gateway
+        self._view = view
+        self._start: Start | None = None
+        self._removed: set[str] = set()
+        self._alone = False
+        self._restoring = False
+
+    @property
+    def has_data(self) -> bool:
+        """Whether this task has a member's data, or is getting them."""
+        return self._restoring or self._start is not None or self.etcd.has_data
+
+    @property
+    def fresh(self) -> bool:
+        """Whether this task has never been a member, nor seen a cluster."""
+        return not (self.has_data or self._view.members or self._view.responder)
+
+    async def live(self) -> None:
+        """Run until cancelled. Raises :class:`LaunchError` if etcd cannot be kept running and its
+        data are not needed."""
+        if self.etcd.has_data:  # the container was started again, on its disk
+            raise LaunchError(
+                f"{self._task.directory / 'etcd'} holds the data of an earlier launcher, whose "
+                "member this one cannot take over; give each task an empty disk"
+            )
+        failures = 0
+        while True:
+            start = await self._wait_for_start()
+            code = await self._run_until_removed(start)
+            self._start = None
+            failures = 0 if code is None else failures + 1
+            # One that joins exits if the peer that it asks for the member list is behind.
+            if code is not None and (start.token or failures == _STARTS):
+                raise LaunchError(f"etcd {ending(code)} at its start; its log above says why")
+            await asyncio.sleep(WATCHFUL_SECONDS * failures)
+
+    async def _wait_for_start(self) -> Start:
+        log.info("waiting to be admitted, or to be named as a bootstrap node")
+        self._view.watchful = True
+        while self._start is None:
+            members = () if self._restoring else self._view.members
+            self._start = admission(self._task.address, self.etcd.name, members, self._removed)
+            if self._start is None:
+                await asyncio.sleep(WATCHFUL_SECONDS / 4)
+        self._view.watchful = False
+        return self._start
+
+    async def _run_until_removed(self, start: Start) -> int | None:
+        """Run etcd until its member is removed. Return its exit code if it ends without data."""
+        clock = asyncio.get_running_loop().time
+        log.info("etcd starts, with the members %s", ", ".join(start.members))
+        failures = 0
+        while True:
+            began, alone, self._alone = clock(), self._alone, False
+            code = await self.etcd.run(start, alone=alone)
+            if self._alone:
+                continue
+            if not self.etcd.has_data:
+                return code
+            members = await self.confirmed_members()
+            if members is not None and not self._is_listed(start, members):
+                self._removed.add(start.raft_id)
+                self.etcd.wipe()
+                self.taken_out.set()
+                log.info("our member was removed from the cluster; its data are deleted")
+                return None
+            failures = 1 if clock() - began > _STEADY_SECONDS else failures + 1
+            if members is not None and failures >= _STARTS:
+                raise LaunchError(
+                    f"etcd {ending(code)}, {failures} times in a row; its log above says why. "
+                    "The others have a quorum, so this task stops"
+                )
+            # Without a quorum the task never exits: its disk may hold the last copy.
+            log.warning("etcd %s; it is started again on its data", ending(code))
+
+    def _is_listed(self, start: Start, members: Sequence[Member]) -> bool:
+        return any(one.name == self.etcd.name or one.raft_id == start.raft_id for one in members)
+
+    async def confirmed_members(self) -> tuple[Member, ...] | None:
+        """The members as a quorum confirms them now; ``None`` if none does within some seconds."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_ASK_SECONDS):
+                while True:
+                    if leader := await self._view.find_leader(None):
+                        try:
+                            ask = self._gateway.members
+                            return (await ask(leader.address, _ASK_SECONDS, confirmed=True)).members
+                        except NoAnswer:
+                            self._view.doubt(leader)
+        return None
+
+    def bootstrap(self, record: Bootstrap) -> None:
+        """Start as one of the first voters. All of them make the same ids from the same record."""
+        log.info("this task is a bootstrap node of the cluster %s", record.cluster)
+        names = {at: member_name(at, node) for at, node in record.nodes.items()}
+        self._start = Start(names, record.cluster)
+
+    async def restart_alone(self, raft_id: str) -> None:
+        """Start member ``raft_id`` again as a cluster of one. Raises ``Conflict`` if it is not
+        ours, or if a quorum answers."""
+        if await self.confirmed_members() is not None:
+            raise Conflict("a quorum answers, so no member may be started alone")
+        try:
+            ours = (await self._gateway.members(self._task.address, _ASK_SECONDS)).told_by
+        except NoAnswer as error:
+            raise Conflict(f"the member of this task does not answer: {error}") from None
+        if ours != raft_id:
+            raise Conflict(f"the member of this task is {ours}, not {raft_id}")
+        log.warning("etcd is started again as a cluster of its own, as the operator has asked")
+        self._alone = True
+        await self.etcd.stop()
+
+    async def restore(self, snapshot: AsyncIterator[bytes]) -> None:
+        """Start a cluster of one from a snapshot. Raises ``Conflict`` if this task has data, if a
+        quorum answers, or if it is no snapshot."""
+        if self.has_data:
+            raise Conflict("this task has the data of a member")
+        task, self._restoring = self._task, True
+        start = Start({task.address: self.etcd.name}, f"restored-{task.node}")
+        file = task.directory / "snapshot.db"
+        try:
+            with file.open("wb") as saved:
+                async for piece in snapshot:
+                    saved.write(piece)
+            if await self.confirmed_members() is not None:
+                raise Conflict("a quorum answers, so no cluster may be started")
+            await self.etcd.restore(file, start)
+            self._start = start
+        except (LaunchError, OSError) as error:
+            raise Conflict(f"the snapshot cannot be restored: {error}") from None
+        finally:
+            file.unlink(missing_ok=True)
+            self._restoring = False
+        log.warning("etcd is started from a snapshot, as the operator has asked")
+
+
+def launch(options: Sequence[str], health_socket: str) -> int:
+    """Run until SIGTERM (exit code 0) or an error (1). ``options``: for etcd."""
+    logging.basicConfig(stream=sys.stdout, level=logging.INFO, format="launcher: %(message)s")
+    try:
+        asyncio.run(_run(read_task(), options, health_socket))
+    except LaunchError as error:
+        log.error("%s", error)
+        return 1
+    return 0
+
+
+async def _run(task: Task, options: Sequence[str], health_socket: str) -> None:
+    stopping = asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, stopping.set)
+    version = await check(options)
+    ports = {
+        "service.port": task.service_port,
+        "raft.port": task.raft_port,
+        "raft.peer_port": task.peer_port,
+        "raft.bootstrap_port": task.control_port,
+    }
+    check_ports(task.address, ports)
+    if not os.access(task.directory, os.W_OK):
+        raise LaunchError(f"cannot write to {task.directory}; etcd keeps its data there")
+    certificate = await issue(task)
+    etcd = Etcd(task, options, certificate)
+    identity = certificate.client() if certificate else None
+    gateway = Gateway(task.raft_port, identity, os.environ.get(USER, ""))
+    view = View(gateway, task.peers)
+    membership = Membership(task, etcd, gateway, view)
+    proxy = Proxy(task, view, certificate)
+    await proxy.listen()
+    await ControlPort(task, membership).listen()
+    await asyncio.start_unix_server(lambda _, writer: writer.close(), health_socket)
+    log.info("etcd %s; users connect to %s:%d", version, task.address, task.service_port)
+
+    async def shut_down() -> None:
+        """After SIGTERM keep etcd running, so that its vote can be removed first."""
+        await stopping.wait()
+        log.info("stopping")
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(task.stop_seconds - _LAST_SECONDS):
+                await proxy.drain()
+                await etcd.ended()
+                await proxy.drain()  # of requests that came meanwhile
+
+    parts = [asyncio.create_task(part) for part in (shut_down(), membership.live(), view.follow())]
+    ended, _ = await asyncio.wait(parts, return_when=asyncio.FIRST_COMPLETED)
+    for part in parts:
+        part.cancel()
+    await etcd.stop()
+    for part in ended:
+        part.result()

@@ -1,0 +1,245 @@
+"""Real etcd processes on a loopback block of their own."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import os
+import shutil
+import signal
+import ssl
+import subprocess
+import time
+from pathlib import Path
+from typing import Any
+
+import trustme
+
+from awsstage.core.block import take_block
+from awsstage.core.processes import Spawner
+from quorumshift.adapters.nodes.calls import NoReply, NotSent
+from quorumshift.adapters.nodes.security import Access, NodeCredentials
+from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift_rehearsal.programs.etcd import BUNDLED
+from tests.servers.bench import leader, until
+from tests.servers.etcd.strangers import listening, losing_grpc_replies, losing_replies
+
+CLIENT, PEER = 2379, 2380
+ROOT = Path(__file__).parents[3]
+ETCD = os.environ.get("QUORUMSHIFT_TEST_ETCD") or str(BUNDLED / "etcd")
+"""The server that is tested; ``make etcds`` names others."""
+ROOT_USER = {"username": "root", "password": "not-a-secret"}
+"""The tests' own."""
+
+
+def server_version() -> str:
+    """Of the server that is tested, such as ``3.5.1``."""
+    return subprocess.check_output([ETCD, "--version"], text=True).split()[2]
+
+
+class Authority:
+    """Signs the certificates of one cluster and of its clients."""
+
+    def __init__(self, directory: Path) -> None:
+        self._ca = trustme.CA()
+        self._directory = directory
+        self.file = directory / "ca.pem"
+        self._ca.cert_pem.write_to_path(str(self.file))
+
+    def options(self, address: str) -> dict[str, str]:
+        """For an etcd that speaks TLS alone, and wants certificates of everybody."""
+        pair = self._directory / f"{address}.pem"
+        # Its peers see it at 127.0.0.1, from where every connection on loopback comes.
+        issued = self._ca.issue_cert(address, "127.0.0.1", common_name="etcd")
+        issued.private_key_and_cert_chain_pem.write_to_path(str(pair))
+        files = {"cert-file": pair, "key-file": pair, "trusted-ca-file": self.file}
+        return {
+            **{name: str(file) for name, file in files.items()},
+            **{f"peer-{name}": str(file) for name, file in files.items()},
+            "client-cert-auth": "true",
+            "peer-client-cert-auth": "true",
+            "bcrypt-cost": "4",
+        }
+
+    def credentials(self, common_name: str | None = None, **others: str) -> NodeCredentials:
+        """Of a client."""
+        issued = self._ca.issue_cert("client.example", common_name=common_name)
+        (chain,) = issued.cert_chain_pems
+        return NodeCredentials(
+            ca=self.file.read_text(),
+            certificate=chain.bytes().decode(),
+            key=issued.private_key_pem.bytes().decode(),
+            **others,
+        )
+
+    def server(self, address: str) -> ssl.SSLContext:
+        """For a server of the tests."""
+        context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+        self._ca.issue_cert(address).configure_cert(context)
+        return context
+
+
+class EtcdBench:
+    """A :class:`~tests.servers.bench.RaftBench` of real etcds; :meth:`close` ends it.
+
+    Members are named for their addresses. The election timeout is half of etcd's default.
+    """
+
+    def __init__(
+        self, directory: Path, size: int = 3, *, secured: bool = False, **options: str
+    ) -> None:
+        """``secured``: with TLS, certificates for everybody, and a user. ``options``: etcd's own,
+        with ``_`` for ``-``; ``{at}`` is the node's address."""
+        self._directory = directory
+        self._options = {name.replace("_", "-"): text for name, text in options.items()}
+        directory.mkdir(exist_ok=True)
+        self._block = take_block()
+        self._spawner = Spawner()
+        self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        self._exits = contextlib.ExitStack()
+        self._aliases = 0
+        self._grpc = False
+        self._has_users = False
+        self.authority = Authority(directory) if secured else None
+        self._scheme = "https" if secured else "http"
+        self.client = EtcdClient(CLIENT)
+        if self.authority:
+            known = self.authority.credentials(**ROOT_USER)
+            self.client = EtcdClient(CLIENT, Access(lambda: known, tls=True))
+        self.control = EtcdRaft(self.client)
+        self.voters = tuple(self._block.task(number) for number in range(size))
+        for address in self.voters:
+            self.start(address, self.voters, "new")
+
+    def speak_grpc(self) -> None:
+        """Have the adapter do so from now on, without TLS."""
+        self._grpc = True
+        self.control = EtcdRaft(EtcdClient(CLIENT, grpc=True))
+
+    def wait_ready(self) -> None:
+        """Wait until all voters agree on a leader."""
+        until(self, "a leader", lambda: leader(self.control.observe(self.voters)) is not None)
+        if self.authority and not self._has_users:
+            self._has_users = True
+            self.require_user()
+
+    def require_user(self) -> None:
+        """Switch authentication on."""
+        name, password = ROOT_USER["username"], ROOT_USER["password"]
+        for path, body in (
+            ("user/add", {"name": name, "password": password}),
+            ("role/add", {"name": "root"}),
+            ("user/grant", {"user": name, "role": "root"}),
+            ("enable", {}),
+        ):
+            said = self.client.post(self.voters[0], f"/v3/auth/{path}", body, 5.0)
+            assert said.ok, said
+
+    def start(
+        self, address: str, members: tuple[str, ...], state: str, *, deaf: bool = False
+    ) -> None:
+        """Start one etcd that finds ``members``; ``state``: ``new`` or ``existing``. ``deaf``: it
+        dials the others, and listens where nobody looks for it."""
+        client, peer = (f"{self._scheme}://{address}:{port}" for port in (CLIENT, PEER))
+        name = self._options.get("name", "{at}").format
+        options = {
+            "name": address,
+            "data-dir": str(self._directory / address),
+            "listen-client-urls": client,
+            "advertise-client-urls": client,
+            "listen-peer-urls": f"{self._scheme}://{address}:{PEER + deaf}",
+            "initial-advertise-peer-urls": peer,
+            "initial-cluster": ",".join(
+                f"{name(at=at)}={self._scheme}://{at}:{PEER}" for at in members
+            ),
+            "initial-cluster-state": state,
+            "heartbeat-interval": "50",
+            "election-timeout": "500",
+            "log-level": "error",
+            **(self.authority.options(address) if self.authority else {}),
+            **{name: text.format(at=address) for name, text in self._options.items()},
+        }
+        self._processes[address] = self._spawner.python(
+            "tests.servers.etcd.process",
+            ETCD,
+            *(f"--{name}={value}" for name, value in options.items()),
+            log=self._directory / f"{address}.log",
+            cwd=ROOT,
+        )
+
+    def spare(self, number: int) -> str:
+        """The ``number``-th address outside."""
+        return self._block.task(len(self.voters) + number)
+
+    def boot(self, address: str) -> None:
+        """Start the etcd of a node that was admitted."""
+        members = self.control.observe(self.addresses()).members
+        self.start(address, tuple(member.address for member in members), "existing")
+
+    def crash(self, address: str) -> None:
+        """SIGKILL."""
+        self._processes[address].kill()
+        self._processes[address].wait()
+
+    def freeze(self, address: str) -> None:
+        """SIGSTOP: the port still takes connections, and nobody answers."""
+        process = self._processes[address]
+        process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED)  # all its threads stand still now
+
+    def running(self, address: str) -> bool:
+        """Whether the process lives."""
+        return self._processes[address].poll() is None
+
+    def addresses(self) -> tuple[str, ...]:
+        """All addresses where an etcd was ever started."""
+        return tuple(self._processes)
+
+    def losing_replies(self, address: str) -> str:
+        """A forwarder to ``address``."""
+        self._aliases += 1
+        alias = f"{self._block.prefix}.{250 + self._aliases}"
+        tls = self.authority.server(alias) if self.authority else None
+        talk = losing_grpc_replies(address) if self._grpc else losing_replies(address, self.client)
+        self._exits.enter_context(listening(alias, talk, tls))
+        return alias
+
+    def write(self, key: str, value: str, via: str) -> bool:
+        """PUT, acknowledged within a second."""
+        body = {"key": _base64(key), "value": _base64(value)}
+        return self._call(via, "/v3/kv/put", body) is not None
+
+    def read(self, key: str, via: str) -> str | None:
+        """A linearizable range of one key."""
+        found = self._call(via, "/v3/kv/range", {"key": _base64(key)}) or {}
+        values = found.get("kvs") or [{}]
+        value = values[0].get("value")
+        return None if value is None else base64.b64decode(value).decode()
+
+    def pause(self) -> None:
+        """A tenth of a second."""
+        time.sleep(0.1)
+
+    def close(self) -> None:
+        """End every process and every forwarder, and give the block back."""
+        for process in self._processes.values():
+            if process.poll() is None:
+                process.kill()
+                process.wait()
+        self._spawner.close()
+        self._exits.close()
+        self._block.lock.close()
+        for address in self._processes:  # a hundred megabytes each; the logs stay
+            shutil.rmtree(self._directory / address, ignore_errors=True)
+
+    def _call(self, via: str, path: str, body: dict[str, Any]) -> dict[str, Any] | None:
+        try:
+            answer = self.client.post(via, path, body, 1.0)
+        except (NotSent, NoReply):
+            return None
+        return dict(answer.body) if answer.ok else None
+
+
+def _base64(text: str) -> str:
+    return base64.b64encode(text.encode()).decode()

@@ -1,0 +1,101 @@
+"""Where only gRPC gets in. That it does all that the gateway does: ``test_contract.py``."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+from dataclasses import replace
+from pathlib import Path
+from unittest import mock
+
+import pytest
+
+from awsstage.core.block import take_block
+from quorumshift.adapters.nodes.security import Access, NodeCredentials
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
+from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift.wiring import Wiring
+from tests.sample import SETTINGS
+from tests.servers.bench import persist, until
+from tests.servers.etcd.cluster import CLIENT, ROOT_USER, EtcdBench
+from tests.servers.etcd.strangers import answer, listening
+from tests.servers.etcd.test_limits import one_etcd
+from tests.servers.etcd.test_security import credentials, seen_by
+
+ADVICE = "Set raft.grpc = true, and deploy the stacks again."
+
+
+def over_grpc(known: NodeCredentials) -> EtcdClient:
+    return EtcdClient(CLIENT, Access(lambda: known, tls=True), grpc=True)
+
+
+def test_an_etcd_without_its_gateway(tmp_path: Path) -> None:
+    raft = Wiring(replace(SETTINGS, raft_grpc=True), mock.Mock()).raft
+    with one_etcd(tmp_path / "etcd", enable_grpc_gateway="false") as bench:
+        until(bench, "it", lambda: raft.observe(bench.voters).membership is Membership.CONFIRMED)
+        (limit,) = bench.control.observe(bench.voters).unsupported
+    assert limit.startswith("The nodes have no JSON gateway")
+    assert limit.endswith(ADVICE)
+
+
+@pytest.mark.slow
+def test_a_certificate_that_names_the_user(secured_etcd: EtcdBench) -> None:
+    """It needs no token, so what is left can be seen without a quorum, in every version."""
+    bench = secured_etcd
+    known = credentials(bench, common_name="root")
+    (limit,) = seen_by(bench, known).unsupported
+    assert limit.endswith(f"has a common name. {ADVICE}")
+    persist(bench, lambda: EtcdRaft(over_grpc(known)).admit(bench.spare(0), bench.voters))
+    *lost, left = bench.voters
+    for address in lost:
+        bench.crash(address)
+    view = EtcdRaft(over_grpc(known), 3).observe(bench.voters)
+    assert (view.membership, list(view.reports)) == (Membership.LOCAL, [left])
+
+
+def test_a_certificate_that_names_a_reader_is_refused(tmp_path: Path) -> None:
+    every_key = {"permType": "READ", "key": "AA==", "range_end": "AA=="}
+    with one_etcd(tmp_path / "etcd", secured=True) as bench:
+        bench.wait_ready()
+        for path, body in (
+            ("role/add", {"name": "reader"}),
+            ("role/grant", {"name": "reader", "perm": every_key}),
+            ("user/add", {"name": "reader", "password": ROOT_USER["password"]}),
+            ("user/grant", {"user": "reader", "role": "reader"}),
+        ):
+            assert bench.client.post(bench.voters[0], f"/v3/auth/{path}", body, 30).ok
+        reader = over_grpc(credentials(bench, common_name="reader"))
+        (limit,) = EtcdRaft(reader, 30).observe(bench.voters).unsupported
+    assert "permission denied" in limit
+    assert "the role root" in limit
+
+
+@pytest.mark.slow
+def test_a_password_and_a_snapshot_larger_than_the_window(secured_etcd: EtcdBench) -> None:
+    bench, first = secured_etcd, secured_etcd.voters[0]
+    known = credentials(bench, common_name="somebody", **ROOT_USER)
+    for _ in range(10):
+        until(bench, "a write", lambda: bench.write("key", "x" * 500_000, first))
+    assert sum(map(len, EtcdSnapshots(over_grpc(known)).snapshot(first, 60))) > 5_000_000
+    for wrong, said in (
+        ({"password": "other"}, "authentication failed"),
+        ({"ca": ""}, "not trusted"),
+    ):
+        (limit,) = (
+            EtcdRaft(over_grpc(replace(known, **wrong)), 30).observe(bench.voters).unsupported
+        )
+        assert said in limit
+
+
+@pytest.mark.parametrize("says", [b"", answer(200, b"{}")], ids=["nothing", "HTTP/1.1"])
+def test_something_else_on_the_port_is_a_silent_node(says: bytes) -> None:
+    def talk(connection: socket.socket) -> None:
+        connection.sendall(says)
+        while connection.recv(4096):
+            pass
+
+    block = take_block()
+    with contextlib.closing(block.lock), listening(block.task(0), talk):
+        view = EtcdRaft(EtcdClient(CLIENT, grpc=True)).observe([block.task(0)])
+    assert "no usable answer on port 2379" in view.unknown[0]

@@ -1,0 +1,76 @@
+"""The hooks' trial over gRPC, against a real etcd and against a load balancer's own answers."""
+
+from __future__ import annotations
+
+import contextlib
+
+import pytest
+from h2.config import H2Configuration
+from h2.connection import H2Connection
+from h2.events import RequestReceived
+
+from awsstage.core.block import take_block
+from quorumshift.adapters.grpc import GrpcProbe
+from quorumshift.config.load_balancer import GRPC_HEALTH_METHOD
+from quorumshift.config.settings import GRPC_TRIAL_METHOD
+from tests.servers.etcd.cluster import CLIENT, Authority, EtcdBench
+from tests.servers.etcd.strangers import listening
+
+HOST = "orders.example.com"
+GRPC = {":status": "200", "content-type": "application/grpc"}
+
+
+@pytest.mark.slow
+def test_a_real_etcd_passes_the_trial(tmp_path):
+    with contextlib.closing(EtcdBench(tmp_path, size=1)) as bench:
+        bench.wait_ready()
+        url = f"http://{bench.voters[0]}:{CLIENT}"
+        probe = GrpcProbe(url, timeout=30)
+        assert probe.get(url + GRPC_TRIAL_METHOD).text.endswith("Health/Check: OK")
+        assert probe.load(f"{url}/etcdserverpb.Maintenance/Status", 20, 1).failed == ()
+        refused = probe.get(f"{url}/etcdserverpb.KV/Range")
+        assert (refused.ok, "key is not provided" in refused.text) == (False, True)
+        unknown = probe.get(url + GRPC_HEALTH_METHOD)
+        assert (unknown.ok, "status 12" in unknown.text) == (False, True)
+        of_a_task = GrpcProbe("https://listener.example:9090", timeout=30).get(f"{url}/version")
+        assert of_a_task.text == f"GET {url}/version: 200"
+
+
+@pytest.mark.parametrize(
+    ("headers", "message", "ok", "said"),
+    [
+        (GRPC | {"grpc-status": "12"}, None, True, "status 12"),
+        (GRPC, b"\x08\x01", True, "OK"),
+        (GRPC, b"\x08\x02", False, "not SERVING"),
+        (GRPC | {"grpc-status": "14"}, None, False, "status 14"),
+        ({":status": "404", "grpc-status": "12"}, None, False, "status 12"),
+        ({":status": "464"}, None, False, "but with HTTP 464"),
+    ],
+)
+def test_through_a_listener(tmp_path, monkeypatch, headers, message, ok, said):
+    """It speaks HTTP/2 only after ALPN, and its certificate and its rule are for the host."""
+    seen = []
+
+    def talk(connection):
+        h2 = H2Connection(H2Configuration(client_side=False, header_encoding="utf-8"))
+        h2.initiate_connection()
+        while received := connection.recv(65536):
+            for event in h2.receive_data(received):
+                if isinstance(event, RequestReceived):
+                    protocol = connection.selected_alpn_protocol()
+                    seen.append((protocol, dict(event.headers)[":authority"]))
+                    h2.send_headers(1, list(headers.items()), end_stream=message is None)
+                    if message:
+                        h2.send_data(1, len(message).to_bytes(5) + message)
+                        h2.send_headers(1, [("grpc-status", "0")], end_stream=True)
+            connection.sendall(h2.data_to_send())
+
+    authority, block = Authority(tmp_path), take_block()
+    monkeypatch.setenv("SSL_CERT_FILE", str(authority.file))
+    tls = authority.server(HOST)
+    tls.set_alpn_protocols(["h2", "http/1.1"])
+    url = f"https://{block.balancer}:{CLIENT}"
+    with contextlib.closing(block.lock), listening(block.balancer, talk, tls):
+        reply = GrpcProbe(url, timeout=30, host=HOST).get(url + GRPC_TRIAL_METHOD)
+    assert (reply.ok, seen) == (ok, [("h2", HOST)])
+    assert said in reply.text

@@ -1,0 +1,79 @@
+"""Three voters hand over to three others while writes go on: the planner on a real etcd."""
+
+from __future__ import annotations
+
+import itertools
+import time
+
+import pytest
+
+from quorumshift.domain.cluster.health import Decision
+from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.cluster.state import ClusterState
+from quorumshift.domain.handover.guard import termination_guard
+from quorumshift.domain.handover.turns import next_iteration
+from tests.servers.bench import until
+from tests.servers.etcd.cluster import EtcdBench
+from tests.servers.handover import Handover, Writer
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.mark.seam("etcd")
+def test_three_voters_handover_to_three_others(etcd: EtcdBench) -> None:
+    handover, writer = Handover(etcd), Writer(etcd, etcd.addresses)
+    with writer.writing():
+        began = time.monotonic()
+        handover.run()
+        took = time.monotonic() - began
+        seen = handover.observe()
+        verdict = termination_guard(seen, Colour.BLUE, handover.policy)
+        assert verdict.decision is Decision.PROCEED, verdict.sentence
+        for address in etcd.voters:
+            if etcd.running(address):
+                etcd.crash(address)  # all of blue ends at once
+        written = len(writer.acknowledged)
+        while len(writer.acknowledged) < written + 20:
+            etcd.pause()
+
+    print(
+        f"{took:.1f} s, {len(writer.acknowledged)} writes, longest {writer.longest * 1000:.0f} ms"
+    )
+    assert {node.address for node in seen.voters} == set(handover.green)
+    steps = list(itertools.pairwise(handover.voters))
+    assert all(len(before ^ after) <= 1 for before, after in steps), "one voter at a time"
+    lost = [
+        key
+        for key in writer.acknowledged
+        if etcd.read(key, handover.green[0]) != key.removeprefix("key-")
+    ]
+    assert lost == []
+
+
+def test_the_quorum_outlives_a_rollback_beside_a_frozen_voter(etcd: EtcdBench) -> None:
+    """One blue and three green nodes vote, and every place for a lock is taken."""
+    handover = Handover(etcd)
+
+    def one_blue_is_left() -> bool:
+        voters = {node.address for node in handover.observe().voters}
+        return len(voters) == 4 and voters > set(handover.green)
+
+    handover.run(until=one_blue_is_left)
+    seen = handover.observe()
+    green = [node for node in seen.voters if node.colour is Colour.GREEN]
+    locked = [node for node in green if node.task in handover.locks.until]
+    frozen, other, *_ = (n for n in locked if n.report and n.report.leader != n.raft_id)
+    etcd.freeze(frozen.address)
+
+    look = ClusterState(handover.observe(), stopped=True)
+    back = next_iteration(
+        look, Colour.GREEN, handover.last, None, etcd.control.dialect, handover.policy
+    )
+    assert len(back.plan.path) > 1, back.reason
+    for row in back.plan.path:
+        assert set(row.voters) & set(handover.green) <= set(row.locked)
+
+    for node in green:
+        if node not in locked:  # what a rollback does
+            etcd.crash(node.address)
+    until(etcd, "a write", lambda: etcd.write("after", "the rollback", other.address))

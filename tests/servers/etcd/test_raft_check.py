@@ -1,0 +1,92 @@
+"""``quorumshift raft check`` against a real etcd with TLS, certificates and a user."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from dataclasses import asdict
+from pathlib import Path
+
+import pytest
+
+from quorumshift.adapters.nodes.security import NodeCredentials
+from quorumshift.cli.main import main
+from quorumshift.servers.etcd.control import EtcdRaft
+from tests.servers.bench import persist, until
+from tests.servers.etcd.cluster import CLIENT, ROOT_USER, EtcdBench
+
+
+@pytest.mark.slow
+def test_the_command_gets_in_as_the_functions_do(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """One member, so that a busy machine causes no election."""
+    file = tmp_path / "secret.json"
+
+    def page(known: NodeCredentials, *more: str) -> str:
+        file.write_text(json.dumps(asdict(known)))
+        url = f"https://{bench.voters[0]}:{CLIENT}"
+        main(["raft", "check", url, "--dialect", "etcd", "--secret-file", str(file), *more])
+        return " ".join(capsys.readouterr().out.split())
+
+    with contextlib.closing(EtcdBench(tmp_path / "etcd", size=1, secured=True)) as bench:
+        bench.wait_ready()
+        monkeypatch.setattr(EtcdRaft.__init__, "__defaults__", (None, 30.0))
+        assert bench.authority is not None
+        user, named = bench.authority.credentials(**ROOT_USER), bench.authority.credentials("root")
+        assert "OK member list: confirmed" in page(user)
+        assert "OK member list: confirmed" in page(named, "--grpc")
+        assert "(Here: add --grpc.)" in page(named)
+        assert "(Here: give the secret with" in page(bench.authority.credentials())
+        assert "not valid for 'etcd.example'" in page(user, "--tls-name", "etcd.example")
+
+
+@pytest.mark.slow
+def test_the_spare_node_is_admitted_at_the_peer_port(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It never starts, so the list is read when the command removes it."""
+    listed, remove = [], EtcdRaft.remove
+
+    def removing(raft: EtcdRaft, raft_id: str, via: list[str]) -> None:
+        said = bench.client.post(bench.voters[0], "/v3/cluster/member/list", {}, 30)
+        listed.extend(one["peerURLs"] for one in said.body["members"])
+        remove(raft, raft_id, via)
+
+    with contextlib.closing(EtcdBench(tmp_path, size=1)) as bench:
+        bench.wait_ready()
+        monkeypatch.setattr(EtcdRaft.__init__, "__defaults__", (None, 30.0))
+        monkeypatch.setattr(EtcdRaft, "remove", removing)
+        options = f"--dialect etcd --change --patience 1 --spare {bench.spare(0)} --peer-port 7001"
+        main(["raft", "check", f"{bench.voters[0]}:{CLIENT}", *options.split()])
+        assert [f"http://{bench.spare(0)}:7001"] in listed
+
+
+@pytest.mark.slow
+def test_a_read_replica_needs_room_as_in_a_deployment(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def page(*more: str) -> str:
+        urls = [f"{one}:{CLIENT}" for one in bench.addresses()]
+        main(["raft", "check", *urls, "--dialect", "etcd", *more])
+        return " ".join(capsys.readouterr().out.split())
+
+    with contextlib.closing(EtcdBench(tmp_path, name="read-replica-{at}")) as bench:
+        bench.wait_ready()
+        replica = bench.spare(0)
+        persist(bench, lambda: bench.control.admit(replica, bench.voters))
+        bench.boot(replica)
+        until(bench, "its answer", lambda: replica in bench.control.observe([replica]).reports)
+        look = bench.control.observe
+        until(bench, "its name", lambda: any(one.replica for one in look(bench.voters).members))
+        monkeypatch.setattr(EtcdRaft.__init__, "__defaults__", (None, 30.0))
+        refused = page()
+        assert "FAIL handover" in refused
+        assert "this Raft takes no more than 1 at a time" in refused
+        assert "takes no more" not in page("--max-learners", "2")
+
+
+@pytest.mark.parametrize("options", ["--max-learners 2", "--dialect etcd --max-learners 0"])
+def test_max_learners_is_a_number_of_etcd(options: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["raft", "check", "127.0.0.1", *options.split()]) == 2
+    assert "--max-learners needs" in capsys.readouterr().err

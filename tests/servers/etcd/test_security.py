@@ -1,0 +1,217 @@
+"""etcd with TLS and users: who may change members, and what people are told if nobody may."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import threading
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from quorumshift.adapters.aws.client import Client
+from quorumshift.adapters.nodes import http as json_http
+from quorumshift.adapters.nodes.calls import NoReply
+from quorumshift.adapters.nodes.security import Access, NodeCredentials
+from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView
+from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
+from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
+from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift.wiring import Wiring
+from tests.adapters.aws.api import Api, refusal
+from tests.sample import SETTINGS
+from tests.servers.bench import persist, standings, until
+from tests.servers.etcd.cluster import CLIENT, ROOT_USER, EtcdBench
+
+
+def credentials(bench: EtcdBench, **others: str) -> NodeCredentials:
+    assert bench.authority is not None
+    return bench.authority.credentials(**others)
+
+
+def seen_by(bench: EtcdBench, known: NodeCredentials, name: str = "") -> RaftView:
+    client = EtcdClient(CLIENT, Access(lambda: known, tls=True, name=name))
+    return EtcdRaft(client, timeout=30).observe(bench.voters)
+
+
+@pytest.mark.slow
+def test_a_token_that_etcd_has_forgotten_is_replaced(secured_etcd: EtcdBench) -> None:
+    bench = secured_etcd
+    bench.control.observe(bench.voters)  # signs in
+    assert bench.client.post(bench.voters[0], "/v3/auth/disable", {}, 5.0).ok
+    assert bench.client.post(bench.voters[0], "/v3/auth/enable", {}, 5.0).ok
+    persist(bench, lambda: bench.control.admit(bench.spare(0), bench.voters))
+    view = bench.control.observe(bench.voters)
+    assert standings(view)[bench.spare(0)] is RaftRole.LEARNER
+    assert view.unsupported == ()
+
+
+@pytest.mark.slow
+def test_a_function_that_has_just_started_sees_the_learner(secured_etcd: EtcdBench) -> None:
+    """With etcd 3.5.30 it did not in 8 of 20 looks."""
+    bench, learner = secured_etcd, secured_etcd.spare(0)
+    persist(bench, lambda: bench.control.admit(learner, bench.voters))
+    bench.boot(learner)
+    until(bench, "it", lambda: learner in bench.control.observe(bench.addresses()).reports)
+    known = credentials(bench, **ROOT_USER)
+    for _ in range(10):
+        raft = EtcdRaft(EtcdClient(CLIENT, Access(lambda: known, tls=True)), timeout=30)
+        assert learner in raft.observe((learner, *bench.voters)).reports
+
+
+@pytest.mark.slow
+def test_a_snapshot_needs_the_user_too(secured_etcd: EtcdBench) -> None:
+    bench = secured_etcd
+    client = EtcdClient(CLIENT, Access(lambda: credentials(bench, **ROOT_USER), tls=True))
+    pieces = list(EtcdSnapshots(client).snapshot(bench.voters[0], 60))
+    assert sum(map(len, pieces)) > 10_000
+
+
+@pytest.mark.slow
+def test_what_is_wrong_with_user_or_certificates_is_said(secured_etcd: EtcdBench) -> None:
+    bench = secured_etcd
+    first = bench.voters[0]
+
+    nobody = seen_by(bench, credentials(bench))
+    (limit,) = nobody.unsupported
+    assert f"{first}, " in limit
+    assert "asked for a user: authentication is on" in limit
+
+    wrong = {**ROOT_USER, "password": "hunter2"}
+    (limit,) = seen_by(bench, credentials(bench, **wrong)).unsupported
+    assert "refused the user of the nodes' secret (raft.secret): 'etcdserver: auth" in limit
+    assert "hunter2" not in limit
+    client = EtcdClient(CLIENT, Access(lambda: credentials(bench, **wrong), tls=True))
+    with pytest.raises(ChangeRefused, match="authentication failed"):
+        EtcdRaft(client).admit(bench.spare(0), bench.voters)
+
+    known = credentials(bench, **ROOT_USER)
+    (limit,) = seen_by(bench, replace(known, ca="")).unsupported
+    assert limit.startswith(f"{first}: its certificate is not trusted: ")
+    assert "The key ca in the nodes' secret" in limit
+    (limit,) = seen_by(bench, known, name="etcd.example").unsupported
+    assert "etcd.example" in limit
+    assert "raft.tls_name" in limit
+
+
+@pytest.mark.slow
+def test_a_node_that_does_not_say_whether_it_takes_our_user_does_not_take_it(
+    secured_etcd: EtcdBench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A wrong password was blamed on the two others: people were told to start them again."""
+    bench, post = secured_etcd, json_http.post
+
+    def slow(address: str, port: int, path: str, *rest: Any, **more: Any) -> Any:
+        if (address, path) == (bench.voters[0], "/v3/kv/range"):
+            raise NoReply("timed out")
+        return post(address, port, path, *rest, **more)
+
+    monkeypatch.setattr(json_http, "post", slow)
+    (limit,) = seen_by(bench, credentials(bench, username="root", password="other")).unsupported
+    assert "Correct username and password" in limit
+
+
+@pytest.mark.slow
+def test_without_a_quorum_no_node_waits_for_the_sign_in_at_another(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Each of them takes its whole time then."""
+    post, both = json_http.post, threading.Barrier(2)
+
+    def together(address: str, port: int, path: str, *rest: Any, **more: Any) -> Any:
+        if path == "/v3/auth/authenticate":
+            both.wait(60)  # breaks if the other one waits for this one
+        return post(address, port, path, *rest, **more)
+
+    with contextlib.closing(EtcdBench(tmp_path, size=4, secured=True)) as bench:
+        bench.wait_ready()
+        for address in bench.voters:  # after a write, that node knows that users are on
+            until(bench, "a write", partial(bench.write, "key", "value", address))
+        for address in bench.voters[:2]:
+            bench.crash(address)
+        monkeypatch.setattr(json_http, "post", together)
+        known = credentials(bench, **ROOT_USER)
+        client = EtcdClient(CLIENT, Access(lambda: known, tls=True))
+        view = EtcdRaft(client, timeout=5).observe(bench.voters)
+    assert view.membership is not Membership.CONFIRMED
+    assert view.unsupported == ()
+
+
+@pytest.mark.slow
+def test_a_plain_etcd_is_said_not_to_speak_tls(etcd: EtcdBench) -> None:
+    view = EtcdRaft(EtcdClient(CLIENT, Access(tls=True))).observe(etcd.voters)
+    assert view.membership is Membership.UNKNOWN
+    assert "port 2379 was closed, as if it did not speak TLS" in view.unknown[0]
+
+
+@pytest.mark.slow
+def test_a_function_finds_everything_in_the_secret(secured_etcd: EtcdBench) -> None:
+    bench = secured_etcd
+    known = credentials(bench, **ROOT_USER)
+    secret = {
+        name: getattr(known, name) for name in ("ca", "certificate", "key", "username", "password")
+    }
+    api = Api("secretsmanager", get_secret_value={"SecretString": json.dumps(secret)})
+    settings = replace(SETTINGS, raft_tls="verify-full", raft_secret="etcd")
+    raft = Wiring(settings, lambda _: Client(lambda: api)).raft
+    assert raft.observe(bench.voters).membership is Membership.CONFIRMED
+    persist(bench, lambda: raft.admit(bench.spare(0), bench.voters))
+    assert standings(raft.observe(bench.voters))[bench.spare(0)] is RaftRole.LEARNER
+    assert api.asked("get_secret_value") == [{"SecretId": "etcd"}]  # once, for some minutes
+
+
+@pytest.mark.parametrize(
+    ("code", "status", "unknown", "limits"),
+    [
+        ("ResourceNotFoundException", 400, "No node was asked.", 1),
+        ("InternalServiceError", 500, "No node was asked: AWS could not serve", 0),
+    ],
+)
+def test_a_secret_that_cannot_be_read_is_told(
+    code: str, status: int, unknown: str, limits: int
+) -> None:
+    api = Api("secretsmanager", get_secret_value=refusal(code, status=status))
+    settings = replace(SETTINGS, raft_secret="etcd")
+    raft = Wiring(settings, lambda _: Client(lambda: api)).raft
+    view = raft.observe(["127.0.0.1"])
+    assert view.unknown[0].startswith(unknown)
+    assert len(view.unsupported) == limits
+    with pytest.raises((MissingResource, Transient)):
+        raft.promote("1", ["127.0.0.1"])
+
+
+@pytest.mark.slow
+def test_what_is_known_is_used_while_aws_does_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
+    now, read = [1000.0], [NodeCredentials(username="root", password="not-a-secret")]
+
+    def credentials() -> NodeCredentials:
+        if not read:
+            raise Transient("no reply from AWS")
+        return read[0]
+
+    monkeypatch.setattr("time.monotonic", lambda: now[0])
+    client = EtcdClient(CLIENT, Access(credentials))
+    client.refresh()
+    assert client.has_user
+    now[0] += 299
+    read[0] = NodeCredentials()
+    client.refresh()
+    assert client.has_user, "still fresh"
+    now[0] += 2
+    known = read.pop()
+    client.refresh()
+    assert client.has_user, "nothing newer is known"
+    read.append(known)
+    now[0] += 61
+    client.refresh()
+    assert not client.has_user
+
+
+def test_certificates_that_are_none_are_told_and_not_quoted() -> None:
+    client = EtcdClient(CLIENT, Access(lambda: NodeCredentials(ca="hunter2"), tls=True))
+    (limit,) = EtcdRaft(client).observe(["127.0.0.1"]).unsupported
+    assert "the certificates in the nodes' secret (raft.secret) cannot be used" in limit
+    assert "hunter2" not in limit

@@ -1,0 +1,168 @@
+"""The way back on a real etcd, against nodes that are frozen or cannot be dialled."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+
+import pytest
+
+from quorumshift.adapters.clock import SystemClock
+from quorumshift.domain.cluster.observation import Colour, Task
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
+from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.handover.turns import next_iteration
+from quorumshift.ports.tasks import Roster
+from quorumshift.usecases import handover as module
+from quorumshift.usecases.handover import Handover
+from quorumshift.usecases.observer import Observer
+from quorumshift.usecases.vote_locks import VoteLocks
+from tests.servers.bench import until
+from tests.servers.etcd.cluster import EtcdBench
+
+pytestmark = pytest.mark.slow
+
+POLICY = Policy(stabilisation_seconds=1, settle_deadline_seconds=3)
+LONGEST_SECONDS = 60.0
+
+
+class Service:
+    """Tasks with locks around an etcd. ``founder``: whose etcd starts a cluster of its own once it
+    is admitted. ``steps``: tried, in order; ``reasons``: of all turns."""
+
+    def __init__(
+        self,
+        etcd: EtcdBench,
+        blue: Sequence[str],
+        green: Sequence[str],
+        progress: Progress = Progress.STOPPED,
+        founder: str = "",
+    ) -> None:
+        self.etcd = etcd
+        self.progress = progress
+        self.founder = founder
+        self.colours = dict.fromkeys(blue, Colour.BLUE) | dict.fromkeys(green, Colour.GREEN)
+        self.until: dict[str, float] = {}
+        self.steps: list[tuple[StepKind, str]] = []
+        self.reasons: set[str] = set()
+        observer = Observer(self, etcd.control, SystemClock(), POLICY)
+        locks = VoteLocks(observer, self, POLICY)
+        self.handover = Handover(
+            observer,
+            etcd.control,
+            locks,
+            self,
+            SystemClock(),
+            POLICY,
+            end_task=lambda task, _: pytest.fail(f"{task} was ended, and etcd can move leadership"),
+        )
+
+    def roster(self, deployment: str | None) -> Roster:
+        tasks = (Task(at, at, c, True, self.until.get(at)) for at, c in self.colours.items())
+        return Roster(tuple(tasks), 3, True)
+
+    def lock(self, tasks: Sequence[str], minutes: int) -> None:
+        self.until |= dict.fromkeys(tasks, time.time() + minutes * 60)
+
+    def release(self, tasks: Sequence[str]) -> None:
+        for task in tasks:
+            self.until.pop(task, None)
+
+    def describe(self, deployment: str) -> Deployment:
+        return Deployment(deployment, self.progress)
+
+    def brief(self, deployment: str) -> Deployment:
+        return self.describe(deployment)
+
+    def active(self) -> str | None:
+        return None
+
+    def boot(self, address: str) -> None:
+        if address == self.founder:
+            self.etcd.start(address, (address,), "new")
+        else:
+            self.etcd.boot(address)
+
+    def run(self, goal: Colour = Colour.BLUE) -> Iteration:
+        planned: Iteration | None = None
+        act: StepResult | None = None
+        began = time.monotonic()
+        while planned is None or planned.decision not in (
+            IterationDecision.DONE,
+            IterationDecision.BLOCKED,
+        ):
+            assert time.monotonic() - began < LONGEST_SECONDS, planned and planned.reason
+            look = self.handover.observe("d-1")
+            planned = next_iteration(look, goal, planned, act, self.etcd.control.dialect, POLICY)
+            if planned.decision is IterationDecision.STEP and (step := planned.plan.step):
+                self.steps.append((step.kind, step.address))
+                act = self.handover.act(planned, look, "d-1")
+                if step.kind is StepKind.ADMIT and not act.refused:
+                    self.boot(step.address)
+            self.reasons.add(planned.reason)
+            time.sleep(min(planned.settle_seconds, 0.2))
+        return planned
+
+    def voters(self) -> set[str]:
+        return {node.address for node in self.handover.observe("d-1").cluster.voters}
+
+
+def test_others_take_the_place_of_a_voter_that_is_frozen(etcd: EtcdBench) -> None:
+    one, frozen, green = etcd.voters
+    ready, third = etcd.spare(0), etcd.spare(1)
+    service = Service(etcd, (one, frozen, ready, third), (green,))
+    etcd.freeze(frozen)
+    planned = service.run()
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
+    assert service.voters() == {one, ready, third}
+    assert (StepKind.ADMIT, frozen) not in service.steps
+
+
+def test_a_green_node_that_cannot_be_dialled_is_asked_itself(
+    etcd: EtcdBench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The others refuse every admission beside it; to remove it first would leave two voters."""
+    monkeypatch.setattr(module, "PATIENCE_SECONDS", 1.0)
+    one, two, deaf = etcd.voters
+    ready = etcd.spare(0)
+    service = Service(etcd, (one, two, ready), (deaf,))
+    etcd.crash(deaf)
+    until(etcd, "another leader", lambda: etcd.write("key", "value", one))
+    etcd.start(deaf, etcd.voters, "existing", deaf=True)
+    # Else it is removed as a silent voter, and nobody refuses anything.
+    until(etcd, "its answer", lambda: deaf in etcd.control.observe(etcd.voters).reports)
+    planned = service.run()
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
+    assert service.voters() == {one, two, ready}
+    assert any("unhealthy cluster" in reason for reason in service.reasons), "it was refused first"
+
+
+def test_a_green_node_that_founds_a_cluster_of_its_own_is_passed_over(etcd: EtcdBench) -> None:
+    """It is admitted before anybody can tell, and its place is another one's then."""
+    founder, *others = (etcd.spare(number) for number in range(4))
+    service = Service(etcd, etcd.voters, (founder, *others), Progress.RUNNING, founder)
+    planned = service.run(Colour.GREEN)
+    assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
+    assert service.voters() == set(others)
+    assert (StepKind.REMOVE, founder) in service.steps, "it had a place"
+    own = etcd.control.observe([founder]).members
+    assert [member.address for member in own] == [founder], "nothing was ever asked of it"
+
+
+def test_a_rollback_leaves_the_quorum_though_a_task_was_lost_unseen(etcd: EtcdBench) -> None:
+    """Green has all votes, two of them locked. After one more step no function runs any more."""
+    lost, kept, _ = etcd.voters
+    service, dialect = Service(etcd, (), etcd.voters, Progress.RUNNING), etcd.control.dialect
+    service.lock((lost, kept), POLICY.lock_minutes)
+    look = service.handover.observe("d-1")
+    while look.cluster.membership_unknown:
+        look = service.handover.observe("d-1")
+    planned = next_iteration(look, Colour.GREEN, None, None, dialect, POLICY)
+    service.handover.act(planned, look, "d-1")
+    etcd.crash(lost)
+    del service.colours[lost]
+    for unlocked in service.colours.keys() - service.until.keys():
+        etcd.crash(unlocked)
+    until(etcd, "a write", lambda: etcd.write("key", "value", kept))

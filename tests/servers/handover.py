@@ -1,0 +1,153 @@
+"""The planner and a writer, for a handover of three real voters to three others."""
+
+from __future__ import annotations
+
+import itertools
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+
+from quorumshift.domain.cluster.matching import combine
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Task, quorum
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.state import ClusterState
+from quorumshift.domain.errors import Transient
+from quorumshift.domain.handover.locks import quorum_lock_step
+from quorumshift.domain.handover.planned import Iteration, IterationDecision
+from quorumshift.domain.handover.steps import Step, StepKind
+from quorumshift.domain.handover.turns import next_iteration
+from tests.servers.bench import RaftBench
+
+SIZE = 3
+DEADLINE_SECONDS = 60.0
+
+
+@dataclass
+class Locks:
+    """ECS task protection with its budget."""
+
+    until: dict[str, float] = field(default_factory=dict)
+
+    def act(self, step: Step, minutes: int) -> None:
+        for task in step.tasks:
+            if step.kind is StepKind.LOCK:
+                self.until[task] = time.time() + minutes * 60
+            else:
+                self.until.pop(task, None)
+        assert len(self.until) <= SIZE, "DEPLOYMENT_BLOCKED"
+
+
+class Handover:
+    """Observe, plan, act, as the state machine does."""
+
+    def __init__(self, bench: RaftBench) -> None:
+        self.bench = bench
+        self.policy = Policy()
+        self.locks = Locks()
+        self.green = tuple(bench.spare(number) for number in range(SIZE))
+        self.colours = dict.fromkeys(bench.voters, Colour.BLUE)
+        self.colours |= dict.fromkeys(self.green, Colour.GREEN)
+        self.voters: list[frozenset[str]] = []
+        self.last: Iteration | None = None
+        self.crashes = 0  # each may cost a lock, and one of the tolerance
+
+    def observe(self) -> ClusterObservation:
+        tasks = [
+            Task(f"task/{address}", address, colour, True, self.locks.until.get(f"task/{address}"))
+            for address, colour in self.colours.items()
+        ]
+        view = self.bench.control.observe(list(self.colours))
+        return combine(at=time.time(), tasks=tasks, desired=SIZE, view=view)
+
+    def turn(self) -> Iteration:
+        seen = self.observe()
+        dialect = self.bench.control.dialect
+        self.last = next_iteration(
+            ClusterState(seen, stopped=False), Colour.GREEN, self.last, None, dialect, self.policy
+        )
+        found = self.last.plan
+        assert (self.last.goal, self.last.decision is IterationDecision.BLOCKED) == (
+            Colour.GREEN,
+            False,
+        )
+        if self.last.decision is IterationDecision.STEP and found.step is not None:
+            mends = self.crashes and found.step.kind is StepKind.LOCK
+            if self.voters and not mends:
+                locked = [node for node in seen.voters if node.locked_until]
+                assert len(locked) >= quorum(len(seen.voters)), "a quorum of the votes is locked"
+            if found.path:
+                assert found.path[0].tolerance >= self.policy.tolerance - self.crashes
+                self.voters.append(frozenset(node.address for node in seen.voters))
+            self.act(found.step, seen)
+        return self.last
+
+    def act(self, step: Step, seen: ClusterObservation) -> None:
+        control = self.bench.control
+        answering = [node for node in seen.voters if node.report]
+        leads = sorted(answering, key=lambda node: node.report.leader != node.raft_id)
+        via = [node.address for node in leads]
+        if step.kind in (StepKind.LOCK, StepKind.RELEASE):
+            self.locks.act(step, self.policy.lock_minutes)
+        elif step.kind is StepKind.ADMIT:
+            control.admit(step.address, via)
+            self.bench.boot(step.address)
+        else:
+            assert step.raft_id is not None
+            change = {
+                StepKind.PROMOTE: control.promote,
+                StepKind.TRANSFER: control.transfer,
+                StepKind.REMOVE: control.remove,
+            }[step.kind]
+            change(step.raft_id, via)
+
+    def run(self, until: Callable[[], bool] = lambda: False) -> None:
+        before = quorum_lock_step(self.observe(), self.policy)
+        assert before is not None
+        self.locks.act(before, self.policy.lock_minutes)
+        deadline = time.monotonic() + DEADLINE_SECONDS
+        todo = None
+        while todo is None or not (todo.decision is IterationDecision.DONE or until()):
+            assert time.monotonic() < deadline, todo and todo.reason
+            try:
+                todo = self.turn()
+            except Transient:
+                self.bench.pause()
+                continue
+            if todo.decision is IterationDecision.WAIT:
+                self.bench.pause()
+
+
+class Writer:
+    """Writes one key after another, each until it is acknowledged by some node."""
+
+    def __init__(self, bench: RaftBench, addresses: Callable[[], Sequence[str]]) -> None:
+        self._bench = bench
+        self._addresses = addresses
+        self.acknowledged: list[str] = []
+        self.longest = 0.0
+
+    @contextmanager
+    def writing(self) -> Iterator[None]:
+        over = threading.Event()
+
+        def write() -> None:
+            for number in itertools.count():
+                key, began = f"key-{number}", time.monotonic()
+                for address in itertools.cycle(self._addresses()):
+                    if over.is_set():
+                        return
+                    if self._bench.write(key, str(number), address):
+                        break
+                self.acknowledged.append(key)
+                self.longest = max(self.longest, time.monotonic() - began)
+                time.sleep(0.005)
+
+        thread = threading.Thread(target=write)
+        thread.start()
+        try:
+            yield
+        finally:
+            over.set()
+            thread.join()

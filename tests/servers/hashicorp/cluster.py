@@ -1,0 +1,150 @@
+"""Real processes of ``examples/http/hashicorp`` on a loopback block of their own."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Mapping
+from pathlib import Path
+
+from awsstage.core.block import take_block
+from awsstage.core.processes import Spawner
+from quorumshift.adapters.nodes.calls import NoReply, NotSent
+from quorumshift.adapters.nodes.http import JsonResponse, post
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.servers.http.control import STATUS, HttpRaft
+from quorumshift_rehearsal.samples import ROOT
+from tests.servers.bench import leader, until
+from tests.servers.http.cluster import PATIENCE, PORT, Answer, serve
+
+NODE = os.environ.get("QUORUMSHIFT_TEST_HASHICORP", "")
+"""The compiled example."""
+USERS = 8080
+SIZE = 3
+
+
+class HashicorpBench:
+    """A :class:`~tests.servers.bench.RaftBench` after :meth:`found`; :meth:`close` ends it.
+
+    The first three spare nodes run from the start, for the leader asks a node for its id.
+    """
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self._block = take_block()
+        self._spawner = Spawner()
+        self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        self._exits = contextlib.ExitStack()
+        self.control = HttpRaft(PORT, timeout=PATIENCE)
+        self.voters: tuple[str, ...] = tuple(self._block.task(number) for number in range(SIZE))
+
+    def found(self) -> None:
+        """Start the nodes that do not run yet, and wait until all voters have the same log."""
+        founders = dict.fromkeys(self.voters, self.voters)
+        self.start(founders | {self.spare(number): () for number in range(SIZE)})
+
+        def agree() -> bool:
+            view = self.control.observe(self.voters)
+            applied = [one.applied_index for one in view.reports.values()]
+            same = len(applied) == SIZE and len(set(applied)) == 1
+            return same and view.membership is Membership.CONFIRMED and leader(view) is not None
+
+        until(self, "a leader", agree)
+
+    def start(self, nodes: Mapping[str, tuple[str, ...]]) -> None:
+        """Start those that do not run, and wait for their answers. ``nodes``: address → the
+        founders, or none for a node that waits to be admitted."""
+        for address in nodes.keys() - set(self.running()):
+            self._processes[address] = self._spawner.python(
+                "tests.servers.etcd.process",
+                *(NODE, address, *nodes[address]),
+                log=self._directory / f"{address}.log",
+                cwd=ROOT,
+            )
+        until(self, "their answers", lambda: all(self._call(at, "GET", STATUS) for at in nodes))
+
+    def spare(self, number: int) -> str:
+        """The ``number``-th address outside."""
+        return self._block.task(SIZE + number)
+
+    def boot(self, address: str) -> None:
+        """Start a node that waits to be admitted, unless one runs there."""
+        self.start({address: ()})
+
+    def crash(self, address: str) -> None:
+        """SIGKILL."""
+        self._processes[address].kill()
+        self._processes[address].wait()
+
+    def freeze(self, address: str) -> None:
+        """SIGSTOP: the ports still take connections, and nobody answers."""
+        process = self._processes[address]
+        process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED)
+
+    def running(self) -> list[str]:
+        """The addresses where a node runs."""
+        return [at for at, process in list(self._processes.items()) if process.poll() is None]
+
+    def leader(self) -> str:
+        """The address of the leader that the first voters follow."""
+        found = leader(self.control.observe(self.voters))
+        assert found is not None
+        return found
+
+    def ask(self, address: str, method: str, path: str, /, **body: str) -> JsonResponse:
+        """One of the five calls, without the adapter."""
+        return post(address, PORT, path, body, PATIENCE, method=method, strict=False)
+
+    def losing_replies(self, address: str) -> str:
+        """A forwarder to ``address``."""
+
+        def respond(method: str, path: str, body: dict[str, str] | None) -> Answer:
+            said = self.ask(address, method, path, **(body or {}))
+            return (said.status, said.body) if method == "GET" else None
+
+        alias = f"{self._block.prefix}.251"
+        self._exits.callback(self._exits.enter_context(serve(alias, respond)).shutdown)
+        return alias
+
+    def write(self, key: str, value: str, via: str) -> bool:
+        """Whether a node acknowledged it."""
+        return self._use(via, "PUT", key, value=value) is not None
+
+    def read(self, key: str, via: str) -> str | None:
+        """What the leader has after a barrier."""
+        said = self._use(via, "GET", key)
+        return said.body["value"] if said else None
+
+    def snapshot(self, address: str) -> None:
+        """The node keeps only the last ten entries of its log."""
+        assert post(address, USERS, "/snapshot", {}, PATIENCE).ok
+
+    def pause(self) -> None:
+        """A tenth of a second."""
+        time.sleep(0.1)
+
+    def close(self) -> None:
+        """End every process and every forwarder, and give the block back."""
+        for address in self.running():
+            self.crash(address)
+        self._spawner.close()
+        self._exits.close()
+        self._block.lock.close()
+
+    def _use(self, via: str, method: str, key: str, **body: str) -> JsonResponse | None:
+        """The example forwards nothing, so the others are asked after ``via``."""
+        asked = dict.fromkeys([via, *self.running()])
+        answers = (self._call(at, method, f"/{key}", USERS, **body) for at in asked)
+        return next((said for said in answers if said and said.ok), None)
+
+    def _call(
+        self, address: str, method: str, path: str, port: int = PORT, **body: str
+    ) -> JsonResponse | None:
+        try:
+            return post(address, port, path, body, PATIENCE, method=method, strict=False)
+        except (NotSent, NoReply):
+            return None

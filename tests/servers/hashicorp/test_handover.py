@@ -1,0 +1,71 @@
+"""Three voters of the example hand over to three others while writes go on."""
+
+from __future__ import annotations
+
+import itertools
+
+import pytest
+
+from quorumshift.domain.cluster.health import Decision
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour
+from quorumshift.domain.handover.guard import termination_guard
+from quorumshift.domain.handover.steps import Step, StepKind
+from tests.servers.bench import until
+from tests.servers.handover import SIZE, Handover, Writer
+from tests.servers.hashicorp.cluster import HashicorpBench
+
+
+class Killing(Handover):
+    """``before``: the kind and number of the step for which the leader dies, after the look that
+    planned it. As in ECS, its task and its lock are gone, and a green task is replaced."""
+
+    def __init__(self, bench: HashicorpBench, before: tuple[StepKind, int] | None) -> None:
+        super().__init__(bench)
+        self.before = before
+        self._steps: list[StepKind] = []
+
+    def act(self, step: Step, seen: ClusterObservation) -> None:
+        if self.before == (step.kind, self._steps.count(step.kind) + 1):
+            self.before = None
+            (dead,) = (
+                one.address
+                for one in seen.voters
+                if one.report and one.report.leader == one.raft_id
+            )
+            self.bench.crash(dead)
+            self.crashes += 1
+            self.locks.until.pop(f"task/{dead}", None)
+            if self.colours.pop(dead) is Colour.GREEN:
+                self.bench.boot(self.bench.spare(SIZE))
+                self.colours[self.bench.spare(SIZE)] = Colour.GREEN
+        super().act(step, seen)
+        self._steps.append(step.kind)
+
+
+@pytest.mark.parametrize(
+    "before",
+    [None, (StepKind.PROMOTE, 2), (StepKind.TRANSFER, 1), (StepKind.REMOVE, 3)],
+    ids=["nobody dies", "blue leader at promote", "blue leader at transfer", "green leader"],
+)
+def test_three_voters_handover_to_three_others(
+    bench: HashicorpBench, before: tuple[StepKind, int] | None
+) -> None:
+    handover, writer = Killing(bench, before), Writer(bench, bench.running)
+    with writer.writing():
+        handover.run()
+        seen = handover.observe()
+        verdict = termination_guard(seen, Colour.BLUE, handover.policy)
+        assert verdict.decision is Decision.PROCEED, verdict.sentence
+        for address in bench.voters:
+            bench.crash(address)  # all of blue ends at once
+        written = len(writer.acknowledged)
+        until(bench, "more writes", lambda: len(writer.acknowledged) >= written + 20)
+
+    print(f"{len(writer.acknowledged)} writes, longest {writer.longest * 1000:.0f} ms")
+    assert handover.before is None
+    assert [node.colour for node in seen.voters] == [Colour.GREEN] * SIZE
+    steps = list(itertools.pairwise(handover.voters))
+    assert all(len(one ^ other) <= 1 for one, other in steps), "one voter at a time"
+    via = seen.voters[0].address
+    lost = [key for key in writer.acknowledged if f"key-{bench.read(key, via)}" != key]
+    assert lost == []

@@ -1,0 +1,71 @@
+"""Connections that are used again within one look."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+import ssl
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from awsstage.core.block import take_block
+from quorumshift.adapters.nodes.calls import NoReply
+from quorumshift.adapters.nodes.http import MOST_BYTES, OpenConnections, post
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.servers.etcd.control import EtcdRaft
+from tests.servers.etcd.cluster import EtcdBench
+from tests.servers.http.cluster import PATIENCE, PORT, Answer, serve
+
+
+def test_a_look_shakes_hands_with_a_real_etcd_once(
+    tmp_path: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    made: list[ssl.SSLSocket] = []
+    shake = ssl.SSLSocket.do_handshake
+    with contextlib.closing(EtcdBench(tmp_path, size=1, secured=True)) as bench:
+        bench.wait_ready()
+        monkeypatch.setattr(ssl.SSLSocket, "do_handshake", lambda it: made.append(it) or shake(it))
+        view = EtcdRaft(bench.client, timeout=30).observe(bench.voters)
+    assert (view.membership, view.unsupported) == (Membership.CONFIRMED, ())
+    ours = [one for one in made if one.server_hostname in bench.voters]
+    assert [one.fileno() for one in ours] == [-1], "one, which is closed"
+
+
+@contextlib.contextmanager
+def answering(*answers: Answer) -> Iterator[tuple[str, OpenConnections]]:
+    block, left = take_block(), iter(answers)
+    with (
+        contextlib.closing(block.lock),
+        serve(block.task(0), lambda *_: next(left)) as server,
+        contextlib.closing(OpenConnections()) as kept,
+    ):
+        vars(server)["handle_error"] = lambda *_: None  # it would print that we have hung up
+        try:
+            yield block.task(0), kept
+        finally:
+            server.shutdown()
+
+
+def test_only_a_used_connection_that_was_closed_is_made_anew() -> None:
+    with answering(None, (200, {"n": 1}), None, (200, {"n": 2})) as (at, kept):
+        with pytest.raises(NoReply):
+            post(at, PORT, "/", {}, PATIENCE, kept=kept)
+        assert [post(at, PORT, "/", {}, PATIENCE, kept=kept).body["n"] for _ in "12"] == [1, 2]
+
+
+def test_the_rest_of_an_answer_is_never_taken_for_the_next_one() -> None:
+    with answering((200, "x" * MOST_BYTES)) as (at, kept):
+        post(at, PORT, "/", {}, PATIENCE, strict=False, kept=kept)
+        assert kept.take(at) is None
+
+
+def test_a_second_connection_and_a_late_one_are_closed() -> None:
+    kept = OpenConnections()
+    first, second, late = sockets = [socket.socket() for _ in range(3)]
+    kept.keep("a", first)
+    kept.keep("a", second)
+    kept.close()
+    kept.keep("a", late)
+    assert [one.fileno() for one in sockets] == [-1, -1, -1]
