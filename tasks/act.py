@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.data import to_json
+from quorumshift.domain.execution_state import HandoverState
 from quorumshift.domain.handover.execution_input import HandoverInput
 from quorumshift.domain.handover.planned import Iteration
 from tasks.wiring import answers_ping, wiring
@@ -15,7 +16,7 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.act``: ``{"refused"}``: why the step was refused, or empty if it was done. The next
     look shows the result."""
-    planned = from_json(Iteration, event["plan"])
-    look = from_json(ClusterState, event["observation"])
+    state = HandoverState.read(event)
+    planned, look = state.section(Iteration, "plan"), state.section(ClusterState, "observation")
     asked = HandoverInput.read(event)
     return dict(to_json(wiring().handover.act(planned, look, asked.deployment or None)))

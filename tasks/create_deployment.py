@@ -1,13 +1,11 @@
-"""State ``CreateDeployment``: starts the deployment, or finds the one that an earlier try
-started."""
+"""State ``CreateDeployment``: starts the deployment, or adopts that of an earlier attempt."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.deployment.approval import is_irreversible
-from quorumshift.domain.request.request import Request
+from quorumshift.domain.data import to_json
+from quorumshift.domain.execution_state import DeployState
 from tasks.wiring import answers_ping, wiring
 
 
@@ -18,21 +16,19 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     Raises ``DeploymentActive``, ``DeploymentRefused`` and ``Transient``. Scaling is suspended after
     the start, so that a refused start leaves nothing behind.
     """
-    w = wiring()
-    request = from_json(Request, event["request"])
-    execution = event["execution"]
-    w.preflight.wait_until_votes_rest(execution["id"], execution["startTime"])
+    w, state = wiring(), DeployState.read(event)
+    request, execution = state.request, state.execution
+    w.preflight.wait_until_votes_rest(execution.id, execution.start_time)
     started = w.starter.start(
-        task_definition=event["revision"]["to"],
-        replaces=event["revision"]["from"],
+        task_definition=state.revision.new,
+        replaces=state.revision.old,
         config=request.deployment_config,
         description=request.description,
-        execution=execution["id"],
-        since=execution["startTime"],
+        execution=execution.id,
+        since=execution.start_time,
         ignore_alarms=request.ignore_alarms,
-        irreversible=is_irreversible(event),
+        irreversible=state.irreversible,
         approve=request.approval,
-        was=event["revision"].get("serves", ""),
+        was=state.revision.serves,
     )
-    suspended = w.scaling.suspend(started.id)
-    return {**to_json(started), "scalingSuspended": suspended}
+    return {**to_json(started), "scalingSuspended": w.scaling.suspend(started.id)}

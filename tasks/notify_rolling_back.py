@@ -1,9 +1,10 @@
-"""State ``NotifyRollingBack``: tells people that the deployment is being rolled back, and why."""
+"""State ``NotifyRollingBack``: notifies the operator that the rollback begins, and why."""
 
 from __future__ import annotations
 
 from typing import Any
 
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.outcome import rolling_back
 from tasks.wiring import answers_ping, wiring
 
@@ -12,6 +13,6 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.notification``: ``{"subject"}``."""
     w = wiring()
-    notice = rolling_back(w.settings.service, event, w.policy)
-    w.notifier.publish(notice.subject, notice.message)
-    return {"subject": notice.subject}
+    notification = rolling_back(w.settings.service, DeployState.read(event), w.policy)
+    w.notifier.publish(notification.subject, notification.message)
+    return {"subject": notification.subject}

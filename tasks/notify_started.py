@@ -1,9 +1,10 @@
-"""State ``NotifyStarted``: tells people that a deployment has begun."""
+"""State ``NotifyStarted``: notifies the operator that a deployment has started."""
 
 from __future__ import annotations
 
 from typing import Any
 
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.notice import started
 from tasks.wiring import answers_ping, wiring
 
@@ -12,6 +13,6 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.notification``: ``{"subject"}``."""
     w = wiring()
-    notice = started(w.settings.service, event)
-    w.notifier.publish(notice.subject, notice.message)
-    return {"subject": notice.subject}
+    notification = started(w.settings.service, DeployState.read(event))
+    w.notifier.publish(notification.subject, notification.message)
+    return {"subject": notification.subject}

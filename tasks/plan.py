@@ -6,8 +6,9 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
-from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import QuorumshiftError
+from quorumshift.domain.execution_state import HandoverState
 from quorumshift.domain.handover.execution_input import HandoverInput
 from tasks.wiring import answers_ping, wiring
 
@@ -23,12 +24,12 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     from quorumshift.domain.handover.turns import next_iteration
 
     w = wiring()
-    asked, last, act = HandoverInput.read(event), event.get("plan"), event.get("act")
+    asked, state = HandoverInput.read(event), HandoverState.read(event)
     planned = next_iteration(
-        from_json(ClusterState, event["observation"]),
+        state.section(ClusterState, "observation"),
         asked.colour,
-        from_json(Iteration, last) if last else None,
-        from_json(StepResult, act) if act and "Error" not in act else None,
+        state.optional(Iteration, "plan"),
+        state.optional(StepResult, "act") if state.act.error is None else None,
         w.dialect,
         w.policy,
         between_deployments=not asked.deployment,

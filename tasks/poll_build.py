@@ -1,9 +1,10 @@
-"""State ``PollBuild``: looks at the build."""
+"""State ``PollBuild``: polls the build."""
 
 from __future__ import annotations
 
 from typing import Any
 
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.request.images import judge
 from tasks.wiring import answers_ping, wiring
 
@@ -12,11 +13,12 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.build``: ``{"id", "status", "phase", "log", "image", "waited"}``, status ``running``
     or ``succeeded``. Raises ``BuildFailed`` with phase, reason and log."""
-    build = wiring().builds.describe(event["build"]["id"])
-    timing = event["timing"]
-    waited = event["build"]["waited"] + timing["buildPollSeconds"]
-    commit = event["request"]["source"]["commit"]
-    built = judge(build, commit, waited, timing["buildDeadlineSeconds"])
+    state = DeployState.read(event)
+    build, source = wiring().builds.describe(state.build.id), state.request.source
+    waited = state.build.waited + state.timing.build_poll_seconds
+    built = judge(
+        build, source.commit if source else "", waited, state.timing.build_deadline_seconds
+    )
     return {
         "id": build.id,
         "status": "succeeded" if built else "running",

@@ -1,12 +1,12 @@
-"""State ``PollDeployment``: looks at the whole deployment, and decides what that means."""
+"""State ``PollDeployment``: observes the deployment, and decides what happens next."""
 
 from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.deployment.budgets import OF_DEPLOYMENT, failed_polls
+from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.poll import DeploymentObservation, poll_metrics
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.text import as_json, one_line
 from quorumshift.usecases.watching import PollIntervals
 from tasks.wiring import answers_ping, wiring
@@ -14,17 +14,14 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.observation``: a ``RolloutObservation``. ``meaning.decision`` says what is next,
-    ``unseen`` why AWS could not be asked.
+    """→ ``$.observation``: a ``DeploymentObservation``; ``meaning.decision`` says what is next.
 
-    Prints the metrics of the dashboard: CloudWatch reads them from the log.
+    Prints the dashboard's metrics, which CloudWatch extracts from the log.
     """
-    last = event.get("observation")
-    previous = from_json(DeploymentObservation, last) if last else None
-    pace = PollIntervals.of(event)
-    w = wiring()
+    w, state = wiring(), DeployState.read(event)
+    previous = state.optional(DeploymentObservation, "observation")
     seen = w.monitor.look(
-        event["deployment"]["id"], previous, pace, failed_polls(event, OF_DEPLOYMENT)
+        state.deployment.id, previous, PollIntervals.of(state), state.missed.count
     )
     if seen.unseen:
         print(one_line(seen.unseen))

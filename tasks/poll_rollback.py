@@ -1,26 +1,22 @@
-"""State ``PollRollback``: looks at the rollback, after the votes are back with blue."""
+"""State ``PollRollback``: observes the rollback, and has the votes moved back to blue."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.deployment.budgets import OF_ROLLBACK, failed_polls
+from quorumshift.domain.data import to_json
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.usecases.watching import PollIntervals, RollbackStatus
 from tasks.wiring import answers_ping, wiring
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.rollback``: ``{"decision", "reason", "waited", "undo", "rollout", "cluster",
-    "missed", "early"}``.
-
-    Raises ``RollbackFailed`` and ``CannotRollBack``.
-    """
-    pace = PollIntervals.of(event)
-    last = from_json(RollbackStatus, event["rollback"]) if event.get("rollback") else None
-    if last is None:  # no wait comes before the first look
-        pace = replace(pace, saved=pace.poll_seconds)
-    watch, missed = wiring().monitor, failed_polls(event, OF_ROLLBACK)
-    return dict(to_json(watch.look_at_rollback(event["deployment"]["id"], last, pace, missed)))
+    """→ ``$.rollback``: a ``RollbackStatus``. Raises ``RollbackFailed`` and ``CannotRollBack``."""
+    w, state = wiring(), DeployState.read(event)
+    intervals, last = PollIntervals.of(state), state.optional(RollbackStatus, "rollback")
+    if last is None:  # no wait precedes the first poll
+        intervals = replace(intervals, saved=intervals.poll_seconds)
+    missed = state.missed_of_rollback.count
+    return dict(to_json(w.monitor.look_at_rollback(state.deployment.id, last, intervals, missed)))

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.data import from_json
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.request.request import Request
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.usecases.revisions import Revisions
 from tasks.wiring import answers_ping, wiring
 
@@ -20,10 +19,10 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     the image, if its nodes would vote by themselves, or if an irreversible deployment lies between
     the revision and now.
     """
-    w = wiring()
-    request = from_json(Request, event["request"])
+    w, state = wiring(), DeployState.read(event)
+    request = state.request
     revisions = Revisions(w.definitions, w.images)
-    choice = revisions.choose(request, (event.get("build") or {}).get("image"))
+    choice = revisions.choose(request, state.build.image)
     if choice.refusals:
         raise InvalidRequest(choice.refusals[0])
     warnings = [*choice.warnings]

@@ -7,18 +7,19 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorumshift.domain.execution_state import DeployState
 from tasks.wiring import answers_ping, wiring
 
 _TO_CLEAN_UP = 30
-"""Seconds that are kept for removing an upload that was not complete in time."""
+"""Seconds reserved for aborting an upload that did not finish in time."""
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
-    """→ ``$.saved``: ``{"location", "bytes"}``. Raises ``SnapshotFailed`` and ``Transient``. A try
-    that is repeated overwrites what the one before has saved."""
-    execution = event["execution"]
+    """→ ``$.saved``: ``{"location", "bytes"}``. Raises ``SnapshotFailed`` and ``Transient``. A
+    retry overwrites the snapshot of the attempt before."""
+    execution = DeployState.read(event).execution
     seconds = context.get_remaining_time_in_millis() / 1000 - _TO_CLEAN_UP
-    name = f"{execution['startTime'][:10]}/{execution['name']}.db"
+    name = f"{execution.start_time[:10]}/{execution.name}.db"
     location, size = wiring().snapshots.save(name, seconds, event.get("address", ""))
     return {"location": location, "bytes": size}

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.data import from_json
 from quorumshift.domain.deployment.marks import build_mark
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.request.request import Request
+from quorumshift.domain.execution_state import DeployState
 from tasks.wiring import answers_ping, wiring
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.build``: ``{"id", "waited"}``. Raises ``InvalidRequest`` and ``BuildFailed``."""
-    request = from_json(Request, event["request"])
+    state = DeployState.read(event)
+    request = state.request
     if request.source is None:
         raise InvalidRequest("source: missing; StartBuild is for requests that name a commit")
-    mark = build_mark(event["execution"]["id"])
+    mark = build_mark(state.execution.id)
     return {"id": wiring().builds.start(request.source, mark), "waited": 0}

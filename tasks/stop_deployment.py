@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.data import from_json
 from quorumshift.domain.deployment.poll import DeploymentObservation
+from quorumshift.domain.execution_state import DeployState
 from tasks.wiring import answers_ping, wiring
 
 
@@ -14,8 +14,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.stop``: ``{"wasRunning", "progress"}``, with the progress after the stop, and
     ``"unstoppable"`` if the engine has refused it. ``PollRollback`` brings green's votes back to
     blue. Raises ``CannotRollBack``."""
-    polled = event.get("observation")
-    last = from_json(DeploymentObservation, polled) if polled else None
-    was_running, rollout = wiring().monitor.stop(event["deployment"]["id"], last)
-    refused = {"unstoppable": True} if rollout.unstoppable else {}
-    return {"wasRunning": was_running, "progress": rollout.progress.value, **refused}
+    state = DeployState.read(event)
+    last = state.optional(DeploymentObservation, "observation")
+    was_running, deployment = wiring().monitor.stop(state.deployment.id, last)
+    refused = {"unstoppable": True} if deployment.unstoppable else {}
+    return {"wasRunning": was_running, "progress": deployment.progress.value, **refused}

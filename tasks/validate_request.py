@@ -49,8 +49,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         frozen = ""
     if frozen and request.when_busy != SKIP:
         raise DeploymentsFrozen(
-            f"{frozen}. Wait, or say why this cannot: quorumshift deploy --override-freeze WHY, or "
-            "overrideFreeze in the request. quorumshift rollback goes back at any time"
+            f"{frozen}. Wait until then, or give a reason with --override-freeze (overrideFreeze "
+            "in a request). A rollback is allowed at any time"
         )
     other = w.deployments.active() if request.when_busy == SKIP else None
     skipped = frozen or (f"deployment {other} was under way" if other else "")

@@ -5,27 +5,23 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.data import to_json
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.outcome import deployed
 from tasks.wiring import answers_ping, evidence, wiring
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.outcome``: ``{"error", "cause", "subject", "message", "checks", "cluster",
-    "serving"}``.
+    """→ ``$.outcome``: an ``Outcome``, and ``{"checks", "cluster", "serving"}``.
 
-    Removes the locks and resumes scaling. Raises ``ClusterUnsafe``, ``ClusterUnsettled`` and
+    Releases the locks and resumes scaling. Raises ``ClusterUnsafe``, ``ClusterUnsettled`` and
     ``TrafficAstray``.
     """
-    w = wiring()
-    deployment = event["deployment"]["id"]
-    verified = w.finalizer.after_success(deployment)
-    found = {
-        "checks": to_json(evidence().read(deployment)),
-        "cluster": to_json(verified.seen.verdict),
-    }
+    w, state = wiring(), DeployState.read(event)
+    verified = w.finalizer.after_success(state.deployment.id)
+    checks = evidence().read(state.deployment.id)
+    found = {"checks": to_json(checks), "cluster": to_json(verified.seen.verdict)}
     if not verified.another:
-        happened = f"deployment {deployment} has succeeded"
-        found["serving"] = w.traffic_meter.require(event["revision"]["to"], happened)
-    outcome = deployed(w.settings.service, {**event, "outcome": found}, verified.another)
-    return {**to_json(outcome), **found}
+        found["serving"] = w.traffic_meter.require(state.revision.new)
+    state = DeployState.read({**event, "outcome": found})
+    return {**to_json(deployed(w.settings.service, state, verified.another)), **found}

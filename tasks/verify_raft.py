@@ -23,7 +23,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     w = wiring()
     seen = w.observer.wait_until_steady(None)
     try:
-        return dict(to_json(require_healthy(seen, "nothing was deployed").verdict))
+        return dict(to_json(require_healthy(seen, "the Raft check failed").verdict))
     except (ClusterUnsafe, ClusterUnsettled) as error:
         other = w.deployments.active()
         if other is None:

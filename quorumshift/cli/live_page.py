@@ -23,7 +23,7 @@ from urllib.parse import parse_qs, urlsplit
 from quorumshift.cli.service import Service, somebody, tell
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, Pause
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError
-from quorumshift.domain.messages.findings import table, waits_for_approval
+from quorumshift.report.findings import table, waits_for_approval
 from quorumshift.report.web.page import as_html
 
 if TYPE_CHECKING:
@@ -260,9 +260,9 @@ class WebView:
     """``story``: what the page shows; it takes the events. ``url``: the page's address."""
 
     def __init__(self, service: Service, execution: Execution) -> None:
-        from quorumshift.report.web.page import Story
+        from quorumshift.report.web.page import PageModel
 
-        self.story = Story(service.configuration.raft.policy)
+        self.story = PageModel(service.configuration.raft.policy)
         self._service = service
         self._execution = execution
         self._page = LivePage(self._act)

@@ -156,7 +156,7 @@ def _running(service: Service, active: str | None) -> tuple[list[str], list[str]
 def _rolled_back(service: Service, image: str) -> list[str]:
     """A note if this image was rolled back when it was deployed last."""
     from quorumshift.report.pages import last_rollback
-    from quorumshift.report.timeline import record
+    from quorumshift.report.record import record
 
     ended = (one for one in service.executions.newest(_LOOKS_BACK) if not one.running)
     records = (record(one, service.executions.place(one.id), time.time()) for one in ended)

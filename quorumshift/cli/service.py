@@ -164,7 +164,7 @@ class Service(Wiring):
         """The revision that should serve, its image, and what users reach, as measured now."""
         live = self.definitions.live()
         image = self.definitions.image(live)
-        return {"taskDefinition": live, "image": image, "users": self.traffic_meter.said()}
+        return {"taskDefinition": live, "image": image, "users": self.traffic_meter.describe()}
 
     def stopping(
         self, tell: Callable[[str], None], who: str = "", why: str = ""

@@ -13,6 +13,7 @@ How to read a type is worked out once, because a handover reads hundreds of obse
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import enum
 import functools
@@ -42,7 +43,7 @@ class _Misfit(Exception):
 
 
 def stored_as(key: str) -> dict[str, Any]:
-    """Return the metadata of a field that was renamed, and keeps ``key`` in JSON."""
+    """Return the metadata of a field whose JSON key is not derived from its name."""
     return {"key": key}
 
 
@@ -84,6 +85,23 @@ def from_json(kind: type[T], value: Any) -> T:
         return typing.cast(T, read(value))
     except _Misfit as wrong:
         raise ValueError(f"{kind.__name__}{wrong.place}: {wrong.said}") from None
+
+
+def from_partial_json(kind: type[T], value: Any) -> T:
+    """Rebuild a dataclass whose fields all have defaults, and so have those of the dataclasses
+    directly in it. Never raises: a field that is missing, null or malformed gets its default."""
+    fields: dict[str, Any] = {}
+    given = value if isinstance(value, Mapping) else {}
+    for key, name, read, hint in _fields(typing.cast(Any, kind)):
+        if (item := given.get(key)) is None:
+            continue
+        inner = typing.get_args(hint)[0] if isinstance(hint, types.UnionType) else hint
+        if isinstance(inner, type) and dataclasses.is_dataclass(inner):
+            fields[name] = from_partial_json(inner, item)
+        else:
+            with contextlib.suppress(_Misfit):
+                fields[name] = read(item)
+    return kind(**fields)
 
 
 @functools.cache
@@ -227,7 +245,7 @@ def _optional(kind: Any) -> set[str]:
 
 
 def camel(name: str) -> str:
-    """The key of a field: ``locked_until`` → ``lockedUntil``."""
+    """Convert a name to camelCase: ``locked_until`` → ``lockedUntil``."""
     head, *tail = name.split("_")
     return head + "".join(part.title() for part in tail)
 

@@ -1,42 +1,20 @@
-"""All errors, as one tree.
+"""The errors that quorumshift raises on purpose.
 
-The state machines match the class names (``ErrorEquals``), so a new name needs a change there too.
-
-    QuorumshiftError
-    ├── InvalidRequest          the input of an execution; names the key and the fix
-    ├── InvalidConfiguration    quorumshift.toml or a function's environment
-    ├── MissingResource         something that must exist in the account does not
-    ├── DeploymentActive        another deployment of the group is under way
-    ├── DeploymentRefused       CodeDeploy refused to start it
-    ├── DeploymentsFrozen       nothing new is deployed at this time
-    ├── SnapshotFailed          the data could not be saved before the deployment, or read later
-    ├── BuildFailed             the build ended without an image; names phase and log
-    ├── ClusterUnsafe           the verdict was *abort*
-    ├── ClusterUnsettled        the verdict was still *wait* at its deadline
-    ├── TrafficAstray           users are not led to the tasks that should serve them
-    ├── ChangeRefused           Raft or ECS refused one step of a handover
-    ├── ChecksFailed            a check of green, other than Raft, said no
-    ├── ObservationFailed       a person asked how things stand, and got no answer
-    ├── MessageRefused          a message to people was refused, and would be again
-    ├── CannotRollBack          a deployment is late, and can only go on to its end
-    ├── RollbackFailed          the rollback did not reach its end; a person must look
-    └── Transient               worth another try: a lost reply, a throttle, a timeout
+The state machines match the class names (``ErrorEquals``), and executions store them. So a name
+never changes, and a new one must be added to the state machines too.
 """
 
 
 class QuorumshiftError(Exception):
-    """The base of all errors that this product raises on purpose.
-
-    The message says where it happened, what was seen, and what to do next. It never holds a secret.
-    """
+    """The base class. A message says where, what was seen and what to do next, and no secret."""
 
 
 class InvalidRequest(QuorumshiftError):
-    """The input of an execution is no valid request."""
+    """The input of an execution is not a valid request."""
 
 
 class InvalidConfiguration(QuorumshiftError):
-    """A configuration file or a function's environment cannot be used."""
+    """The configuration file or a function's environment is invalid."""
 
 
 class MissingResource(QuorumshiftError):
@@ -44,19 +22,19 @@ class MissingResource(QuorumshiftError):
 
 
 class DeploymentActive(QuorumshiftError):
-    """Another deployment of the same group is under way."""
+    """Another deployment of the service is in progress."""
 
 
 class DeploymentRefused(QuorumshiftError):
-    """CodeDeploy refused to start the deployment."""
+    """The engine refused to start the deployment."""
 
 
 class DeploymentsFrozen(QuorumshiftError):
-    """Nothing new is deployed at this time (``deployment.freeze``)."""
+    """A deployment freeze is in effect (``deployment.freeze``)."""
 
 
 class SnapshotFailed(QuorumshiftError):
-    """No snapshot could be saved, or read, and another try would end in the same way."""
+    """A snapshot could not be saved or read, and a retry would not help."""
 
 
 class BuildFailed(QuorumshiftError):
@@ -64,15 +42,15 @@ class BuildFailed(QuorumshiftError):
 
 
 class ClusterUnsafe(QuorumshiftError):
-    """The next step would not be safe for the Raft cluster."""
+    """The health verdict was *abort*: the next step would endanger the Raft cluster."""
 
 
 class ClusterUnsettled(QuorumshiftError):
-    """The Raft cluster did not settle before the deadline."""
+    """The health verdict was still *wait* at the deadline."""
 
 
 class TrafficAstray(QuorumshiftError):
-    """The production listener does not lead all users to healthy tasks of the right revision."""
+    """The production listener does not route all users to healthy tasks of the right revision."""
 
 
 class ChangeRefused(QuorumshiftError):
@@ -80,24 +58,29 @@ class ChangeRefused(QuorumshiftError):
 
 
 class ChecksFailed(QuorumshiftError):
-    """A check of the new task set failed, other than that of the Raft cluster."""
+    """A check of the new tasks failed, other than the check of the Raft cluster."""
 
 
 class ObservationFailed(QuorumshiftError):
-    """A person asked how things stand, and got no answer."""
+    """A command could not observe the cluster."""
 
 
 class MessageRefused(QuorumshiftError):
-    """A message was refused, and would be refused again."""
+    """A notification was refused, and a retry would not help."""
 
 
 class CannotRollBack(QuorumshiftError):
-    """A deployment has passed its deadline, and can only go on to its end."""
+    """A deployment has passed its deadline, and also its point of no return."""
 
 
 class RollbackFailed(QuorumshiftError):
-    """A rollback did not reach its end."""
+    """A rollback did not finish."""
 
 
 class Transient(QuorumshiftError):
-    """A failure that is worth another try."""
+    """A failure that is worth a retry: a lost response, throttling, a timeout."""
+
+
+def without_retry_hint(message: str) -> str:
+    """Drop the advice from the message of a :class:`Transient` whose retries are used up."""
+    return message.removesuffix("; try again")

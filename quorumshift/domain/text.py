@@ -87,3 +87,8 @@ def and_list(names: Sequence[str]) -> str:
     """``a, b and c``. There must be at least one."""
     *others, last = names
     return f"{', '.join(others)} and {last}" if others else last
+
+
+def pass_or_fail(passed: object) -> str:
+    """Return the word with which all outputs show the result of a check."""
+    return "pass" if passed else "FAIL"

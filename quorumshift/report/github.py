@@ -9,10 +9,10 @@ from itertools import pairwise
 from typing import TextIO
 
 from quorumshift.domain.messages.execution import ExecutionResult
-from quorumshift.domain.messages.findings import Document
-from quorumshift.domain.messages.timeline import Timeline, TimelineEntry, Visit
 from quorumshift.domain.text import as_json, job_data, job_line, markdown, page
-from quorumshift.report.timeline import facts, line, titled, word, worth_a_line
+from quorumshift.report.findings import Document
+from quorumshift.report.record import facts, line, titled, word, worth_a_line
+from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
 
 
 class JobLog:
@@ -90,7 +90,7 @@ _LONGEST_EVIDENCE = 4000
 
 
 def as_markdown(record: Document, chronicle: Timeline, console: str = "", footer: str = "") -> str:
-    """The whole page. ``record``: see ``report/timeline.py``. ``console``: a link to the
+    """The whole page. ``record``: see ``report/record.py``. ``console``: a link to the
     execution.
     ``footer``: the last paragraph."""
     ending = ExecutionResult(record["ending"])
@@ -136,9 +136,9 @@ def _hooks(checks: Sequence[Document]) -> str:
     rows = []
     for check in checks:
         name, reason = markdown(check["name"]), markdown(check["reason"])
-        rows.append(f"| {name} | {'yes' if check['passed'] else '**no**'} | {reason} |")
+        rows.append(f"| {name} | {'pass' if check['passed'] else '**FAIL**'} | {reason} |")
     told = [_evidence(check) for check in checks if check.get("evidence")]
-    head = ["### Hooks", "", "| hook | says | because |", "| --- | --- | --- |"]
+    head = ["### Hooks", "", "| hook | result | reason |", "| --- | --- | --- |"]
     return "\n".join([*head, *rows, "", *told]).rstrip()
 
 

@@ -12,15 +12,15 @@ from quorumshift.domain.deployment.marks import unread_text
 from quorumshift.domain.deployment.progress import TrafficStep
 from quorumshift.domain.deployment.strategy import risk_of_baking
 from quorumshift.domain.messages.execution import ExecutionResult, execution_page
-from quorumshift.domain.messages.findings import cluster_line, short, stop_request
 from quorumshift.domain.messages.notice import voter_lines
 from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.lone_restart import RecoveryPlan
 from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.domain.text import one_line
+from quorumshift.report.findings import cluster_line, short, stop_request
 from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
+from quorumshift.report.record import HEADS, clock, what
 from quorumshift.report.terminal import WIDTH, folded
-from quorumshift.report.timeline import HEADS, clock, what
 
 _HEADS = {
     Decision.PROCEED: "Healthy",

@@ -15,7 +15,8 @@ from rich.table import Table
 from rich.text import Text
 
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position
-from quorumshift.domain.messages.findings import (
+from quorumshift.domain.text import pass_or_fail
+from quorumshift.report.findings import (
     Document,
     alarms,
     alarms_ignored,
@@ -31,9 +32,7 @@ from quorumshift.domain.messages.findings import (
     verdict,
     waits_for_approval,
 )
-from quorumshift.domain.messages.timeline import Timeline, TimelineEntry, Visit
-from quorumshift.report.terminal import traffic_bar
-from quorumshift.report.timeline import (
+from quorumshift.report.record import (
     clock,
     is_quiet,
     line,
@@ -43,6 +42,8 @@ from quorumshift.report.timeline import (
     what,
     worth_a_line,
 )
+from quorumshift.report.terminal import traffic_bar
+from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
 
 NEWS = 8
 """How many of the last news are shown if there is room."""
@@ -116,7 +117,7 @@ class Picture:
 def _news(seen: Scene, room: int) -> Iterator[RenderableType]:
     for news in seen.news[-room:] if room else ():
         at = clock(news.at - seen.execution.started)
-        style = "red" if news.kind == "error" or " NO. " in news.text else ""
+        style = "red" if news.is_failure else ""
         yield Text(f"{at:>8}  {line(news)}", style=style, no_wrap=True, overflow="ellipsis")
 
 
@@ -161,7 +162,8 @@ def _rows(
         yield "note", Text(text, style="yellow")
     if seen.page:
         yield "page", seen.page
-    yield "next", next_command(found, document)
+    command = next_command(seen.execution, seen.place)
+    yield "next", f"{command.line}  ({command.does})"
 
 
 def _deploys(found: Mapping[str, Any]) -> str:
@@ -201,7 +203,7 @@ def _hooks(document: Document) -> Iterator[tuple[str, RenderableType]]:
     if answers := checks(document):
         told = [(str(one["name"]), bool(one["passed"]), str(one["reason"])) for one in answers]
         said = [
-            Text(f"{name} {'yes' if passed else 'NO'}", "green" if passed else "bold red")
+            Text(f"{name} {pass_or_fail(passed)}", "green" if passed else "bold red")
             for name, passed, _ in told
         ]
         yield "hooks", _listed(said, [f"{name}: {why}" for name, passed, why in told if not passed])

@@ -1,200 +1,168 @@
-"""The news of an execution as lines, and its state as a page and as JSON."""
+"""Reads an execution's history into a timeline of states and events.
+
+The history is the only store. Watching, reports and later questions all read the same events.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from datetime import UTC, datetime
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from typing import Any
 
-from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position, ending
-from quorumshift.domain.messages.findings import (
-    Document,
-    checks,
-    failures,
-    short,
-    stop_request,
-    stopped_before,
-    table,
-    traffic,
-    waits_for_approval,
-)
-from quorumshift.domain.messages.outcome import after_failure
-from quorumshift.domain.messages.timeline import TimelineEntry
-from quorumshift.domain.text import one_line
-from quorumshift.report.terminal import folded
-from quorumshift.states import SKIPPED, STATES
-
-HEADS = {
-    ExecutionResult.RUNNING: "Under way",
-    ExecutionResult.DEPLOYED: "Deployed",
-    ExecutionResult.ROLLED_BACK: "Rolled back",
-    ExecutionResult.REFUSED: "Refused",
-    ExecutionResult.SKIPPED: "Skipped",
-    ExecutionResult.FAILED: "Failed",
-    ExecutionResult.STOPPED: "Stopped",
-    ExecutionResult.TIMED_OUT: "Timed out",
-}
-"""The words for each ending."""
-_REMARKS = {
-    ExecutionResult.REFUSED: "nothing was touched",
-    ExecutionResult.SKIPPED: "nothing was touched",
-    **dict.fromkeys(
-        (ExecutionResult.FAILED, ExecutionResult.STOPPED, ExecutionResult.TIMED_OUT),
-        "it did not see how its deployment ended: look at the deployment",
-    ),
-}
-_WORDS = {"error": "ERROR"}
-_STATUS = {
-    "ABORTED": "was stopped by hand",
-    "TIMED_OUT": "took too long",
-    "FAILED": "failed without a reason",
-}
+from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC
+from quorumshift.domain.deployment.poll import DeploymentDecision
+from quorumshift.domain.deployment.progress import StageStatus
+from quorumshift.domain.deployment.strategy import STAGES
+from quorumshift.domain.messages.execution import Event, EventType, Position
+from quorumshift.report.findings import Document, approval, findings, stages, table
+from quorumshift.states import DEPLOYMENT, STATES, WAITS
 
 
-def worth_a_line(told: Iterable[TimelineEntry]) -> list[TimelineEntry]:
-    """The news that people want to read. The page itself says how the execution ended."""
-    return [
-        news
-        for news in told
-        if news.kind != "end" and not (news.kind == "state" and is_quiet(news.text))
-    ]
+@dataclass(frozen=True, slots=True)
+class TimelineEntry:
+    """Something that people may want to know.
+
+    ``at``: epoch seconds.
+    ``kind``: ``state``, ``request``, ``build``, ``revision``, ``raft``, ``deployment``, ``stage``,
+    ``traffic``, ``hook``, ``alarm``, ``task``, ``votes``, ``error``, ``stop``, ``rollback``,
+    ``metrics``, ``outcome``, ``redrive`` or ``end``.
+    ``text``: one line.
+    ``data``: the same as JSON values.
+    ``chapter``: the part of the deployment that it belongs to, such as ``Deployment: Install``.
+    """
+
+    at: float
+    kind: str
+    text: str
+    data: dict[str, Any] = field(default_factory=dict)
+    chapter: str = ""
+
+    @property
+    def is_failure(self) -> bool:
+        """Whether it reports an error or a failed hook."""
+        return self.kind == "error" or (self.kind == "hook" and not self.data.get("passed"))
 
 
-def is_quiet(state: str) -> bool:
-    """Whether reports leave a state out. States of another version are shown."""
-    return state in STATES and STATES[state].quiet
+@dataclass(frozen=True, slots=True)
+class Visit:
+    """One stay in a state.
+
+    ``state``: its name.
+    ``entered``: epoch seconds.
+    ``left``: epoch seconds, or ``None`` if the execution is still there.
+    ``failures``: how many tries have failed.
+    """
+
+    state: str
+    entered: float
+    left: float | None = None
+    failures: int = 0
 
 
-def line(news: TimelineEntry) -> str:
-    """The news as one line, without its time."""
-    return one_line(f"{word(news):<11} {news.text}")
+class Timeline:
+    """What the events so far add up to. They are taken oldest first.
+
+    ``visits``: the stays in states, in their order.
+    ``news``: all news so far.
+    ``document``: the execution's data, as far as it is known.
+    """
+
+    def __init__(self) -> None:
+        self.visits: list[Visit] = []
+        self.news: list[TimelineEntry] = []
+        self.document: Mapping[str, Any] = {}
+        self._part = ""
+        self._stage = ""
+        self._told: dict[str, str] = {}
+
+    @property
+    def state(self) -> str:
+        """The last state that was entered."""
+        return self.visits[-1].state if self.visits else ""
+
+    @property
+    def place(self) -> Position:
+        """Where the execution is."""
+        return Position(self.state, dict(self.document))
+
+    @property
+    def chapter(self) -> str:
+        """The chapter of the current state."""
+        staged = self._part == DEPLOYMENT and self._stage
+        return f"{DEPLOYMENT}: {self._stage}" if staged else self._part
+
+    def take(self, event: Event) -> list[TimelineEntry]:
+        """Add one event, and return its news."""
+        if event.type is EventType.FAILED and self.state in WAITS:
+            return []  # no event has come, or none could: the next look follows anyway
+        self._visit(event)
+        found = [
+            TimelineEntry(event.at, kind, " ".join(text.split()), data, self.chapter)
+            for kind, text, data in self._read(event)
+        ]
+        self.news += found
+        return found
+
+    def _visit(self, event: Event) -> None:
+        # Another version may have had other states; they belong to the chapter before.
+        if event.type in (EventType.ENTERED, EventType.LEFT) and event.state in STATES:
+            self._part = STATES[event.state].chapter
+        here = self.visits[-1] if self.visits else None
+        known = here is not None and here.state == event.state and here.left is None
+        if event.type is EventType.FAILED and here is not None:
+            self.visits[-1] = replace(here, failures=here.failures + 1)
+        # A redriven execution goes on in the state where it had ended, whether it enters it again
+        # or not (Step Functions Developer Guide, "Redriving executions").
+        if event.type in (EventType.ENTERED, EventType.LEFT) and not known:
+            self.visits.append(Visit(event.state, event.at))
+        if event.type is EventType.LEFT:
+            self.visits[-1] = replace(self.visits[-1], left=event.at)
+
+    def _read(self, event: Event) -> Iterator[tuple[str, str, dict[str, Any]]]:
+        if event.type is EventType.ENTERED:
+            yield "state", event.state, {"state": event.state}
+        if event.type is EventType.FAILED:
+            text = ": ".join(part for part in (event.error, event.cause) if part)
+            yield "error", f"{self.state} failed: {text}", {"error": event.error}
+        if event.type is EventType.REDRIVEN:
+            text = f"redrive {event.count}: the execution goes on where it had ended"
+            yield "redrive", text, {"count": event.count}
+        if event.type is EventType.ENDED:
+            yield "end", event.error, {"error": event.error, "cause": event.cause}
+        if event.type is EventType.LEFT and event.document:
+            self.document = event.document
+            yield from self._changes()
+
+    def _changes(self) -> Iterator[tuple[str, str, dict[str, Any]]]:
+        for finding in findings(self.document):
+            before = self._told.get(finding.about)
+            self._told[finding.about] = finding.text
+            if before == finding.text or (before is None and finding.quiet_at_first):
+                continue
+            if finding.kind == "stage":
+                self._stage = str(finding.data["name"])
+            yield finding.kind, finding.text, finding.data
 
 
-def word(news: TimelineEntry) -> str:
-    """The word for its kind."""
-    return _WORDS.get(news.kind, news.kind)
+# How far a deployment has come, for whoever waits for a part of it and not for its end.
 
 
-def clock(seconds: float) -> str:
-    """``2:05`` or ``1:00:00``."""
-    minutes, rest = divmod(max(0, round(seconds)), 60)
-    hours, minutes = divmod(minutes, 60)
-    return f"{hours}:{minutes:02}:{rest:02}" if hours else f"{minutes}:{rest:02}"
+ASKS = {"approval": TRAFFIC, "handover-approval": HANDOVER}
+POINTS = (*STAGES, *ASKS)
+"""What can be waited for: that a stage has begun, or that a person can approve the deployment."""
+_GOES_ON = (DeploymentDecision.WAIT, DeploymentDecision.SUCCEEDED)
+_BEGUN = (StageStatus.RUNNING, StageStatus.DONE)
 
 
-def moment(at: float) -> str:
-    """``2026-11-23T06:48:40Z``."""
-    return datetime.fromtimestamp(int(at), UTC).isoformat().replace("+00:00", "Z")
-
-
-def title(document: Document, about: str = "") -> str:
-    """How an execution ended, in a few words, with the name of its error (docs/troubleshooting.md).
-    ``about``: what it deploys."""
-    ended = ExecutionResult(document["ending"])
-    remark = _REMARKS.get(ended)
-    if ended is ExecutionResult.REFUSED and document.get("replaces"):
-        remark = f"deployment {document['replaces']} was stopped for it"
-    remarks = "; ".join(filter(None, (document.get("error"), remark)))
-    return f"{HEADS[ended]}{about and f': {about}'}{remarks and f' ({remarks})'}"
-
-
-def titled(document: Document) -> str:
-    """The same with what it deploys, and for a rollback also with what serves again."""
-    revision = table(document, "revision")
-    old, new = (short(revision.get(key)) for key in ("from", "to"))
-    about = new or what(document["request"])
-    if new and old not in ("", new) and document["ending"] == ExecutionResult.ROLLED_BACK:
-        about = f"{new}, back to {old}"
-    return title(document, about)
-
-
-def as_text(document: Document) -> str:
-    """A :func:`record` as a page."""
-    lines = [title(document)]
-    rows = {"execution": document["execution"], "cause": document["cause"], **facts(document)}
-    lines += [row for name, text in rows.items() for row in folded(f"  {name:<11}", text) if text]
-    for check in document["checks"]:
-        head = f"  {check['name']:<22} {'yes' if check['passed'] else 'NO':<4}"
-        lines += folded(head, str(check["reason"]))
-    return "\n".join(lines)
-
-
-def next_command(document: Document, data: Document) -> str:
-    """The command that people need next, and what it does. ``data``: the execution's."""
-    ended, name = ExecutionResult(document["ending"]), document["execution"]
-    if ended is ExecutionResult.RUNNING:
-        if waits_for_approval(data):
-            return "quorumshift approve  (or reject: then it is rolled back)"
-        if "rollback" in data:
-            return "quorumshift status  (it is being rolled back)"
-        return f"quorumshift stop {name}  (rolls it back; Ctrl-C only stops watching)"
-    if ended is ExecutionResult.DEPLOYED:
-        return "quorumshift rollback  (goes back to the revision before)"
-    first = after_failure(document["error"], name, tasks_stopped=bool(failures(data)))
-    return f"{first.line}  ({first.does})"
-
-
-def facts(document: Document) -> dict[str, str]:
-    """What a record says about its deployment: name → text."""
-    request, revision = document["request"], table(document, "revision")
-    override, stop = request.get("overrideFreeze"), stop_request(document)
-    rows = {
-        "asked for": what(request),
-        "asked by": request.get("initiator"),
-        "about": request.get("description"),
-        "stopped by": stop and stop.by,
-        "because": stop and stop.reason,
-        "freeze": override and f"overridden: {override}",
-        "replaces": document.get("replaces"),
-        "from": short(revision.get("from")),
-        "to": short(revision.get("to")),
-        "image": revision.get("image"),
-        "traffic": request.get("deploymentConfig"),
-        "deployment": document["deployment"],
-        "rollback": document["rollback"],
-        "stands at": document["state"] if document["ending"] == ExecutionResult.RUNNING else "",
-        "started": document["started"],
-        "took": clock(document["seconds"]),
-        "next": document["cause"] and document.get("next"),
-    }
-    return {name: str(text) for name, text in rows.items() if text}
-
-
-def record(execution: Execution, place: Position, now: float) -> dict[str, Any]:
-    """An execution as JSON values: what it deploys, and how far it got. ``now``: epoch seconds."""
-    document = place.document
-    end = now if execution.stopped is None else execution.stopped
-    cause = execution.cause
-    if not cause and execution.status in _STATUS:
-        cause = f"the execution {_STATUS[execution.status]}"
-    if place.state == SKIPPED:
-        cause = str(document.get("skipped") or "another deployment was under way")
-    told = {
-        "execution": execution.name,
-        "executionArn": execution.id,
-        "ending": ending(execution.status, place).value,
-        "status": execution.status,
-        "state": place.state,
-        "error": execution.error,
-        "cause": cause,
-        "request": dict(table(document, "request") or execution.request),
-        "revision": dict(table(document, "revision")) or None,
-        "replaces": stopped_before(document) or None,
-        "deployment": table(document, "deployment").get("id"),
-        "rollback": table(document, "rollback").get("undo"),
-        "traffic": (dict(traffic(document)) or None) if execution.running else None,
-        "checks": [dict(check) for check in checks(document)],
-        "started": moment(execution.started),
-        "seconds": round(end - execution.started, 1),
-    }
-    return {**told, "next": next_command(told, document).partition("  ")[0]}
-
-
-def what(request: Document) -> str:
-    """What a request asks for, in a few words. It may be the raw input or the checked request."""
-    if source := table(request, "source"):
-        return f"commit {source.get('commit')} of {source.get('repository')}"
-    if request.get("image"):
-        return f"image {request['image']}"
-    name = str(request.get("taskDefinition") or "current")
-    return f"task definition {short(name) or name}"
+def has_reached(document: Document, point: str) -> bool:
+    """Whether the deployment of an execution with this data has reached ``point`` or has passed it,
+    and goes on. One that is being stopped has reached nothing, however far it came."""
+    meaning = table(table(document, "observation"), "meaning")
+    if "stop" in document or meaning.get("decision") not in _GOES_ON:
+        return False
+    begun = {stage["name"] for stage in stages(document) if stage["status"] in _BEGUN}
+    if point not in ASKS:
+        return not begun.isdisjoint(STAGES[STAGES.index(point) :])
+    known = approval(document, ASKS[point])
+    done = [stage["name"] for stage in stages(document) if stage["status"] == StageStatus.DONE]
+    return known.answer.passed if known.answer else known.is_open or known.pause.stage in done

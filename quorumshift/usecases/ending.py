@@ -41,14 +41,18 @@ class TrafficMeter:
         """Which revision serves now."""
         return who_serves(self.route.leads_to(), self.tasks.revisions())
 
-    def said(self) -> str:
-        """:meth:`now` as a sentence. Never raises, because the execution has to go on."""
+    def complete(self, result: CleanupResult) -> str:
+        """Describe the state after a cleanup, with the revision that serves. Never raises."""
+        return f"{result.standing}. {self.describe()}" if result.touched else result.standing
+
+    def describe(self) -> str:
+        """Describe which revision serves now, as a sentence. Never raises."""
         try:
             return _sentence(self.now().sentence)
-        except Exception as error:  # noqa: BLE001 # see above
+        except Exception as error:  # noqa: BLE001 # the execution must still reach its end
             return f"Which revision serves could not be measured: {type(error).__name__}: {error}"
 
-    def require(self, revision: str, happened: str) -> str:
+    def require(self, revision: str) -> str:
         """Wait until ``revision`` (an ARN) serves all traffic, and return the sentence that says
         so.
 
@@ -63,11 +67,7 @@ class TrafficMeter:
             if self.clock.now() - began >= PATIENCE_SECONDS:
                 break
             self.clock.sleep(PAUSE_SECONDS)
-        raise TrafficAstray(
-            f"{happened}, so {wanted} should serve all traffic, but {serving.sentence}. Check "
-            "where the production listener forwards to, and the health of its targets; "
-            "`quorumshift doctor` says what is wrong with them"
-        )
+        raise TrafficAstray(f"{wanted} should serve all traffic, but {serving.sentence}")
 
 
 def _sentence(text: str) -> str:
@@ -125,7 +125,7 @@ class Finalizer:
             return Verified(self.observer.judge_once(None), other)
         seen = require_healthy(
             self.observer.wait_until_healthy(None),
-            f"deployment {deployment} has succeeded, but its cluster is not well",
+            f"deployment {deployment} has succeeded, but its cluster is not healthy",
         )
         left = members_to_remove(seen.observation)
         if left:
@@ -148,7 +148,7 @@ class Finalizer:
             return Verified(self.observer.judge_once(None), other)
         seen = require_healthy(
             self.observer.wait_until_steady(None),
-            f"deployment {deployment} was rolled back, but its cluster is not well",
+            f"deployment {deployment} was rolled back, but its cluster is not healthy",
         )
         self.clean_up(deployment)
         return Verified(seen)
@@ -253,7 +253,7 @@ class Finalizer:
         rollout = self.deployments.describe(deployment)
         goes_on = (
             f"Deployment {deployment} cannot be undone any more, because the last old voter has "
-            "left. So it was not stopped, and it goes on to its end"
+            "left. It was not stopped, and goes on to its end"
         )
         if self._is_final(rollout):
             return goes_on
@@ -266,22 +266,15 @@ class Finalizer:
                 self.scaling.resume(deployment)  # nobody else will
                 return (
                     f"Deployment {deployment} was still running and is being stopped and rolled "
-                    "back; nobody follows it: look at it and at the Raft members by hand"
+                    "back; no execution follows it"
                 )
         if rollout.progress is Progress.SUCCEEDED:
-            return (
-                f"Deployment {deployment} has succeeded, so nothing is undone; "
-                "look at the traffic and at the Raft members by hand"
-            )
+            return f"Deployment {deployment} has succeeded, so nothing is undone"
         if rollout.undone_by and self.deployments.active() == rollout.undone_by:
-            self.scaling.resume(
-                deployment
-            )  # clean_up leaves this to whoever follows the rollback: nobody
+            # clean_up leaves this to the execution that follows the rollback, and there is none.
+            self.scaling.resume(deployment)
         undo = f", its rollback is {rollout.undone_by}" if rollout.undone_by else ""
-        return (
-            f"Deployment {deployment} has ended ({rollout.progress.value}{undo}); look at the "
-            "traffic and at the Raft members by hand"
-        )
+        return f"Deployment {deployment} has ended ({rollout.progress.value}{undo})"
 
 
 def _try(said: list[str], deed: Callable[[], T]) -> T | None:

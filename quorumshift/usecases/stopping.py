@@ -15,8 +15,8 @@ from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.deployment.approval import is_final, may_be_final
 from quorumshift.domain.deployment.marks import StopRequest, unread_text
 from quorumshift.domain.deployment.progress import Progress
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import Execution, may_have_deployment
-from quorumshift.domain.messages.findings import stopped_before, table
 from quorumshift.ports.deployments import Deployments, Evidence, Executions
 from quorumshift.ports.system import Clock
 from quorumshift.states import CREATE_DEPLOYMENT
@@ -99,7 +99,7 @@ class DeploymentStopper:
         if (deployment := self._deployment(execution)) is not None:
             return self._stop(deployment, execution)
         text = f"no deployment existed: the execution {execution.name} was stopped"
-        other = stopped_before(before.document)
+        other = DeployState.read(before.document).preempted
         rest = f"{other}, which was stopped for it, is rolled back all the same" if other else ""
         text += f"; {rest or 'nothing was touched'}"
         return StopResult(StopEffect.STOPPED_EXECUTION, text, replaces=other or None)
@@ -160,7 +160,7 @@ class DeploymentStopper:
         """By its mark, or else by the execution's own record: the mark may be unreadable."""
         if marked := self.deployments.of_execution(execution.id, execution.since):
             return marked
-        return table(self.executions.place(execution.id).document, "deployment").get("id") or None
+        return DeployState.read(self.executions.place(execution.id).document).deployment.id or None
 
 
 def _too_late(deployment: str) -> StopResult:

@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.approval import must_go_on
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.budgets import MOST_EARLY, seconds_saved
+from quorumshift.domain.deployment.budgets import MOST_EARLY
 from quorumshift.domain.deployment.checks import BETWEEN_STEPS, is_due
 from quorumshift.domain.deployment.poll import DeploymentDecision, DeploymentObservation, interpret
 from quorumshift.domain.deployment.progress import (
@@ -23,6 +22,7 @@ from quorumshift.domain.deployment.progress import (
     answers_that_count,
 )
 from quorumshift.domain.errors import CannotRollBack, ChangeRefused, RollbackFailed, Transient
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.handover.locks import RENEWED_TIMES, protected_by_others
 from quorumshift.domain.recovery.rollback import (
     RollbackAssessment,
@@ -55,10 +55,9 @@ class PollIntervals:
     """By how many seconds an event has shortened the last one."""
 
     @classmethod
-    def of(cls, state: Mapping[str, Any]) -> PollIntervals:
-        """From the execution's data."""
-        poll = state["timing"]["pollSeconds"]
-        return cls(poll, state["timing"]["deadlineSeconds"], seconds_saved(state, poll))
+    def of(cls, state: DeployState) -> PollIntervals:
+        """Read the intervals from the execution's data."""
+        return cls(state.timing.poll_seconds, state.timing.deadline_seconds, state.seconds_saved)
 
     def counted(self, before: _Look, missed: int) -> _Look:
         """``before``, with the waits since then. ``missed``: how many looks have failed so far."""
@@ -273,16 +272,9 @@ class DeploymentMonitor:
 
 
 def _goes_on(deployment: str, seen: ClusterObservation | None) -> CannotRollBack:
-    return CannotRollBack(
-        f"deployment {deployment} has not ended in time, but the old tasks cannot take the votes "
-        f"back{protected_by_others(seen) if seen else ''}. The new version stays. An old task "
-        "ends when its protection does (aws ecs update-task-protection); `quorumshift status` "
-        "shows which are left"
-    )
+    protected = protected_by_others(seen) if seen else ""
+    return CannotRollBack(f"the old tasks of {deployment} cannot take the votes back{protected}")
 
 
 def _unfinished(deployment: str, reason: str) -> RollbackFailed:
-    return RollbackFailed(
-        f"the rollback of {deployment} did not reach its end: {reason}. Look at the deployment "
-        "and at the Raft members; do not end a task that votes"
-    )
+    return RollbackFailed(f"the rollback of {deployment} did not finish: {reason}")

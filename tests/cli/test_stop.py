@@ -17,7 +17,7 @@ from quorumshift.domain.deployment.progress import Deployment, EndedBy, Progress
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.messages.execution import Position
 from quorumshift.report import pages as history
-from quorumshift.report import timeline as chronicle
+from quorumshift.report import record as chronicle
 from quorumshift_rehearsal.samples import ETCD
 from tests.usecases.test_stopping import ADA, FAILED, Account, stop
 

@@ -10,7 +10,7 @@ import pytest
 
 from quorumshift.cli.commands import watch
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.messages.timeline import Timeline
+from quorumshift.report.timeline import Timeline
 from tests.report.recorded import replayed
 from tests.report.web.histories import deployment
 

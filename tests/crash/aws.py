@@ -331,7 +331,7 @@ class Aws:
     def _leaves_it_open(self, message: str) -> bool:
         """Whether it says that the traffic is another deployment's by now, and it is."""
         one = self._engine.running()
-        return one is not None and f"{one.id} has started since. Traffic" in message
+        return one is not None and f"now belong to deployment {one.id}, so" in message
 
     def _describe_alarms(self, AlarmNames: list[str], **_: Any) -> dict[str, Any]:
         return {

@@ -135,7 +135,7 @@ class Engine:
             for name, stage in one.stages.items():
                 if stage == "InProgress":
                     one.stages[name] = "Failed"
-            one.code, one.message = code, f"{code} was said"
+            one.code, one.message = code, "The deployment did not succeed"
             self._undo(one)
             one.status = status
         else:

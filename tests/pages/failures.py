@@ -18,14 +18,14 @@ from botocore.exceptions import ClientError
 from quorumshift.config.checks import OwnCheck
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.messages.execution import Execution, Position
-from quorumshift.report.timeline import record
+from quorumshift.report.record import record
 from tests.crash.faults import read
 from tests.crash.world import World
 from tests.pages.blocks import ROOT
 from tests.sample import DEFINITION
 
 GOLDEN = ROOT / "tests" / "testdata" / "failures.txt"
-NOTHING, UNDONE, LOOK = "Nothing was touched", "Its tasks hold all votes", "by hand"
+NOTHING, UNDONE = "Nothing was touched", "Its tasks hold all votes"
 Prepare = Callable[[World], object]
 
 
@@ -244,16 +244,19 @@ FAILURES = {
         "StoppedForAnother", "execution replace", "It was rolled back", "replace@60"
     ),
     "somebody deploys past quorumshift": Failure(
-        "ReplacedByAnother", "took the place", "belong to it now", "", a_person_deploys(20), "ecs"
+        "ReplacedByAnother", "superseded", "now belong to", "", a_person_deploys(20), "ecs"
     ),
     "a person changes the listener": Failure(
-        "TrafficAstray", "no target group", LOOK, "misled@100+600"
+        "TrafficAstray", "no target group", "nothing is undone", "misled@100+600"
     ),
     "somebody protects an old task for hours": Failure(
         "CannotRollBack", "protects 10.0.0.2", "goes on to its end", "protect@85+13000#1"
     ),
     "the votes cannot go back": Failure(
-        "RollbackFailed", "d-000000001", LOOK, "stop:deployment@70 outage:raft@70+20000"
+        "RollbackFailed",
+        "d-000000001",
+        "its rollback is",
+        "stop:deployment@70 outage:raft@70+20000",
     ),
 }
 

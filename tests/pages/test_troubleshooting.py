@@ -6,6 +6,7 @@ from __future__ import annotations
 import ast
 import json
 import re
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -13,10 +14,11 @@ import pytest
 from quorumshift.domain import errors
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment import poll
-from quorumshift.domain.messages.timeline import Event, EventType, Timeline
+from quorumshift.domain.messages.execution import Event, EventType
 from quorumshift.report.github import as_markdown
-from quorumshift.report.timeline import as_text, record
-from quorumshift.report.web.page import Story, as_html
+from quorumshift.report.record import as_text, failure_of, record
+from quorumshift.report.timeline import Timeline
+from quorumshift.report.web.page import PageModel, as_html
 from tests.pages.blocks import ROOT
 from tests.pages.failures import FAILURES, GOLDEN, after, messages, told
 
@@ -35,7 +37,7 @@ def names() -> set[str]:
         str(call.args[1].value)
         for call in calls
         if isinstance(call, ast.Call)
-        and ast.unparse(call.func) == "RolloutAssessment"
+        and ast.unparse(call.func) == "DeploymentAssessment"
         and len(call.args) > 1
         and isinstance(call.args[1], ast.Constant)
     }
@@ -59,7 +61,7 @@ def test_every_output_has_the_name_the_evidence_what_was_done_and_the_next_comma
     assert execution.error == failure.name
     assert failure.seen in execution.cause
     assert failure.done in execution.cause
-    found, story = record(execution, place, 0), Story(Policy())
+    found, story = record(execution, place, 0), PageModel(Policy())
     story.take(Event(1, execution.started, EventType.LEFT, place.state, place.document))
     page = story.whole(execution, execution.started) | {"news": []}  # nobody has to read the log
     message = next(text for _, _, text in after(what).aws.messages if execution.cause in text)
@@ -75,6 +77,23 @@ def test_every_output_has_the_name_the_evidence_what_was_done_and_the_next_comma
         for part in (failure.name, execution.cause, found["next"]):
             assert letters(part) in letters(text), output
     assert f"\nCommands:\n  {found['next']} " in message
+
+
+@pytest.mark.parametrize("what", FAILURES)
+def test_the_text_names_no_other_command_than_the_next_one(what: str) -> None:
+    execution, place = told(what)
+    failure = failure_of(execution, place)
+    assert failure.state, "it is the stored value"
+    for named in re.findall(r"`(quorumshift \w+)", failure.text()):
+        assert failure.command.line.startswith(named)
+
+
+@pytest.mark.parametrize("what", FAILURES)
+def test_an_execution_of_a_release_that_stored_no_failure_reads_the_same(what: str) -> None:
+    execution, place = told(what)
+    outcome = {key: value for key, value in place.document["outcome"].items() if key != "failure"}
+    earlier = replace(place, document={**place.document, "outcome": outcome})
+    assert record(execution, earlier, 0) == record(execution, place, 0)
 
 
 def letters(text: str) -> str:

@@ -22,7 +22,7 @@ from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecu
 from quorumshift.cli.commands import watch
 from quorumshift.cli.main import main
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.messages.timeline import Event
+from quorumshift.domain.messages.execution import Event
 from quorumshift_rehearsal.samples import ETCD
 from tests.report.matching import fitting
 

@@ -164,7 +164,7 @@ def what_was_deployed(stage: Stage) -> None:
     name, arn = record["execution"], record["executionArn"]
     _, progress = stage.run(0, "watch", name, "--profile", "stage", "--region", REGION, "--debug")
     assert "votes       3 green" in progress
-    assert "hook        AfterAllowTraffic: yes. Without blue, 3 of 3 voters" in progress
+    assert "hook        AfterAllowTraffic: pass. Without blue, 3 of 3 voters" in progress
     document = stage.json(0, "watch", arn)
     assert document["ending"] == "deployed"
     assert len(document["checks"]) == 5

@@ -10,7 +10,7 @@ from awsstage.core.world import World
 from awsstage.testing.machines import Machines, ended, kinds, start
 from awsstage.testing.service import until
 from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
-from quorumshift.domain.messages.timeline import Timeline
+from quorumshift.report.timeline import Timeline
 
 
 def test_no_event_is_read_twice(world: World, machine: Machines) -> None:

@@ -13,7 +13,8 @@ from awsstage.testing.machines import Machines, ended, kinds, start
 from quorumshift.adapters.aws.stepfunctions import handovers as waits
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.adapters.clock import SystemClock
-from quorumshift.domain.messages.timeline import Timeline
+from quorumshift.domain.execution_state import DeployState
+from quorumshift.report.timeline import Timeline
 from quorumshift.usecases.watching import PollIntervals
 from tests.rehearsal.fleet import until
 from tests.workflows.event_costs import BOTH_ENDS, cost
@@ -42,7 +43,9 @@ class Waiting:
 
     def saved(self, execution: str) -> int:
         """Wait for its end; by how many seconds the wait was shorter."""
-        return PollIntervals.of(json.loads(ended(self.world, execution)["output"])).saved
+        return PollIntervals.of(
+            DeployState.read(json.loads(ended(self.world, execution)["output"]))
+        ).saved
 
     def news(self, execution: str) -> list[str]:
         steps: Any = self.world.client("stepfunctions")

@@ -12,9 +12,9 @@ from typing import Any
 
 from quorumshift.adapters.aws.stepfunctions.history import read_event, read_execution
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, ending
-from quorumshift.domain.messages.timeline import Timeline
 from quorumshift.report.github import as_markdown
-from quorumshift.report.timeline import as_text, line, record, worth_a_line
+from quorumshift.report.record import as_text, line, record, worth_a_line
+from quorumshift.report.timeline import Timeline
 
 RECORDED = Path(__file__).parents[1] / "testdata" / "executions"
 NAMES = tuple(sorted(path.stem for path in RECORDED.glob("*.json")))

@@ -11,12 +11,12 @@ from hypothesis import strategies as st
 from rich.console import Console
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.execution import Execution
-from quorumshift.domain.messages.timeline import Event, EventType, Timeline
+from quorumshift.domain.messages.execution import Event, EventType, Execution
 from quorumshift.report.github import as_markdown
 from quorumshift.report.picture import Picture, scene
-from quorumshift.report.timeline import as_text, line, record, worth_a_line
-from quorumshift.report.web.page import Story, as_html
+from quorumshift.report.record import as_text, line, record, worth_a_line
+from quorumshift.report.timeline import Timeline
+from quorumshift.report.web.page import PageModel, as_html
 from tests.report.recorded import NAMES, replayed
 from tests.report.web.histories import RESULTS
 
@@ -76,7 +76,7 @@ def test_a_document_of_any_shape_can_be_shown(document: dict[str, Any], status: 
     found = record(execution, chronicle.place, 2.0)
     assert as_text(found)
     assert as_markdown(found, chronicle)
-    story = Story(Policy())
+    story = PageModel(Policy())
     story.take_all([Event(2, 1.0, EventType.LEFT, "FromTomorrow", document)], of_votes(document))
     assert as_html(story.whole(execution, 2.0))
     console = Console(file=io.StringIO(), width=80)

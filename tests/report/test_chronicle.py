@@ -7,7 +7,7 @@ import json
 import pytest
 
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position
-from quorumshift.report.timeline import (
+from quorumshift.report.record import (
     HEADS,
     as_text,
     clock,
@@ -24,7 +24,7 @@ def test_a_deployment_is_told_from_its_history_alone() -> None:
     told = replayed("deployed")
     text = "\n".join(told.lines)
     assert "revision    sample:2 → sample:3 (registered), " in text
-    assert "hook        BeforeInstall: yes. 3 of 3 voters are healthy" in text
+    assert "hook        BeforeInstall: pass. 3 of 3 voters are healthy" in text
     assert "traffic     blue 50 %, green 50 %" in text
     assert "learners 127.71.2.18; leader 127.71.2.13" in text
     assert "WaitForDeployment" not in text

@@ -26,19 +26,20 @@ from quorumshift.doctor.checks import CheckState, Group
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import TrafficStep
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.notice import Notification, unreconciled
 from quorumshift.domain.messages.outcome import failed
 from quorumshift.domain.messages.slack import as_slack
-from quorumshift.domain.messages.timeline import Timeline
 from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.report import pages as history
 from quorumshift.report import pages as preview
 from quorumshift.report import pages as status
-from quorumshift.report import timeline as chronicle
+from quorumshift.report import record as chronicle
 from quorumshift.report.github import JobLog, as_markdown
 from quorumshift.report.nodes import node_rows
 from quorumshift.report.picture import Picture, scene
 from quorumshift.report.terminal import canvas
+from quorumshift.report.timeline import Timeline
 from quorumshift_rehearsal.views.live import Kept, Log
 from tests.domain.strategies import fleet
 from tests.domain.test_shown import unsafe
@@ -279,5 +280,5 @@ def notice() -> Notification:
         "execution": {"id": "arn:e:one"},
         "failure": {"Error": "InvalidRequest", "Cause": cause},
     }
-    outcome = failed("app", state, f"as before{HOSTILE}", True)
+    outcome = failed("app", DeployState.read(state), f"as before{HOSTILE}", True)
     return Notification(outcome.subject, outcome.message)

@@ -10,9 +10,9 @@ from rich.console import Console
 
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.approval import asking_for_handover
-from quorumshift.domain.messages.timeline import Timeline
 from quorumshift.report.picture import Drawn, Picture, Scene, scene
 from quorumshift.report.terminal import can_draw
+from quorumshift.report.timeline import Timeline
 from tests.report.recorded import Told, replayed, stands_in_the_docs
 
 
@@ -74,7 +74,7 @@ def test_while_the_traffic_moves() -> None:
     assert f"blue {weights['blue']:g} %, green {weights['green']:g} %" in traffic
     assert traffic.count("▒") == round(40 * weights["green"] / 100)
     assert traffic.count("█") + traffic.count("▒") == 40
-    assert "AfterInstall yes" in text
+    assert "AfterInstall pass" in text
     assert "4 quiet" in text
     assert "3 voters: 127.71.2.13 (leader), 127.71.2.14, 127.71.2.15" in text
     assert "learner" not in text
@@ -108,7 +108,7 @@ def test_while_it_is_rolled_back_who_votes_is_as_the_rollback_sees_it() -> None:
 def test_a_hook_that_says_no_and_the_end() -> None:
     text = drawn(seen(replayed("stopped")))
     assert text.startswith("╭─ Rolled back (StoppedByRequest) · github-1003-deploy · 0:34 ─")
-    assert "AfterAllowTraffic NO" in text
+    assert "AfterAllowTraffic FAIL" in text
     flat = " ".join(text.replace("│", " ").split())
     assert "AfterAllowTraffic: the rollout was stopped (the votes are with blue)" in flat
     assert "blue 100 %, green 0 %" in text

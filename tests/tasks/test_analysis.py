@@ -10,7 +10,7 @@ from quorumshift.config.checks import OwnCheck
 from quorumshift.domain.deployment.analysis import METRICS, Analysis, Comparison, Share, judge
 from quorumshift.domain.deployment.progress import HookResult, at_step
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.messages.findings import findings
+from quorumshift.report.findings import findings
 from tasks.wiring import evidence
 from tests.crash.aws import when
 from tests.crash.scripted import DEPLOYMENT, DOWN

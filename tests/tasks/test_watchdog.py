@@ -225,7 +225,7 @@ def test_a_try_to_bring_the_votes_to_blue_before_ecs_goes_on_fails_nothing(world
         ),
         ({"condition": "EventAgeExceeded"}, {}, "EventAgeExceeded", "CheckFailed"),
         ({}, None, "Unknown", "CheckFailed"),
-        ({"approximateInvokeCount": 3}, {"errorType": "Transient"}, "3 tries", "CheckNotMade"),
+        ({"approximateInvokeCount": 3}, {"errorType": "Transient"}, "3 attempts", "CheckNotMade"),
         ({}, {"errorType": "Transient"}, "AWS", "CheckNotMade"),
     ],
 )

@@ -58,7 +58,7 @@ def test_the_last_yes_names_every_check_and_ends_the_waiting() -> None:
     account = Account(paid=1, sent=1)
     seen = look(account)
     (yes,) = account.logged
-    assert yes.reason == "Your own checks said yes with 100 % of the traffic on green: paid, sent."
+    assert yes.reason == "Your own checks passed with 100 % of the traffic on green: paid, sent."
     assert seen.analysis is not None
     assert (seen.checks, seen.analysis.waits) == ((yes,), "")
     assert look(account, seen) == replace(seen, analysis=None)
@@ -66,7 +66,7 @@ def test_the_last_yes_names_every_check_and_ends_the_waiting() -> None:
 
 def test_a_no_is_not_blamed_on_a_check_that_waits_for_data() -> None:
     (no,) = look(Account(sent=0)).checks
-    assert no.reason.startswith('your check "sent" said no')
+    assert no.reason.startswith('your check "sent" failed')
 
 
 def test_a_rollout_that_has_ended_is_not_judged() -> None:

@@ -171,7 +171,7 @@ def test_scaling_goes_on_when_a_deployment_that_nobody_follows_is_stopped() -> N
     service.stop = stop
     left = ending_of(service).after_failure("arn:one", "2026-11-22T10:00:00Z")
     assert left.touched
-    assert "is being stopped and rolled back; nobody follows it" in left.standing
+    assert "is being stopped and rolled back; no execution follows it" in left.standing
     assert service.deeds == ["stop", "resume"]
 
 
@@ -191,7 +191,7 @@ def test_without_a_rollback_scaling_goes_on_once() -> None:
     service = Stopped()
     service.rollout = replace(service.rollout, progress=Progress.STOPPED)
     left = ending_of(service).after_failure("arn:one", "2026-11-22T10:00:00Z")
-    assert "has ended (stopped);" in left.standing
+    assert "has ended (stopped)" in left.standing
     assert service.deeds == ["resume"]
 
 

@@ -14,10 +14,10 @@ from quorumshift.adapters.aws.ecr import EcrImages
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.cli.documents import Revision
 from quorumshift.domain.data import to_json
-from quorumshift.domain.deployment.approval import is_irreversible
 from quorumshift.domain.deployment.marks import describe, mark_for, read_mark
 from quorumshift.domain.deployment.serving import Deployed
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.request.images import is_mutable
 from quorumshift.domain.request.request import parse_request
 from tasks import register_task_definition
@@ -71,7 +71,7 @@ class Account:
             "e",
             found["to"],
             found["from"],
-            irreversible=is_irreversible(state),
+            irreversible=DeployState.read(state).irreversible,
             was=found.get("serves", ""),
         )
         mark = read_mark(describe("x" * 200, mark))

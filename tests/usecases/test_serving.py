@@ -36,7 +36,7 @@ class Balanced:
 
 def test_targets_that_become_healthy_are_waited_for() -> None:
     world = Balanced(healthy_at=12)
-    found = TrafficMeter(world, world, world).require(f"{ARN}9", "deployment d-1 has succeeded")
+    found = TrafficMeter(world, world, world).require(f"{ARN}9")
     assert found == "app:9 serves all traffic: 1 healthy target"
     assert world.time == 15
 
@@ -45,9 +45,7 @@ def test_targets_that_become_healthy_are_waited_for() -> None:
 def test_what_does_not_come_is_told_with_what_was_seen(revision: str, healthy_at: float) -> None:
     world = Balanced(healthy_at, time=1000)
     with pytest.raises(TrafficAstray) as caught:
-        TrafficMeter(world, world, world).require(
-            f"{ARN}{revision}", "deployment d-1 has succeeded"
-        )
+        TrafficMeter(world, world, world).require(f"{ARN}{revision}")
     assert world.time == 1000 + PATIENCE_SECONDS
     assert f"app:{revision} should serve all traffic, but" in str(caught.value)
     seen = "app:9 serves all traffic" if healthy_at == 0 else "forwards to app-green, which has no"
@@ -60,7 +58,7 @@ def test_an_end_is_reached_whatever_cannot_be_measured() -> None:
             raise OSError("no answer")
 
     world = Broken(0)
-    said = TrafficMeter(world, world, world).said()
+    said = TrafficMeter(world, world, world).describe()
     assert said == "Which revision serves could not be measured: OSError: no answer"
 
 
@@ -77,4 +75,4 @@ def test_it_is_said_in_a_sentence(leads: tuple[ForwardedGroup, ...], said: str) 
             return leads
 
     world = Leads(0)
-    assert TrafficMeter(world, world, world).said().startswith(said)
+    assert TrafficMeter(world, world, world).describe().startswith(said)

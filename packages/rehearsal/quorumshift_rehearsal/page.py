@@ -13,7 +13,7 @@ from quorumshift.adapters.aws.stepfunctions.executions import (
     StepFunctionsExecutions,
 )
 from quorumshift.report.web.page import as_html
-from quorumshift.report.web.reading import read_story
+from quorumshift.report.web.reading import read_page_model
 from quorumshift_rehearsal.deploying.execution import machine_arn
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ def write_page(world: World, configuration: Configuration, arn: str, load: LoadR
     client, names = world.client("stepfunctions"), configuration.names
     executions = StepFunctionsExecutions(client, machine_arn(names.deploy))
     handovers = HandoverHistories(client, machine_arn(names.handover))
-    story = read_story(executions, handovers, arn, configuration.raft.policy)
+    story = read_page_model(executions, handovers, arn, configuration.raft.policy)
     document = story.whole(executions.describe(arn), time.time())
     if document["tasks"]:
         logs = _logs(world, configuration, str(story.document["revision"]["to"]))

@@ -57,7 +57,7 @@ class CodeBuilds:
         except ClientError as error:
             raise BuildFailed(
                 f"CodeBuild did not start {self._project}: {message(error)} ({code(error)}); "
-                "nothing was deployed. `quorumshift doctor` checks the build project"
+                "`quorumshift doctor` checks the build project"
             ) from error
         return str(build["build"]["id"])
 

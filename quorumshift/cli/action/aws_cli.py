@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.adapters.aws.stepfunctions.history import read_event
-from quorumshift.domain.messages.timeline import Event
+from quorumshift.domain.messages.execution import Event
 
 _CODE = re.compile(r"An error occurred \((\w+)\)")
 _ANSWERS = {

@@ -23,14 +23,14 @@ from quorumshift.cli.action.aws_cli import CallFailed, History, call, register
 from quorumshift.cli.action.request import Asked, BadInput, asked
 from quorumshift.cli.errors import ExitCode, code_of, tracebacks_made_safe
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.execution import Execution, ExecutionResult
-from quorumshift.domain.messages.findings import Document, table, texts
-from quorumshift.domain.messages.timeline import Event, Timeline
+from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.recovery.rollback import names_of_handovers
 from quorumshift.domain.text import job_line, markdown, one_line, page
+from quorumshift.report.findings import Document, table, texts
 from quorumshift.report.github import JobLog, as_markdown
-from quorumshift.report.timeline import record, titled
-from quorumshift.report.web.page import Story, as_html
+from quorumshift.report.record import record, titled
+from quorumshift.report.timeline import Timeline
+from quorumshift.report.web.page import PageModel, as_html
 
 PATIENCE = 12
 """Looks in a row that may fail, beyond what the AWS CLI tries by itself, until one gives up."""
@@ -157,7 +157,7 @@ class Following:
         folder = self._environment.get("RUNNER_TEMP")
         if not folder or not self._execution:
             return
-        story = Story(Policy())
+        story = PageModel(Policy())
         story.take_all(self._events, self._votes_moved(deployment) if deployment else ())
         file = Path(folder) / f"{self._asked.name}.html"
         html = as_html(story.whole(self._execution, time.time()))

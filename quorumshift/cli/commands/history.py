@@ -35,7 +35,7 @@ def run(options: argparse.Namespace) -> int:
 
 def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.report.pages import history_page
-    from quorumshift.report.timeline import record
+    from quorumshift.report.record import record
 
     now = time.time()
     records = [

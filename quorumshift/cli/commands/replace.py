@@ -198,7 +198,7 @@ def _follow(
 ) -> int:
     """Look until the node has left, and tell what changes."""
     from quorumshift.domain.cluster.replacement import ReplacementProgress
-    from quorumshift.report.timeline import clock
+    from quorumshift.report.record import clock
 
     told = ""
     while True:
@@ -238,7 +238,7 @@ def _look(cluster: Cluster) -> ClusterState:
 def _standing(seen: ClusterObservation, cluster: Cluster) -> str:
     """Tasks and members in one line."""
     from quorumshift.domain.data import to_json
-    from quorumshift.domain.messages.findings import cluster_line
+    from quorumshift.report.findings import cluster_line
 
     tasks = sum(node.task is not None for node in seen.nodes)
     return f"{tasks} tasks; {cluster_line(to_json(cluster.verdict(seen).evidence))}"

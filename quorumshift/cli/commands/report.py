@@ -10,7 +10,7 @@ from typing import Any
 from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import Service, add_execution, add_options, explained, put
 from quorumshift.domain.errors import QuorumshiftError
-from quorumshift.domain.messages.findings import table
+from quorumshift.report.findings import table
 
 WRITTEN = 0
 
@@ -49,12 +49,12 @@ def run(options: argparse.Namespace) -> int:
 
 def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.report.web.page import as_html
-    from quorumshift.report.web.reading import read_story
+    from quorumshift.report.web.reading import read_page_model
     from quorumshift.report.web.sharing import shared
 
     execution = service.execution(options.execution)
     policy = service.configuration.raft.policy
-    story = read_story(service.executions, service.handover_histories, execution.id, policy)
+    story = read_page_model(service.executions, service.handover_histories, execution.id, policy)
     document = story.whole(execution, time.time())
     if document["tasks"] and not options.share:
         revision = str(table(story.document, "revision").get("to") or "")

@@ -64,7 +64,7 @@ def _under_way(service: Service) -> Deployment | None:
 
 
 def _record(service: Service, last: Any) -> dict[str, Any] | None:
-    from quorumshift.report.timeline import record
+    from quorumshift.report.record import record
 
     if last is None:
         return None

@@ -23,7 +23,7 @@ from quorumshift.cli.service import (
     tell,
 )
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.messages.timeline import POINTS, Timeline, TimelineEntry, has_reached
+from quorumshift.report.timeline import POINTS, Timeline, TimelineEntry, has_reached
 
 if TYPE_CHECKING:
     from quorumshift.cli.live_page import WebView
@@ -127,7 +127,7 @@ def conclude(
     """Print how an execution ended, or stands; the exit code that says so."""
     from quorumshift.domain.data import to_json
     from quorumshift.domain.messages.execution import ending
-    from quorumshift.report.timeline import as_text, record
+    from quorumshift.report.record import as_text, record
 
     place = service.executions.place(execution.id)
     document = record(execution, place, time.time())
@@ -155,7 +155,7 @@ class _Lines:
     def show(
         self, execution: Execution, chronicle: Timeline, told: Sequence[TimelineEntry]
     ) -> None:
-        from quorumshift.report.timeline import clock, line, worth_a_line
+        from quorumshift.report.record import clock, line, worth_a_line
 
         for news in () if self._silent else worth_a_line(told):
             tell(f"{clock(news.at - execution.started):>8}  {line(news)}")

@@ -6,9 +6,8 @@ evidence.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
-from typing import Any
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, quorum
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
@@ -128,14 +127,6 @@ def answered(pause: Pause, *, approved: bool, who: str, comment: str = "") -> Ho
 #
 # While an old voter is left, the cluster keeps to the old version. After that it may use the newer
 # one, and then no old task can join it (etcd, "Upgrade etcd from v3.5 to v3.6", section Rollback).
-
-
-def is_irreversible(state: Mapping[str, Any]) -> bool:
-    """Whether the execution with this data deploys what cannot be undone. If it deploys the live
-    revision again with the same image, nothing changes for the stored data."""
-    revision = state.get("revision") or {}
-    declared = (state.get("request") or {}).get("irreversible") is True
-    return declared and (revision.get("from") != revision.get("to") or "moved" in revision)
 
 
 def may_be_final(rollout: Deployment) -> bool:

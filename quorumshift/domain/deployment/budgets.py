@@ -10,8 +10,7 @@ machine allows.
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 MOST_EVENTS = 25_000
 EVENTS_A_LOOK = 14
@@ -54,11 +53,6 @@ def woken_after(seconds: float) -> dict[str, int]:
     return {"seconds": max(0, round(seconds))}
 
 
-def seconds_saved(state: Mapping[str, Any], poll_seconds: int) -> int:
-    """By how much an event has shortened the last wait. ``state``: the execution's data."""
-    return max(0, poll_seconds - int(state.get("woken", {}).get("seconds", poll_seconds)))
-
-
 def least_pause(turns: int) -> int:
     """The shortest pause of a handover after so many turns, in seconds."""
     return 0 if turns <= BRISK_TURNS else SLOW_SECONDS
@@ -75,34 +69,11 @@ def pace(asked: int, loops: Sequence[tuple[int, int]]) -> int:
     return max(asked, math.ceil(sum(seconds * events for seconds, events in loops) / room))
 
 
-# Polls that failed because the function did not run, or died.
-#
-# The state machine counts them, because no function can, and goes on: a transient error is no
-# reason to stop a deployment. Each failed poll also counts as one wait, so that the deadline still
-# holds. The rollout and the rollback are counted apart.
-
-
-OF_DEPLOYMENT = "missed"
-"""The key of the execution's data that counts those of the rollout."""
-OF_ROLLBACK = "missedOfRollback"
-"""The key that counts those of the rollback."""
-
-
 def no_failed_polls() -> dict[str, dict[str, int]]:
-    """Both counts at the start of an execution."""
-    return {count: {"looks": 0, "most": MOST_FAILED} for count in (OF_DEPLOYMENT, OF_ROLLBACK)}
+    """Return the initial counters of failed polls, for the deployment and for its rollback.
 
-
-def failed_polls(state: Mapping[str, Any], count: str) -> int:
-    """How many have failed so far. ``state``: the execution's data; ``count``: one of the two
-    keys."""
-    return int((state.get(count) or {}).get("looks") or 0)
-
-
-def error_if_given_up(state: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    """The error of the last failed poll, ``{"Error", "Cause"}``, if so many failed that the
-    deployment or its rollback was given up. Otherwise ``None``."""
-    for count in (OF_ROLLBACK, OF_DEPLOYMENT):
-        if failed_polls(state, count) >= MOST_FAILED:
-            return state[count].get("last") or {}
-    return None
+    The state machine counts a poll whose function did not run or crashed, because no function can.
+    It then continues: a transient error is no reason to stop a deployment. A failed poll also
+    counts as one wait, so that the deadline still holds.
+    """
+    return {count: {"looks": 0, "most": MOST_FAILED} for count in ("missed", "missedOfRollback")}

@@ -99,9 +99,9 @@ def judged(so_far: HookResult, said: Mapping[str, Answer], green: float) -> Hook
     evidence = {**so_far.evidence, _SAID: rows, **at_step(green)}
     for name, one in said.items():
         if not one.ok:
-            reason = f'your check "{name}" said no{place}: {one.reason}'
+            reason = f'your check "{name}" failed{place}: {one.reason}'
             return replace(so_far, passed=False, reason=reason, evidence=evidence)
-    reason = f"{so_far.reason} Your own checks said yes{place}: {', '.join(said)}."
+    reason = f"{so_far.reason} Your own checks passed{place}: {', '.join(said)}."
     return replace(so_far, reason=reason.strip(), evidence=evidence)
 
 

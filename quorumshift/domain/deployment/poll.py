@@ -34,8 +34,14 @@ from quorumshift.domain.deployment.progress import (
 
 REPLACED = "ReplacedByAnother"
 """The error of a rollout that ended because another one took its place."""
+AWS_UNAVAILABLE = "Deploy again when AWS responds (see https://health.aws.amazon.com)."
 PATIENCE = 60
 """Seconds that the engine gets to act on an alarm or a failed hook by itself."""
+_AFTER_HOOK = {
+    "BeforeInstall": "Once that is fixed, deploy the same image again: it was never started.",
+    HANDOVER_STAGE: "Find out from the logs of the Raft leader and of the green tasks why the "
+    "votes did not move, then deploy again.",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,13 +194,12 @@ def _late(seen: DeploymentObservation) -> DeploymentAssessment | None:
         return None
     where = _where(seen)
     if seen.unseen:
-        where = f"last seen {where}; after that AWS could not be asked: {seen.unseen}"
+        where = f"last seen {where}; after that AWS did not respond: {seen.unseen}"
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "DeadlinePassed",
-        f"the rollout was still running after {seen.deadline // 60} minutes ({where})",
-        "Find out why it took so long at that stage. If it only needs more time, raise the "
-        "deadline.",
+        f"the deployment was still running after {seen.deadline // 60} minutes ({where})",
+        "Find out why that stage was slow. If it only needs more time, raise deadline_minutes.",
     )
 
 
@@ -203,10 +208,10 @@ def _ending(seen: DeploymentObservation) -> DeploymentAssessment:
         return DeploymentAssessment(
             DeploymentDecision.FAILED,
             REPLACED,
-            f"somebody else deployed the service, so {seen.rollout.replaced_by} took the place of "
-            f"this rollout ({_where(seen)})",
-            "Find out who deploys past quorumshift. Wait for the end of that deployment "
-            "(`quorumshift status`), then deploy again.",
+            f"deployment {seen.rollout.replaced_by}, which quorumshift did not start, superseded "
+            f"this one ({_where(seen)})",
+            "Find out who started that deployment. Deploy again when `quorumshift status` shows "
+            "that it has ended.",
         )
     failed = [check for check in seen.checks if check.refused]
     if seen.rollout.ended_by is EndedBy.ALARM:
@@ -222,17 +227,19 @@ def _ending(seen: DeploymentObservation) -> DeploymentAssessment:
         return replace(_not_approved(seen), decision=DeploymentDecision.FAILED)
     if seen.failures:
         return replace(_tasks_do_not_start(seen), decision=DeploymentDecision.FAILED)
-    broken = [stage for stage in seen.rollout.stages if stage.status is StageStatus.FAILED]
-    where = "; ".join(f"stage {one.name} failed: {one.message or 'no reason'}" for one in broken)
-    said = seen.rollout.message or "the engine gave no reason"
-    return DeploymentAssessment(
-        DeploymentDecision.FAILED,
-        "RolloutFailed",
-        f"{where}: {said}" if where else said,
-        "A hook left no reason. Read the log of its function in CloudWatch Logs."
-        if seen.rollout.ended_by is EndedBy.CHECK
-        else "Read that message. If it is not about the image, deploy again.",
-    )
+    return _engine_failed(seen.rollout)
+
+
+def _engine_failed(deployment: Deployment) -> DeploymentAssessment:
+    broken = [stage for stage in deployment.stages if stage.status is StageStatus.FAILED]
+    what = f"stage {', '.join(stage.name for stage in broken)}" if broken else "the deployment"
+    messages = dict.fromkeys((*(stage.message for stage in broken), deployment.message))
+    why = "; ".join(filter(None, messages)) or "the engine gave no reason"
+    advice = "If the image is the cause, fix it. Then deploy again."
+    if deployment.ended_by is EndedBy.CHECK:
+        advice = "The hook recorded no result. Read the log of its function in CloudWatch Logs."
+    cause = f"{what} failed: {why}"
+    return DeploymentAssessment(DeploymentDecision.FAILED, "RolloutFailed", cause, advice)
 
 
 def _stopped(seen: DeploymentObservation) -> DeploymentAssessment:
@@ -240,19 +247,19 @@ def _stopped(seen: DeploymentObservation) -> DeploymentAssessment:
         cause = f"the deployment was {request.text(f' ({_where(seen)})')}"
         advice = "Deploy again when the reason for the stop is gone."
     else:
-        cause = f"somebody stopped the rollout ({_where(seen)})"
-        advice = "No name was recorded; CloudTrail shows who stopped it. Then deploy again."
+        cause = f"somebody stopped the deployment ({_where(seen)})"
+        advice = "Find out in CloudTrail who stopped it, and ask why before you deploy again."
     return DeploymentAssessment(DeploymentDecision.FAILED, "StoppedByRequest", cause, advice)
 
 
 def _not_approved(seen: DeploymentObservation) -> DeploymentAssessment:
     if approval_of(seen.checks).pause is HANDOVER:
         cause = f"nobody approved the handover within {HANDOVER_MINUTES} minutes"
-        look = "watch green while it serves the users"
+        look = "watched green serve the users"
     else:
         cause = "nobody approved the deployment in time, so users never got the new version"
-        look = "look at green through the test listener"
-    advice = f"Deploy again, {look}, and then use `quorumshift approve`."
+        look = "tried green through the test listener"
+    advice = f"Deploy again, and approve it once you have {look}."
     return DeploymentAssessment(DeploymentDecision.DANGER, "NotApproved", cause, advice)
 
 
@@ -263,7 +270,7 @@ def _tasks_do_not_start(seen: DeploymentObservation) -> DeploymentAssessment:
         DeploymentDecision.DANGER,
         "TasksDoNotStart",
         f"{len(seen.failures)} green tasks stopped; the last one: {last.reason}{code}",
-        "Read what the tasks wrote (`quorumshift report`), fix the image, and deploy it again.",
+        "Read the tasks' logs with `quorumshift report`, fix the image, and deploy it again.",
     )
 
 
@@ -279,16 +286,15 @@ def _check_failed(check: HookResult) -> DeploymentAssessment:
         return DeploymentAssessment(
             DeploymentDecision.DANGER,
             "StoppedForAnother",
-            f"the rollout was stopped to make room for another one: {check.reason}",
-            f"Follow that one: `quorumshift watch {check.evidence.get('execution', '')}`.",
+            f"the deployment was preempted: {check.reason}",
+            "Follow that execution with `quorumshift watch`.",
         )
     if check.unmade:
         return DeploymentAssessment(
             DeploymentDecision.DANGER,
             "CheckNotMade",
-            f"{check.name} could not check anything: {check.reason}",
-            "Deploy again when AWS answers (see https://health.aws.amazon.com). As far as we know, "
-            "nothing is wrong with green.",
+            f"{check.name} could not run its checks: {check.reason}",
+            f"{AWS_UNAVAILABLE} No fault was found in the new version.",
         )
     if refused_by_own(check):
         return DeploymentAssessment(
@@ -297,12 +303,9 @@ def _check_failed(check: HookResult) -> DeploymentAssessment:
             check.reason,
             "Fix what it found, or the check itself, then deploy again.",
         )
-    return DeploymentAssessment(
-        DeploymentDecision.DANGER,
-        "CheckFailed",
-        f"{check.name} said no: {check.reason}",
-        f"Fix what {check.name} found, then deploy again.",
-    )
+    advice = _AFTER_HOOK.get(check.name, "Fix that, then deploy again.")
+    cause = f"{check.name} failed: {check.reason}"
+    return DeploymentAssessment(DeploymentDecision.DANGER, "CheckFailed", cause, advice)
 
 
 def _alarm(seen: DeploymentObservation) -> DeploymentAssessment:
@@ -311,9 +314,9 @@ def _alarm(seen: DeploymentObservation) -> DeploymentAssessment:
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "AlarmRang",
-        f"an alarm went into ALARM state: {names or seen.rollout.message}",
+        f"an alarm fired: {names or seen.rollout.message}",
         "Compare the alarm's metric for the old and the new version, then fix the image or the "
-        "threshold. The alarm is named after its target group, and either version may be in that.",
+        "threshold. An alarm is named after its target group, which may hold either version.",
     )
 
 
@@ -323,7 +326,7 @@ def _cluster(seen: DeploymentObservation, worry: OngoingProblem) -> DeploymentAs
         DeploymentDecision.DANGER,
         "ClusterInDanger",
         f"the Raft cluster has not been healthy for {seen.at - worry.at:.0f} s: {reasons}",
-        "Bring the voters of the cluster back before you deploy again.",
+        "Restore the voters, and deploy again when `quorumshift verify` passes.",
     )
 
 

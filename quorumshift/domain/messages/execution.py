@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Any, NamedTuple
 from urllib.parse import quote
 
-from quorumshift.domain.messages.findings import table
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.states import CREATE_DEPLOYMENT, ROLLED_BACK, SKIPPED
 
 
@@ -96,8 +96,8 @@ def may_have_deployment(place: Position) -> bool:
     """Whether there is a deployment, or may be one: while it is being created nobody knows."""
     if place.state == CREATE_DEPLOYMENT:
         return True
-    deployment, outcome = table(place.document, "deployment"), table(place.document, "outcome")
-    return bool(deployment.get("id") or outcome.get("touched"))
+    state = DeployState.read(place.document)
+    return bool(state.deployment.id or state.outcome.touched)
 
 
 # Links to pages of the AWS console, made from ARNs.
@@ -169,3 +169,38 @@ def _page(arn: str, path: Callable[[_ArnParts], str]) -> str:
         return ""
     place = _ArnParts(*parts[2:])
     return f"https://{place.region}.{host}/{path(place)}"
+
+
+class EventType(StrEnum):
+    """What happened. ``FAILED``: a try of a state failed; others may follow. ``REDRIVEN``: an
+    execution that had ended goes on."""
+
+    STARTED = "started"
+    ENTERED = "entered"
+    LEFT = "left"
+    FAILED = "failed"
+    ENDED = "ended"
+    REDRIVEN = "redriven"
+
+
+@dataclass(frozen=True, slots=True)
+class Event:
+    """One event of the history.
+
+    ``number``: its id.
+    ``at``: epoch seconds.
+    ``type``: what happened.
+    ``state``: where it happened.
+    ``document``: the execution's data after the state.
+    ``error``, ``cause``: of a failure.
+    ``count``: how often the execution has been redriven.
+    """
+
+    number: int
+    at: float
+    type: EventType
+    state: str = ""
+    document: Mapping[str, Any] = field(default_factory=dict)
+    error: str = ""
+    cause: str = ""
+    count: int = 0

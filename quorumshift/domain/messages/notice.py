@@ -1,36 +1,39 @@
-"""The messages that people get about executions.
+"""The notifications that the operator gets.
 
-All have one form: what happened, who asked for what, the evidence, the next commands, and a link.
-They are made from the execution's data.
+All have one layout: the subject, the facts of the request, what happened, the evidence, the next
+commands, and a link to the console.
 """
 
 from __future__ import annotations
 
-import shlex
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import Any
 
 from quorumshift.domain.cluster.observation import Node
 from quorumshift.domain.cluster.state import LostQuorum, log_end
-from quorumshift.domain.data import from_json
 from quorumshift.domain.deployment.approval import (
     HANDOVER,
     HANDOVER_MINUTES,
     TRAFFIC,
     Pause,
-    is_irreversible,
 )
+from quorumshift.domain.execution_state import DeploymentRef, DeployState, ExecutionRef
 from quorumshift.domain.messages.execution import execution_page
-from quorumshift.domain.messages.findings import stopped_before
-from quorumshift.domain.request.request import Request
-from quorumshift.domain.text import one_line, page
+from quorumshift.domain.messages.failure import DOCTOR, PLAN, STATUS, Command, command
+from quorumshift.domain.text import one_line, page, pass_or_fail
 
 _LONGEST_SUBJECT = 99
 """Amazon SNS accepts "UTF-8 text with no line breaks or control characters, and less than 100
 characters long" (API reference, Publish)."""
 _LONGEST_CUT = 30
-"""A last word that is longer is cut in two."""
+"""A longer last word of a subject is truncated instead of dropped."""
+CHECK_BY_HAND = "Check the traffic and the Raft members by hand."
+DO_NOT = (
+    "Do not stop or restart a task, do not deploy, do not scale in, and do not remove members by "
+    "hand. The data may only exist in the tasks that are left."
+)
+_WATCH = Command("quorumshift watch", "follow the deployment")
+_RECOVER = Command("quorumshift recover", "shows the recovery plan, and asks twice before it acts")
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,31 +44,22 @@ class Notification:
     message: str
 
 
-@dataclass(frozen=True, slots=True)
-class Command:
-    """A command for people. ``line``: to type as it is. ``does``: what it is good for."""
-
-    line: str
-    does: str
-
-
 def compose(
     service: str,
     happened: str,
-    state: Mapping[str, Any],
+    state: DeployState,
     text: str,
     commands: Iterable[Command],
     error: str = "",
     *,
     link: str = "",
 ) -> Notification:
-    """Put a message together.
+    """Lay out a notification.
 
-    ``happened``: in a word or two, for the subject. ``state``: the execution's data, as far as it
-    is known. ``text``: what happened, in sentences. ``error``: the name of the error, for the
-    subject. ``link``: a page of the console, if not the execution's.
+    ``happened``, ``error``: a few words and the error name, for the subject. ``text``: what
+    happened, in sentences. ``link``: a page of the console; by default the execution's.
     """
-    link = link or execution_page(_execution(state))
+    link = link or execution_page(state.execution.id)
     subject = f"{service}: {happened}" + (f" ({error})" if error else "")
     parts = [
         [subject],
@@ -96,24 +90,27 @@ def _width(text: str) -> int:
     return len(text.encode("utf-16-le")) // 2
 
 
-def started(service: str, state: Mapping[str, Any]) -> Notification:
-    """A deployment was created. For the users of the service, nothing has changed yet."""
-    final = is_irreversible(state)
+def started(service: str, state: DeployState) -> Notification:
+    """Report that a deployment was created. Nothing has changed for the users yet."""
+    old, new = revision_names(state)
+    limit = "the last old voter has left" if state.irreversible else "the old tasks stop"
     text = (
-        f"Deployment {_deployment(state)} has begun: {revision(state, 'to')} is to replace "
-        f"{revision(state, 'from')}. The traffic moves first, then the votes. If anything goes "
-        f"wrong before {'the last old voter has left' if final else 'the old tasks end'}, it is "
-        "rolled back." + (" After that it cannot be undone." if final else "")
+        f"Deployment {state.deployment.id} has started: {new} will replace {old}. The traffic "
+        f"moves first, then the votes. If anything fails before {limit}, it is rolled back."
     )
-    stop = Command(command(state, "stop"), "stop it and roll it back")
-    return compose(service, "started", state, text, (watch(state, "follow it"), stop))
+    text += " After that it cannot be undone." if state.irreversible else ""
+    commands = (
+        for_execution(state, "watch", "follow it"),
+        for_execution(state, "stop", "stop it and roll it back"),
+    )
+    return compose(service, "started", state, text, commands)
 
 
 def approval_wanted(
     service: str, deployment: str, found: str, test_url: str, link: str
 ) -> Notification:
-    """Green is ready, and a person must say whether users get it. ``found``: what the hook
-    found. ``link``: where the person sees how the service is."""
+    """Ask the operator to approve the traffic shift. ``found``: the result of the hook's checks.
+    ``link``: the service's dashboard."""
     text = (
         f"Deployment {deployment} waits for you. The new version answers at {test_url}, and no "
         f"user has it yet. {found} If nobody answers within an hour, the deployment is rolled back."
@@ -124,8 +121,7 @@ def approval_wanted(
 def handover_approval_wanted(
     service: str, deployment: str, link: str, *, final: bool
 ) -> Notification:
-    """Green serves, and a person must say whether it gets the votes. ``final``: the deployment
-    cannot be undone after that."""
+    """Ask the operator to approve the handover. ``final``: it cannot be undone."""
     text = (
         f"Deployment {deployment} waits for you. All users have the new version, and the old tasks "
         f"still have the votes. If nobody answers within {HANDOVER_MINUTES} minutes, it is "
@@ -144,171 +140,73 @@ def _asks(
     commands = (
         Command(f"quorumshift approve {which}", pause.then),
         Command(f"quorumshift reject {which}", "roll it back"),
-        Command("quorumshift watch", "follow it"),
+        _WATCH,
     )
-    state = {"deployment": {"id": deployment}}
-    return compose(service, title, state, text, commands, link=link)
+    return compose(service, title, _about(deployment), text, commands, link=link)
 
 
 def resumed(service: str, deployment: str, handover: str) -> Notification:
-    """Somebody stopped a handover (``handover``: its execution's ARN), and it goes on. That may not
-    be what they wanted."""
+    """Report that a stopped handover was resumed. ``handover``: the ARN of its execution."""
     text = (
-        "Somebody stopped the execution of the handover. It was resumed once, because a handover "
-        "that stops half-way is worse than one that is finished or turned back. To end the "
-        f"handover, stop deployment {deployment}: the votes then go back to the old tasks. To end "
-        "this execution for good, stop it again: the deployment is then rolled back."
+        "Somebody stopped the handover's execution. It was resumed once, because a half-finished "
+        "handover is less safe than a finished or reversed one. To end the handover, stop "
+        f"deployment {deployment}: the votes then return to the old tasks. If you stop this "
+        "execution again, it stays stopped and the deployment is rolled back."
     )
-    state = {"execution": {"id": handover}, "deployment": {"id": deployment}}
-    commands = (
-        Command("quorumshift watch", "follow the deployment"),
-        Command("quorumshift stop", "stop the deployment and roll it back"),
-    )
-    return compose(service, "handover resumed", state, text, commands)
+    commands = (_WATCH, Command("quorumshift stop", "stop the deployment and roll it back"))
+    return compose(service, "handover resumed", _about(deployment, handover), text, commands)
 
 
 def unreconciled(service: str, reason: str) -> Notification:
-    """Between deployments, a vote is not where a task is, or a voter is unhealthy, and we cannot
-    repair it."""
+    """Report a problem of the cluster between deployments that quorumshift cannot repair."""
     why = reason.rstrip(". ")
     text = (
         f"The Raft cluster of {service} is not healthy, and quorumshift cannot repair it: {why}. "
         "Until it is healthy again, it may tolerate fewer failures than it should, and a "
         "deployment may be refused."
     )
-    commands = (
-        Command("quorumshift plan", "where the votes are, and the path to where they should be"),
-        Command("quorumshift status", "what serves, what runs, how the cluster stands"),
-    )
-    return compose(service, "the Raft cluster is not healthy", {}, text, commands)
+    return compose(service, "the Raft cluster is not healthy", _about(), text, (PLAN, STATUS))
 
 
 def no_cluster(service: str, happened: str, reason: str) -> Notification:
-    """The Raft cluster cannot be bootstrapped, or all of its members are lost."""
+    """Report that the Raft cluster cannot be bootstrapped, or has lost all its members."""
     text = f"{service} has no working Raft cluster, so nobody can read or write. {reason}"
-    commands = (
-        Command("quorumshift recover", "shows what can be done, and asks twice before it does it"),
-        Command("quorumshift status", "what serves, what runs, how the cluster stands"),
-    )
-    return compose(service, happened, {}, text, commands)
+    return compose(service, happened, _about(), text, (_RECOVER, STATUS))
 
 
-def kept(service: str, news: Iterable[str]) -> Notification:
-    """The keeper did what an execution could not do."""
-    text = " ".join(news)
-    commands = (
-        Command("quorumshift status", "what serves, what runs, how the cluster stands"),
-        Command("quorumshift plan", "where the votes are, and the path to where they should be"),
-    )
-    return compose(service, "cleaned up", {}, text, commands)
+def kept(service: str, actions: Iterable[str]) -> Notification:
+    """Report what the periodic reconciler did in place of an execution."""
+    return compose(service, "cleaned up", _about(), " ".join(actions), (STATUS, PLAN))
 
 
 def not_guarded(service: str, gaps: Iterable[str]) -> Notification:
-    """quorumshift cannot protect the quorum. ``gaps``: why and what to do, a sentence each."""
-    commands = (
-        Command("quorumshift status", "what serves, what runs, how the cluster stands"),
-        Command("quorumshift doctor", "what is wrong in the account, and how to fix it"),
-    )
-    return compose(service, "the quorum is not guarded", {}, "\n\n".join(gaps), commands)
+    """Report that quorumshift cannot protect the quorum. ``gaps``: each cause with its remedy."""
+    text = "\n\n".join(gaps)
+    return compose(service, "the quorum is not guarded", _about(), text, (STATUS, DOCTOR))
 
 
-def cleaned_up(service: str, execution: str, standing: str) -> Notification:
-    """An execution has failed and told people, and the watchdog has cleaned up after it."""
+def cleaned_up(service: str, execution: str, now: str) -> Notification:
+    """Report that the watchdog cleaned up after a failed execution. ``now``: the new state."""
     text = (
-        "The execution failed, as an earlier message said, and could not clean up. The watchdog "
-        f"has done it: {standing}."
+        "The execution failed, as reported earlier, and could not clean up. The watchdog has done "
+        f"it: {now}. {CHECK_BY_HAND}"
     )
-    commands = (
-        Command("quorumshift status", "what serves, what runs, how the cluster stands"),
-        Command("quorumshift plan", "where the votes are, and the path to where they should be"),
-    )
-    return compose(service, "cleaned up", {"execution": {"id": execution}}, text, commands)
+    return compose(service, "cleaned up", _about(execution=execution), text, (STATUS, PLAN))
 
 
 def still_waiting(service: str, deployment: str, reason: str) -> Notification:
-    """The votes should go back to blue, but nothing moves."""
+    """Report that a reverse handover is blocked."""
     text = (
         f"The votes of {service} should go back to the old tasks, but nothing has moved for a "
         f"while: {reason.rstrip('. ')}. Until they can, no vote that the quorum needs is removed, "
         "and the locks are renewed. The attempt ends forty minutes after it began."
     )
-    state = {"deployment": {"id": deployment}}
-    commands = (
-        Command("quorumshift plan", "where the votes are, and what is next"),
-        Command("quorumshift status", "what serves, what runs, how the cluster stands"),
-    )
-    return compose(service, "handing the votes back is blocked", state, text, commands)
-
-
-def watch(state: Mapping[str, Any], does: str) -> Command:
-    """``quorumshift watch`` with this execution. It works while the execution runs and later."""
-    return Command(command(state, "watch"), does)
-
-
-def command(state: Mapping[str, Any], verb: str) -> str:
-    """A ``quorumshift`` command with the name of this execution."""
-    return f"quorumshift {verb} {shlex.quote(_execution(state).rpartition(':')[2])}".rstrip()
-
-
-def revision(state: Mapping[str, Any], which: str) -> str:
-    """``family:number`` of the old revision (``from``) or the new one (``to``)."""
-    unknown = {"from": "the old revision", "to": "the new revision"}[which]
-    return str((state.get("revision") or {}).get(which) or "").rpartition("/")[2] or unknown
-
-
-def _execution(state: Mapping[str, Any]) -> str:
-    return str((state.get("execution") or {}).get("id") or "")
-
-
-def _deployment(state: Mapping[str, Any]) -> str:
-    return str((state.get("deployment") or {}).get("id") or "")
-
-
-def _facts(state: Mapping[str, Any]) -> list[str]:
-    request = from_json(Request, state["request"]) if "request" in state else None
-    known, other = state.get("revision") or {}, stopped_before(state)
-    rows = {
-        "asked for": request.what() if request else "",
-        "description": request.description if request else "",
-        "asked by": request.initiator if request else "",
-        "replaces": f"{other}, which was stopped to make room" if other else "",
-        "from": revision(state, "from") if known.get("from") else "",
-        "to": revision(state, "to") if known.get("to") else "",
-        "image": known.get("image"),
-        "traffic": request.deployment_config if request and _deployment(state) else "",
-        "build": (state.get("build") or {}).get("log"),
-        "snapshot": (state.get("saved") or {}).get("location"),
-        "deployment": _deployment(state),
-        "rollback": (state.get("rollback") or {}).get("undo"),
-        "execution": _execution(state),
-    }
-    return [f"{name + ':':<13}{one_line(value)}" for name, value in rows.items() if value]
-
-
-def _evidence(state: Mapping[str, Any]) -> list[str]:
-    checks = (state.get("outcome") or {}).get("checks")
-    if checks is None:
-        checks = (state.get("observation") or {}).get("checks") or []
-    rows = [
-        f"  {check['name']:<22}{'yes' if check['passed'] else 'NO':<5}{one_line(check['reason'])}"
-        for check in checks
-    ]
-    verification = (state.get("verification") or {}).get("reasons") or []
-    rows = [f"  {'Raft cluster':<22}yes  {one_line(said)}" for said in verification[:1]] + rows
-    return ["Evidence:", *rows] if rows else []
-
-
-# The message about a lost quorum, for a person who may have been asleep a minute ago.
-
-
-DO_NOT = (
-    "Do not stop or restart a task, do not deploy, do not scale in, and do not remove members by "
-    "hand. The data may only exist in the tasks that are left."
-)
+    title = "handing the votes back is blocked"
+    return compose(service, title, _about(deployment), text, (PLAN, STATUS))
 
 
 def quorum_lost(service: str, lost: LostQuorum) -> Notification:
-    """Between deployments, the quorum is lost and has not come back."""
+    """Report that the quorum was lost between deployments, and has not come back."""
     answer = "answers" if len(lost.answering) == 1 else "answer"
     text = (
         f"The Raft cluster of {service} has lost its quorum: {len(lost.answering)} of "
@@ -318,20 +216,15 @@ def quorum_lost(service: str, lost: LostQuorum) -> Notification:
     )
     if lost.may_come_back:
         text += (
-            " The quorum comes back by itself if enough of the silent voters answer again: find "
-            "out why they do not."
+            " The quorum comes back by itself if enough of the unreachable voters answer again: "
+            "find out why they do not."
         )
-    commands = (
-        Command(
-            "quorumshift recover", "shows the way back, and asks twice before it does anything"
-        ),
-        Command("quorumshift status", "what serves, what runs, how the cluster stands"),
-    )
-    return compose(service, "the Raft cluster has lost its quorum", {}, text, commands)
+    title = "the Raft cluster has lost its quorum"
+    return compose(service, title, _about(), text, (_RECOVER, STATUS))
 
 
 def voter_lines(lost: LostQuorum) -> Iterator[str]:
-    """A line for each voter: how it stands, and how long its log is."""
+    """Describe each voter in a line: whether it is reachable, and where its log ends."""
     for node in lost.answering:
         longest = ", the longest known" if _as_long(node, lost.answering[0]) else ""
         yield f"{node.address} answers; its log ends at {log_end(node)}{longest}"
@@ -344,3 +237,52 @@ def voter_lines(lost: LostQuorum) -> Iterator[str]:
 
 def _as_long(node: Node, longest: Node) -> bool:
     return log_end(node) == log_end(longest)
+
+
+def for_execution(state: DeployState, name: str, does: str) -> Command:
+    """Build a command for this execution. It works while the execution runs, and later."""
+    execution = state.execution.id.rpartition(":")[2]
+    return command(name, execution, does)
+
+
+def revision_names(state: DeployState) -> tuple[str, str]:
+    """Return ``family:number`` of the old revision and of the new one."""
+    old, new = state.revision.old, state.revision.new
+    return _name(old) or "the old revision", _name(new) or "the new revision"
+
+
+def _name(arn: str) -> str:
+    return arn.rpartition("/")[2]
+
+
+def _about(deployment: str = "", execution: str = "") -> DeployState:
+    """Stand in for the execution's data where a notification is sent without it."""
+    return DeployState(deployment=DeploymentRef(deployment), execution=ExecutionRef(execution))
+
+
+def _facts(state: DeployState) -> list[str]:
+    request = state.known_request
+    rows = {
+        "asked for": request and request.what(),
+        "description": request and request.description,
+        "asked by": request and request.initiator,
+        "replaces": state.preempted and f"{state.preempted}, which was preempted",
+        "from": _name(state.revision.old),
+        "to": _name(state.revision.new),
+        "image": state.revision.image,
+        "traffic": request and state.deployment.id and request.deployment_config,
+        "build": state.build.log,
+        "snapshot": state.saved and state.saved.location,
+        "deployment": state.deployment.id,
+        "rollback": state.rollback.undo,
+        "execution": state.execution.id,
+    }
+    return [f"{name + ':':<13}{one_line(value)}" for name, value in rows.items() if value]
+
+
+def _evidence(state: DeployState) -> list[str]:
+    verified = state.verification.reasons[:1] if state.verification else ()
+    rows = [("Raft cluster", True, reason) for reason in verified]
+    rows += [(check.name, check.passed, check.reason) for check in state.checks]
+    lines = [f"  {name:<22}{pass_or_fail(ok):<6}{one_line(why)}" for name, ok, why in rows]
+    return ["Evidence:", *lines] if lines else []

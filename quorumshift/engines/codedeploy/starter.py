@@ -101,7 +101,7 @@ class CodeDeployStarter:
                 return self._adopt_after_refusal(error, mark.execution, since)
             raise DeploymentRefused(
                 f"CodeDeploy refused to start a deployment of {self._name}: {message(error)} "
-                f"({code(error)}); nothing was deployed. `quorumshift doctor` checks the group"
+                f"({code(error)}). `quorumshift doctor` checks the group"
             ) from error
         return StartedDeployment(str(created["deploymentId"]), adopted=False)
 
@@ -121,7 +121,7 @@ class CodeDeployStarter:
         if len(names) > MOST_ALARMS:
             raise DeploymentRefused(
                 f"{len(names)} alarms would watch the deployment of {self._name}, and CodeDeploy "
-                f"takes {MOST_ALARMS}; nothing was deployed. In the group, {TOO_MANY_ALARMS}"
+                f"takes {MOST_ALARMS}. In the group, {TOO_MANY_ALARMS}"
             )
         alarms = {"enabled": True, "alarms": [{"name": name} for name in names]}
         return {**found, "overrideAlarmConfiguration": alarms}

@@ -110,7 +110,7 @@ class ServiceStarter:
         except ClientError as error:
             raise DeploymentRefused(
                 f"ECS refused to deploy {self._which['service']}: {message(error)} "
-                f"({code(error)}); nothing was deployed. `quorumshift doctor` checks the service"
+                f"({code(error)}). `quorumshift doctor` checks the service"
             ) from error
         begun = sorted(self._ids(since) - earlier)
         return StartedDeployment(self._own(begun, mark.execution, since), adopted=False)

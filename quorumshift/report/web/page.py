@@ -9,12 +9,12 @@ from importlib.resources import files
 from typing import Any
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.execution import Execution, ExecutionResult, execution_page
-from quorumshift.domain.messages.findings import failures, short
-from quorumshift.domain.messages.timeline import Event, Timeline, TimelineEntry
+from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult, execution_page
 from quorumshift.domain.text import as_json
-from quorumshift.report.timeline import facts, record, titled, word, worth_a_line
-from quorumshift.report.web.snapshots import Film
+from quorumshift.report.findings import failures, short
+from quorumshift.report.record import facts, failure_of, record, titled, word, worth_a_line
+from quorumshift.report.timeline import Timeline, TimelineEntry
+from quorumshift.report.web.snapshots import SnapshotSeries
 
 _ASSETS = files("quorumshift.report.web") / "assets"
 
@@ -63,12 +63,12 @@ _LAST_SEEN = (
 )
 
 
-class Story(Timeline):
+class PageModel(Timeline):
     """The chronicle of a deployment, and what it looked like at each moment."""
 
     def __init__(self, policy: Policy) -> None:
         super().__init__()
-        self._film = Film(policy)
+        self._film = SnapshotSeries(policy)
         self._unseen: list[tuple[Event, Callable[[Event], None]]] = []
         """What the film has yet to take, and how."""
         self._frames = self._told_news = 0
@@ -102,7 +102,7 @@ class Story(Timeline):
             "title": titled(found),
             "note": _LAST_SEEN if found["ending"] in _NOT_SEEN else "",
             "ending": found["ending"],
-            "cause": found["cause"],
+            "cause": failure_of(execution, self.place).text("\n"),
             "execution": execution.name,
             "console": execution_page(execution.id),
             "began": execution.started,
@@ -130,6 +130,6 @@ class Story(Timeline):
 
 
 def _shown(news: TimelineEntry) -> dict[str, Any]:
-    bad = news.kind in ("error", "task") or " NO. " in news.text
+    bad = news.is_failure or news.kind == "task"
     told = {"at": round(news.at, 2), "kind": word(news), "text": news.text}
     return {**told, "bad": True} if bad else told

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorumshift.domain.messages.findings import table
-from quorumshift.report.web.page import Story
+from quorumshift.report.findings import table
+from quorumshift.report.web.page import PageModel
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.stepfunctions.executions import (
@@ -15,18 +15,18 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.policy import Policy
 
 
-def read_story(
+def read_page_model(
     executions: StepFunctionsExecutions, handovers: HandoverHistories, arn: str, policy: Policy
-) -> Story:
+) -> PageModel:
     """What the execution ``arn`` and its handovers did."""
-    story = Story(policy)
+    story = PageModel(policy)
     for event in executions.history(arn):
         story.take(event)
     add_handovers(story, handovers)
     return story
 
 
-def add_handovers(story: Story, handovers: HandoverHistories) -> None:
+def add_handovers(story: PageModel, handovers: HandoverHistories) -> None:
     """Add what the handovers of the story's deployment have done since the last time."""
     if deployment := table(story.document, "deployment").get("id"):
         story.take_handovers(handovers.news(str(deployment)))

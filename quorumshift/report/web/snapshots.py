@@ -19,7 +19,8 @@ from quorumshift.domain.deployment.approval import HOOK_MINUTES, TRAFFIC
 from quorumshift.domain.handover.locks import is_locked
 from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import PathRow
-from quorumshift.domain.messages.findings import (
+from quorumshift.domain.messages.execution import Event, EventType
+from quorumshift.report.findings import (
     Document,
     alarms,
     approval,
@@ -32,7 +33,6 @@ from quorumshift.domain.messages.findings import (
     verdict,
     waits_for_approval,
 )
-from quorumshift.domain.messages.timeline import Event, EventType
 from quorumshift.report.nodes import Nodes
 from quorumshift.report.plan import step_text
 from quorumshift.states import ACT, OBSERVE, PLAN, STATES, WAITS
@@ -51,7 +51,7 @@ STAGES_SAY = {
 _VOTES_MOVE = "AfterAllowTraffic"
 
 
-class Film:
+class SnapshotSeries:
     """``frames``: JSON objects, oldest first: ``at`` (epoch seconds) and what has changed, of
 
 

@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.messages.execution import ExecutionResult, ending
-from quorumshift.domain.messages.timeline import Event, EventType, Timeline, TimelineEntry, Visit
+from quorumshift.domain.messages.execution import Event, EventType, ExecutionResult, ending
+from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
 from tests.report.recorded import NAMES, entries, recording, replayed, told
 from workflows.rendered import machine
 
@@ -36,7 +36,7 @@ def test_news_is_told_once_and_in_order() -> None:
         "revision sample:2 → sample:3 (registered), ",
         "deployment d-",
         "stage BeforeInstall running",
-        "hook AfterInstall: yes. 3 green tasks run",
+        "hook AfterInstall: pass. 3 green tasks run",
         "traffic blue 90 %, green 10 %",
         "traffic blue 0 %, green 100 %",
         "votes 2 blue, 1 green",
@@ -61,18 +61,6 @@ def test_a_cause_that_is_a_sentence_gets_no_second_full_stop() -> None:
     assert [one.text for one in poll(meaning=meaning)] == ["Ill: b1 is silent. Look."]
 
 
-def test_what_goes_wrong_is_told() -> None:
-    alarm = {"name": "slow", "ringing": True, "reason": "too slow"}
-    failure = {"task": "arn:aws:ecs:r:1:task/c/77", "reason": "exited", "exitCode": 3}
-    meaning = {"decision": "danger", "error": "AlarmRang", "cause": "it rang", "advice": "Look."}
-    news = poll(alarms=[alarm], failures=[failure], meaning=meaning)
-    assert [one.text for one in news] == [
-        "slow is in ALARM state: too slow",
-        "77 of green stopped: exited, exit code 3",
-        "AlarmRang: it rang. Look.",
-    ]
-
-
 def test_an_alarm_that_becomes_quiet_again_is_news() -> None:
     chronicle = Timeline()
     for ringing, says in (
@@ -83,34 +71,6 @@ def test_an_alarm_that_becomes_quiet_again_is_news() -> None:
         seen = {"alarms": [{"name": "slow", "ringing": ringing, "reason": "r"}]}
         event = Event(1, 0.0, EventType.LEFT, "PollDeployment", {"observation": seen})
         assert [one.text for one in chronicle.take(event)] == says
-
-
-def test_a_build_is_told_from_its_start() -> None:
-    chronicle, told = Timeline(), []
-    for state, build in (
-        ("StartBuild", {"id": "b:1", "waited": 0}),
-        ("PollBuild", {"id": "b:1", "status": "running", "phase": "BUILD", "log": "https://l"}),
-        ("PollBuild", {"id": "b:1", "status": "running", "phase": "BUILD", "log": "https://l"}),
-        ("PollBuild", {"id": "b:1", "status": "succeeded", "phase": "COMPLETED", "log": ""}),
-    ):
-        told += chronicle.take(Event(1, 0.0, EventType.LEFT, state, {"build": build}))
-    assert [(one.kind, one.text, one.chapter) for one in told] == [
-        ("build", "b:1 running", "Build"),
-        ("build", "b:1 running, phase BUILD", "Build"),
-        ("build", "log: https://l", "Build"),
-        ("build", "b:1 succeeded, phase COMPLETED", "Build"),
-    ]
-
-
-def test_the_traffic_of_the_rollback_replaces_that_of_the_rollout() -> None:
-    chronicle = Timeline()
-    document: dict[str, Any] = {
-        "observation": {"rollout": {"traffic": {"blue": 20.0, "green": 80.0}}}
-    }
-    chronicle.take(Event(1, 0.0, EventType.LEFT, "PollDeployment", document))
-    back = {**document, "rollback": {"rollout": {"traffic": {"blue": 100.0, "green": 0.0}}}}
-    told = [chronicle.take(Event(2, 0.0, EventType.LEFT, "PollRollback", back)) for _ in range(2)]
-    assert [[one.text for one in news] for news in told] == [["blue 100 %, green 0 %"], []]
 
 
 def test_a_step_that_failed_and_is_tried_again_is_told() -> None:

@@ -11,7 +11,6 @@ from quorumshift.domain.messages.execution import (
     ExecutionResult,
     Position,
     ending,
-    may_have_deployment,
 )
 
 TOUCHED = {"deployment": {"id": "d-1"}}
@@ -58,21 +57,3 @@ def test_whether_it_runs_and_since_when(status: str, running: bool) -> None:
     found = Execution("arn:e", "e", status, 1_790_000_000.75, None, {}, "", "")
     assert found.running is running
     assert found.since == "2026-09-21T14:13:20+00:00"
-
-
-@pytest.mark.parametrize(
-    ("state", "document", "has"),
-    [
-        ("VerifyRaft", {}, False),
-        ("VerifyRaft", {"deployment": {"id": ""}, "outcome": {"touched": False}}, False),
-        ("CreateDeployment", {}, True),
-        ("PollDeployment", TOUCHED, True),
-        ("Failed", {"outcome": {"touched": True}}, True),
-    ],
-)
-def test_a_place_tells_whether_there_may_be_a_deployment(
-    state: str, document: dict[str, Any], has: bool
-) -> None:
-    place = Position(state, document)
-    assert may_have_deployment(place) is has
-    assert ending("ABORTED", place) is (ExecutionResult.STOPPED if has else ExecutionResult.REFUSED)

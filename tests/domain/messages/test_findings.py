@@ -9,8 +9,8 @@ import pytest
 
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.approval import HANDOVER, answered, asking_for_handover
-from quorumshift.domain.messages import findings as read
-from quorumshift.domain.messages.findings import Finding, findings
+from quorumshift.report import findings as read
+from quorumshift.report.findings import Finding, findings
 
 Made = dict[str, Any]
 
@@ -105,7 +105,7 @@ LINE = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
             seen(checks=[{"name": "AfterInstall", "passed": False, "reason": "two tasks"}]),
             "hook",
             "hook AfterInstall",
-            "AfterInstall: NO. two tasks",
+            "AfterInstall: FAIL. two tasks",
         ),
         (
             seen(alarms=[{"name": "slow", "ringing": True, "reason": "8 > 1"}]),
@@ -310,7 +310,7 @@ def test_the_later_step_counts() -> None:
         "observation": {"checks": [{**check, "passed": False, "reason": "before"}]},
         "outcome": {"checks": [check]},
     }
-    assert only(document).text == "AfterInstall: yes. later"
+    assert only(document).text == "AfterInstall: pass. later"
     assert read.checks(document) == [check]
 
 
@@ -406,10 +406,8 @@ def test_an_approval_is_waited_for_in_its_stage_from_the_question_to_the_answer(
 def test_making_room_is_told_if_a_deployment_was_in_the_way() -> None:
     room = {"deployment": "d-0", "reason": "d-0 is rolled back", "stopped": True}
     assert only({"room": room}) == Finding("deployment", "room", "d-0 is rolled back", room)
-    assert read.stopped_before({"room": room}) == "d-0"
     for little in ({"deployment": "d-0"}, {"reason": "nothing is under way", "stopped": True}):
         assert findings({"room": little}) == ()
-        assert read.stopped_before({"room": little}) == ""
 
 
 def test_the_pauses_of_a_request_are_told_as_words() -> None:

@@ -11,8 +11,9 @@ import pytest
 
 from quorumshift.cli.main import parser
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.messages.failure import Command
 from quorumshift.domain.messages.notice import (
-    Command,
     Notification,
     approval_wanted,
     cleaned_up,
@@ -21,7 +22,6 @@ from quorumshift.domain.messages.notice import (
     started,
     still_waiting,
     subject_line,
-    unreconciled,
 )
 from quorumshift.domain.messages.outcome import Outcome, deployed, failed, rolled_back, rolling_back
 from tests.domain.messages.test_outcome import ARN, SAID_NO, observed, state
@@ -31,7 +31,7 @@ CAUGHT = {"Error": "ClusterUnsafe", "Cause": json.dumps({"errorMessage": "1 of 3
 VERIFIED = {"reasons": ["3 of 3 voters are healthy"]}
 
 
-def told(**more: Any) -> dict[str, Any]:
+def told(**more: Any) -> DeployState:
     return state(execution={"id": EXECUTION}, verification=VERIFIED, **more)
 
 
@@ -39,7 +39,7 @@ UNDONE = told(observation=observed((SAID_NO,)), stop={"wasRunning": False})
 MESSAGES: dict[str, Callable[[], Notification | Outcome]] = {
     "started": lambda: started("sample", told()),
     "rolling back": lambda: rolling_back("sample", UNDONE, Policy()),
-    "rolled back": lambda: rolled_back("sample", UNDONE, (), Policy()),
+    "rolled back": lambda: rolled_back("sample", UNDONE, Policy()),
     "deployed": lambda: deployed("sample", told()),
     "failed": lambda: failed("sample", told(failure=CAUGHT), "It stands so", touched=True),
     "refused": lambda: failed("sample", told(failure=CAUGHT), "Nothing was touched", touched=False),
@@ -94,36 +94,21 @@ def test_its_commands_can_be_typed(which: str) -> None:
         assert getattr(options, "execution", "one") in ("one", "latest")
 
 
-def test_a_start_says_who_wants_what_and_how_to_stop_it() -> None:
-    said = started("sample", told())
-    for line in (
-        "asked for:   image v12",
-        "description: new menu",
-        "asked by:    run 7",
-        "from:        sample:11",
-        "to:          sample:12",
-        "image:       sample@sha256:1",
-        "traffic:     CodeDeployDefault.ECSAllAtOnce",
-        "  Raft cluster          yes  3 of 3 voters are healthy",
-    ):
-        assert line in said.message.splitlines()
-    assert "sample:12 is to replace sample:11" in said.message
-    assert "quorumshift stop one " in said.message
-
-
 @pytest.mark.parametrize(
-    ("running", "says"), [(True, "d-1 is being stopped"), (False, "d-1 has ended by itself")]
+    ("running", "says"), [(True, "d-1 is being stopped"), (False, "d-1 has ended, and")]
 )
 def test_a_rollback_that_begins_says_why_and_who_ended_it(running: bool, says: str) -> None:
-    said = rolling_back("sample", {**UNDONE, "stop": {"wasRunning": running}}, Policy())
+    said = rolling_back(
+        "sample", DeployState.read({**UNDONE.data, "stop": {"wasRunning": running}}), Policy()
+    )
     assert said.subject == "sample: rolling back (CheckFailed)"
     assert says in said.message
-    assert "AfterInstall said no: RuntimeError: boom" in said.message
-    assert "sample:11 gets the traffic back" in said.message
+    assert "AfterInstall failed: RuntimeError: boom" in said.message
+    assert "sample:11 gets back the traffic" in said.message
 
 
 def test_names_are_quoted_for_the_shell() -> None:
-    odd = {"execution": {"id": EXECUTION.replace(":one", ":it's me")}}
+    odd = state(execution={"id": EXECUTION.replace(":one", ":it's me")})
     (line,) = [
         line for line in started("sample", odd).message.splitlines() if "quorumshift watch" in line
     ]
@@ -131,7 +116,9 @@ def test_names_are_quoted_for_the_shell() -> None:
 
 
 def test_a_message_needs_little_data() -> None:
-    bare = failed("sample", {"failure": CAUGHT}, "Nothing was touched", touched=False)
+    bare = failed(
+        "sample", DeployState.read({"failure": CAUGHT}), "Nothing was touched", touched=False
+    )
     assert bare.message.splitlines()[:3] == [
         "sample: failed (ClusterUnsafe)",
         "",
@@ -141,27 +128,13 @@ def test_a_message_needs_little_data() -> None:
     assert ARN not in bare.message
 
 
-def test_an_unhealthy_cluster_is_reported_with_the_next_commands() -> None:
-    said = unreconciled("sample", "b2 votes and has no task.")
-    assert said.subject == "sample: the Raft cluster is not healthy"
-    assert "quorumshift cannot repair it: b2 votes and has no task. Until it is" in said.message
-    assert "  quorumshift plan " in said.message
-
-
-def test_the_message_about_a_resumed_handover_says_how_to_end_it() -> None:
-    said = resumed("sample", "d-1", "arn:d-1-green")
-    assert said.subject == "sample: handover resumed"
-    assert "arn:d-1-green" in said.message
-    assert "stop deployment d-1" in said.message
-
-
 WHOLE = """\
 sample: done
 
 asked for:   image v12
 description: new menu
 asked by:    run 7
-replaces:    d-0, which was stopped to make room
+replaces:    d-0, which was preempted
 from:        sample:11
 to:          sample:12
 image:       sample@sha256:1
@@ -175,8 +148,8 @@ execution:   arn:execution
 So it went.
 
 Evidence:
-  Raft cluster          yes  Three vote.
-  BeforeInstall         yes  read at the end
+  Raft cluster          pass  Three vote.
+  BeforeInstall         pass  read at the end
 
 Commands:
   quorumshift status                        look
@@ -206,9 +179,9 @@ def test_no_traffic_is_named_before_there_is_a_deployment() -> None:
 def test_revisions_that_are_not_known_are_called_old_and_new() -> None:
     text = started("sample", told(revision=None)).message.split("\n\n")[2]
     assert text.startswith(
-        "Deployment d-1 has begun: the new revision is to replace the old revision."
+        "Deployment d-1 has started: the new revision will replace the old revision."
     )
-    assert text.endswith("before the old tasks end, it is rolled back.")
+    assert text.endswith("before the old tasks stop, it is rolled back.")
 
 
 def test_a_message_without_an_executions_data_still_names_what_it_is_about() -> None:

@@ -19,7 +19,7 @@ from quorumshift.domain.deployment.approval import (
 )
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.deployment.strategy import stages_at
-from quorumshift.domain.messages.timeline import POINTS, Timeline, has_reached
+from quorumshift.report.timeline import POINTS, Timeline, has_reached
 from tests.report.recorded import NAMES, recording
 
 

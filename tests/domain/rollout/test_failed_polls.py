@@ -7,10 +7,9 @@ import re
 
 from quorumshift.domain.deployment.budgets import (
     MOST_FAILED,
-    OF_DEPLOYMENT,
-    error_if_given_up,
     no_failed_polls,
 )
+from quorumshift.domain.execution_state import CaughtError, DeployState
 from workflows.rendered import machine
 
 
@@ -20,5 +19,5 @@ def test_the_counts_are_where_the_rendered_state_machine_looks_for_them() -> Non
 
 
 def test_too_many_end_the_rollout_also_if_the_last_error_is_not_known() -> None:
-    assert error_if_given_up({OF_DEPLOYMENT: {"looks": MOST_FAILED - 1}}) is None
-    assert error_if_given_up({OF_DEPLOYMENT: {"looks": MOST_FAILED}}) == {}
+    assert DeployState.read({"missed": {"looks": MOST_FAILED - 1}}).error is None
+    assert DeployState.read({"missed": {"looks": MOST_FAILED}}).error == CaughtError()

@@ -62,8 +62,8 @@ def test_only_a_no_of_the_teams_checks_is_theirs() -> None:
     yes, no = Answer(True, "fine"), Answer(False, "slow")
     passed = judged(SO_FAR, {"a": yes, "b": yes}, 10)
     refused = judged(SO_FAR, {"a": yes, "b": no}, 10)
-    assert passed.reason == "Your own checks said yes with 10 % of the traffic on green: a, b."
-    assert refused.reason == 'your check "b" said no with 10 % of the traffic on green: slow'
+    assert passed.reason == "Your own checks passed with 10 % of the traffic on green: a, b."
+    assert refused.reason == 'your check "b" failed with 10 % of the traffic on green: slow'
     assert (passed.passed, refused.passed) == (True, False)
     assert passed.evidence["kept"] == refused.evidence["kept"] == 1
     assert not refused_by_own(passed)

@@ -207,7 +207,7 @@ def test_a_rollout_that_another_one_replaced_names_it() -> None:
     look = follow(seen(rollout=replace(RUNNING, progress=Progress.STOPPED, replaced_by="d-9")))
     assert decision(look) == ("failed", "ReplacedByAnother")
     assert look.meaning is not None
-    assert "d-9 took the place" in look.meaning.cause
+    assert "d-9, which quorumshift did not start" in look.meaning.cause
 
 
 def test_an_ended_rollout_is_explained_by_what_ended_it() -> None:
@@ -240,7 +240,7 @@ def test_a_failed_hook_without_evidence_is_named_by_its_stage() -> None:
     stages = (DeploymentStage("AfterInstall", StageStatus.FAILED, "no reply"),)
     stopped = Deployment("d-1", Progress.FAILED, stages, ended_by=EndedBy.CHECK, message="failed")
     meaning = assess_deployment(seen(rollout=stopped), POLICY)
-    assert meaning.cause == "stage AfterInstall failed: no reply: failed"
+    assert meaning.cause == "stage AfterInstall failed: no reply; failed"
 
 
 def test_a_no_after_the_end_is_not_the_reason() -> None:
@@ -250,7 +250,7 @@ def test_a_no_after_the_end_is_not_the_reason() -> None:
     meaning = assess_deployment(seen(rollout=timed_out, checks=(no,)), POLICY)
     assert (meaning.error, meaning.cause) == (
         "RolloutFailed",
-        "stage AfterAllowTraffic failed: no answer within an hour: failed",
+        "stage AfterAllowTraffic failed: no answer within an hour; failed",
     )
     assert decision(follow(seen(checks=(no,)), seen(checks=(no,), waited=900))) == ("wait", "")
 
@@ -292,13 +292,16 @@ def test_a_larger_service_may_lose_more_green_tasks() -> None:
 
 @pytest.mark.parametrize(
     ("by", "advice"),
-    [(EndedBy.CHECK, "A hook left no reason."), (EndedBy.ENGINE, "Read that message.")],
+    [
+        (EndedBy.CHECK, "The hook recorded no result."),
+        (EndedBy.ENGINE, "If the image is the cause"),
+    ],
 )
 def test_an_end_without_a_reason_says_where_to_look(by: EndedBy, advice: str) -> None:
     meaning = assess_deployment(
         seen(rollout=Deployment("d-1", Progress.FAILED, ended_by=by)), POLICY
     )
-    assert meaning.cause == "the engine gave no reason"
+    assert meaning.cause == "the deployment failed: the engine gave no reason"
     assert meaning.advice.startswith(advice)
 
 
@@ -324,7 +327,7 @@ def test_the_stages_or_else_the_hooks_tell_how_far_it_came(
     stages = (DeploymentStage("Install", install),)
     stopped = Deployment("d-1", Progress.STOPPED, stages, ended_by=EndedBy.REQUEST)
     look = seen(rollout=stopped, checks=(HookResult("BeforeInstall", passed, ""),))
-    assert assess_deployment(look, POLICY).cause == f"somebody stopped the rollout ({where})"
+    assert assess_deployment(look, POLICY).cause == f"somebody stopped the deployment ({where})"
 
 
 def test_counts_that_an_earlier_release_did_not_keep_begin_at_nothing() -> None:

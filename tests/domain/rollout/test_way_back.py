@@ -9,7 +9,6 @@ import pytest
 from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.deployment.approval import (
     is_final,
-    is_irreversible,
     may_be_final,
     must_go_on,
 )
@@ -19,6 +18,7 @@ from quorumshift.domain.deployment.progress import (
     Progress,
     StageStatus,
 )
+from quorumshift.domain.execution_state import DeployState
 from tests.domain.cluster_builder import cluster
 
 GREEN = ("g1", "g2", "g3")
@@ -60,7 +60,11 @@ def test_while_the_votes_move_an_unknown_voter_may_be_an_old_one() -> None:
 
 
 def test_the_same_revision_again_can_always_be_undone() -> None:
-    declared = {"request": {"irreversible": True}, "revision": {"from": "a:1", "to": "a:2"}}
+    def is_irreversible(data):
+        return DeployState.read(data).irreversible
+
+    request = {"deploymentConfig": "any", "irreversible": True}
+    declared = {"request": request, "revision": {"from": "a:1", "to": "a:2"}}
     assert is_irreversible(declared)
     assert not is_irreversible({**declared, "revision": {"from": "a:2", "to": "a:2"}})
     assert not is_irreversible({**declared, "request": {}})

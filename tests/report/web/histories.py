@@ -9,9 +9,8 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.execution import Execution
-from quorumshift.domain.messages.timeline import Event, EventType
-from quorumshift.report.web.page import Story
+from quorumshift.domain.messages.execution import Event, EventType, Execution
+from quorumshift.report.web.page import PageModel
 from quorumshift.states import DEPLOY, HANDOVER, tasks
 from tests.crash.faults import read
 from tests.crash.recording import Invocation
@@ -43,7 +42,7 @@ def deployment(schedule: str = "") -> tuple[Execution, tuple[Event, ...], tuple[
 def document(schedule: str = "") -> dict[str, Any]:
     """What the page shows when everything has ended."""
     execution, deploy, handover = deployment(schedule)
-    story = Story(Policy())
+    story = PageModel(Policy())
     story.take_all(deploy, handover)
     return story.whole(execution, execution.started + 1000)
 
@@ -58,7 +57,7 @@ def turned_back() -> dict[str, Any]:
 def replayed(schedule: str = "") -> Iterator[dict[str, Any]]:
     """What is new on the page after each event; the end last."""
     execution, deploy, handover = deployment(schedule)
-    running, story = replace(execution, status="RUNNING", stopped=None), Story(Policy())
+    running, story = replace(execution, status="RUNNING", stopped=None), PageModel(Policy())
     for event in sorted((*deploy, *handover), key=lambda event: event.at):
         if event in handover:
             story.take_handovers([event])

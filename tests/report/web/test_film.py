@@ -11,15 +11,15 @@ import pytest
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import to_json
-from quorumshift.domain.messages.timeline import Event, EventType
+from quorumshift.domain.messages.execution import Event, EventType
 from quorumshift.engines.ecs import deployments as reading
 from quorumshift.names import HOOKS
-from quorumshift.report.web.snapshots import STAGES_SAY, Film
+from quorumshift.report.web.snapshots import STAGES_SAY, SnapshotSeries
 from tests.report.recorded import NAMES, recording
 from tests.report.web.histories import deployment, document, turned_back
 
 
-def whole(film: Film) -> list[dict[str, Any]]:
+def whole(film: SnapshotSeries) -> list[dict[str, Any]]:
     """Each frame with all that is known at its time."""
     return list(accumulate(film.frames, lambda before, frame: {**before, **frame}))
 
@@ -27,7 +27,7 @@ def whole(film: Film) -> list[dict[str, Any]]:
 @pytest.fixture(scope="module")
 def frames() -> list[dict[str, Any]]:
     _, deploy, handover = deployment()
-    film = Film(Policy())
+    film = SnapshotSeries(Policy())
     for event in sorted((*deploy, *handover), key=lambda event: event.at):
         (film.take_handover if event in handover else film.take)(event)
     return whole(film)
@@ -86,7 +86,7 @@ def test_an_approval_has_the_test_url_and_a_deadline_until_it_is_answered() -> N
 
 def test_a_frame_holds_only_what_has_changed() -> None:
     _, deploy, _ = deployment()
-    film = Film(Policy())
+    film = SnapshotSeries(Policy())
     for event in (*deploy, *deploy[-1:]):
         film.take(event)
     shown = whole(film)
@@ -96,7 +96,7 @@ def test_a_frame_holds_only_what_has_changed() -> None:
 
 def test_the_path_is_told_again_only_if_the_plan_changes() -> None:
     _, _, handover = deployment()
-    film = Film(Policy())
+    film = SnapshotSeries(Policy())
     for event in handover:
         film.take_handover(event)
     told = [frame["steps"] for frame in film.frames if "steps" in frame]
@@ -115,10 +115,10 @@ def test_the_end_of_a_wait_tells_nothing() -> None:
     assert whole(overtaken("WaitForDeployment"))[-1]["says"] == "The votes are with green"
 
 
-def overtaken(state: str) -> Film:
+def overtaken(state: str) -> SnapshotSeries:
     """The last look before the handover is what ``state`` leaves after it."""
     _, deploy, handover = deployment()
-    film, begun = Film(Policy()), handover[0].at
+    film, begun = SnapshotSeries(Policy()), handover[0].at
     early = [event for event in deploy if event.at < begun]
     for event in early:
         film.take(event)
@@ -131,7 +131,7 @@ def overtaken(state: str) -> Film:
 
 def test_a_rollback_is_told() -> None:
     execution, deploy, _ = deployment("stop:deployment@66")
-    film = Film(Policy())
+    film = SnapshotSeries(Policy())
     for event in deploy:
         film.take(event)
     assert execution.status == "FAILED"
@@ -141,7 +141,7 @@ def test_a_rollback_is_told() -> None:
 @pytest.mark.parametrize("name", ["rolled-back", "stopped"])
 def test_what_was_stopped_does_not_seem_to_go_on(name: str) -> None:
     """Until the first look at the rollback, its stages are as they were."""
-    film = Film(Policy())
+    film = SnapshotSeries(Policy())
     for event in filter(None, map(read_event, recording(name)["events"])):
         film.take(event)
     says = [str(frame["says"]) for frame in film.frames if "says" in frame]
@@ -171,7 +171,7 @@ def _stages(output: str) -> list[dict[str, Any]]:
 def test_votes_that_wait_for_metrics_are_not_said_to_move() -> None:
     last = {"stages": [{"name": "AfterAllowTraffic", "status": "running"}]}
     seen = {"observation": {"rollout": last, "analysis": {"waits": "waiting for data"}}}
-    film = Film(Policy())
+    film = SnapshotSeries(Policy())
     film.take(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
     assert film.frames[-1]["says"] == "Green has all users, and the votes wait for its metrics"
 
@@ -183,7 +183,7 @@ def test_a_stop_that_was_refused_is_no_rollback() -> None:
         "stop": {"wasRunning": True, "progress": "running", "unstoppable": True},
         "rollback": {"reason": "blue is ending"},
     }
-    film = Film(Policy())
+    film = SnapshotSeries(Policy())
     film.take(Event(1, 0.0, EventType.LEFT, "PollRollback", refused))
     assert film.frames[-1]["says"].startswith("The deployment cannot be stopped")
 
@@ -196,7 +196,7 @@ def test_a_rollback_that_ecs_began_is_told() -> None:
         "stop": {"wasRunning": False, "progress": "failed"},
     }
     followed = {**stopped, "rollback": {"reason": "the votes are being handed back to blue"}}
-    film = Film(Policy())
+    film = SnapshotSeries(Policy())
     film.take(Event(1, 0.0, EventType.LEFT, "StopDeployment", stopped))
     film.take(Event(2, 1.0, EventType.LEFT, "PollRollback", followed))
     assert [frame["says"] for frame in film.frames] == [
@@ -221,6 +221,6 @@ def test_votes_are_not_said_to_move_while_green_is_only_watched(green: str, says
         {"address": "g1", "colour": "green", "standing": green},
     ]
     seen = {"observation": {"rollout": last, "cluster": {"nodes": known}}}
-    film = Film(Policy())
+    film = SnapshotSeries(Policy())
     film.take(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
     assert film.frames[-1]["says"] == says

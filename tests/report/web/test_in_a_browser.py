@@ -16,7 +16,7 @@ from awsstage.testing.service import until
 from quorumshift.cli.live_page import LivePage, WebView
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.approval import TRAFFIC, Pause
-from quorumshift.domain.messages.findings import waits_for_approval
+from quorumshift.report.findings import waits_for_approval
 from quorumshift.report.web.page import as_html
 from quorumshift.report.web.snapshots import STAGES_SAY
 from tests.browser import CHROMIUM, MISSING, chromium

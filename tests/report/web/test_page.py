@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.report.web.page import Story, as_html
+from quorumshift.report.web.page import PageModel, as_html
 from quorumshift.report.web.sharing import shared
 from tests.report.web.histories import deployment, document
 
@@ -22,7 +22,7 @@ HOSTILE = "</script><script>alert(1)</script><img src=x onerror=alert(1)>\u2028\
 def test_who_begins_to_watch_late_sees_the_same() -> None:
     """Such a page reads both histories whole, one after the other."""
     execution, deploy, handover = deployment()
-    late, there = Story(Policy()), Story(Policy())
+    late, there = PageModel(Policy()), PageModel(Policy())
     for event in deploy:
         late.take(event)
     late.take_handovers(handover)

@@ -10,9 +10,9 @@ from typing import Any
 from awsstage.core.world import ACCOUNT, REGION, Event, World
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.domain.messages.execution import ExecutionResult, ending
-from quorumshift.domain.messages.findings import checks
-from quorumshift.domain.messages.timeline import Timeline
 from quorumshift.names import Names
+from quorumshift.report.findings import checks
+from quorumshift.report.timeline import Timeline
 from quorumshift.states import STATES, StateType
 from quorumshift_rehearsal.result import INITIATOR, Hook, Outcome
 

@@ -175,13 +175,13 @@ _CAUSES = {
     "unapproved-handover": "nobody approved the handover",
     "hook-crash": "BeforeAllowTraffic",
     "hook-silent": "did not complete within 60 minutes",
-    "hook-killed": "ended without an answer",
+    "hook-killed": "ended without a result",
     "alarm": "alarm",
     "stop": "somebody stopped",
     "stop-without-functions": "somebody stopped",
 }
 """What the cause says, beside how it ended."""
-_CAUSES_BY_ECS = _CAUSES | {"hook-killed": "A hook left no reason"}
+_CAUSES_BY_ECS = _CAUSES | {"hook-killed": "The hook recorded no result"}
 """ECS notices a dead hook itself, so the watchdog does not answer for it."""
 
 _IN_FLIGHT = 5

@@ -12,7 +12,7 @@ from quorumshift.adapters.aws.stepfunctions.executions import (
     StepFunctionsExecutions,
 )
 from quorumshift.cli.live_page import LivePage
-from quorumshift.report.web.page import Story
+from quorumshift.report.web.page import PageModel
 from quorumshift.report.web.reading import add_handovers
 from quorumshift_rehearsal.deploying.execution import machine_arn
 from quorumshift_rehearsal.page import seconds
@@ -38,7 +38,7 @@ class Page(View):
         client = NearStepFunctions()
         self._executions = StepFunctionsExecutions(client, machine_arn(names.deploy))
         self._handovers = HandoverHistories(client, machine_arn(names.handover))
-        self._story = Story(rehearsal.configuration.raft.policy)
+        self._story = PageModel(rehearsal.configuration.raft.policy)
         self._arn = ""
         self._seen = self._second = 0
         self._page = LivePage(lambda action: f"a rehearsal takes no {action}")

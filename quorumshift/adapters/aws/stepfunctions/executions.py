@@ -13,8 +13,7 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import code, every
 from quorumshift.adapters.aws.stepfunctions.history import read_event, read_execution
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.messages.execution import Execution, Position
-from quorumshift.domain.messages.timeline import Event, EventType
+from quorumshift.domain.messages.execution import Event, EventType, Execution, Position
 from quorumshift.domain.recovery.rollback import names_of_handovers
 
 LATEST = "latest"

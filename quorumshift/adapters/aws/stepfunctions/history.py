@@ -11,9 +11,8 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
-from quorumshift.domain.messages.execution import Execution
-from quorumshift.domain.messages.outcome import read_failure
-from quorumshift.domain.messages.timeline import Event, EventType
+from quorumshift.domain.execution_state import CaughtError
+from quorumshift.domain.messages.execution import Event, EventType, Execution
 
 _ENDS = ("ExecutionSucceeded", "ExecutionFailed", "ExecutionAborted", "ExecutionTimedOut")
 
@@ -71,8 +70,8 @@ def _freed(details: Mapping[str, Any]) -> tuple[str, str]:
     """Error and cause. Lambda's JSON around the cause is removed."""
     if not details.get("error"):
         return "", str(details.get("cause") or "")
-    failure = read_failure({"Error": details["error"], "Cause": details.get("cause")})
-    return failure.error, failure.message
+    failure = CaughtError(details["error"] or "Unknown", details.get("cause") or "")
+    return failure.name, failure.message
 
 
 def _nameless(mark: EventType, kind: str) -> str:

@@ -86,7 +86,7 @@ function render() {
   show("clock", isOver() ? `took ${clock(length())}` : `for ${clock(length())}`);
   show("about", story.execution);
   show("says", last ? story.title : (frame.says ?? "It begins"));
-  show("cause", last ? story.cause.replace(" Next: ", "\nNext: ") : ""); // the next step has a line of its own
+  show("cause", last ? story.cause : "");
   show("when", clock(shownAt - story.began));
   if (document.activeElement !== $("at") || follows) $("at").value = ((shownAt - story.began) / length()) * 1000;
   $("at").setAttribute("aria-valuetext", `${clock(shownAt - story.began)}: ${frame.says ?? ""}`);
@@ -221,7 +221,7 @@ function renderWhole() {
 
 function check({ name, passed, reason, evidence }) {
   const className = passed ? "check" : "check bad";
-  const text = `${passed ? "✔" : "✘"} ${name}: ${passed ? "yes" : "no"}. ${reason}`;
+  const text = `${passed ? "✔" : "✘"} ${name}: ${passed ? "pass" : "FAIL"}. ${reason}`;
   if (!evidence || !Object.keys(evidence).length) return make("p", { className }, text);
   const shown = make("pre", {}, JSON.stringify(evidence, null, 1));
   return make("details", { className }, make("summary", {}, text), shown);

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from quorumshift.adapters.aws.stepfunctions.history import read_event, read_execution, seconds
-from quorumshift.domain.messages.timeline import Event, EventType
+from quorumshift.domain.messages.execution import Event, EventType
 
 
 @pytest.mark.parametrize(

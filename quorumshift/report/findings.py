@@ -13,6 +13,7 @@ from typing import Any
 from quorumshift.domain.deployment.approval import Approval, Pause, approval_of
 from quorumshift.domain.deployment.marks import StopRequest, find_stop
 from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.text import pass_or_fail
 
 Document = Mapping[str, Any]
 _BEGUN = ("running", "done", "failed")
@@ -22,7 +23,7 @@ _BEGUN = ("running", "done", "failed")
 class Finding:
     """One thing to report.
 
-    ``kind``: see :class:`quorumshift.domain.messages.timeline.News`.
+    ``kind``: see :class:`quorumshift.report.timeline.News`.
     ``about``: what it is about. If ``text`` changes for the same ``about``, that is news.
     ``text``: a line for people.
     ``data``: the same as JSON values.
@@ -124,12 +125,6 @@ def verdict(document: Document) -> Document:
     return {} if "rollback" in document else table(table(document, "observation"), "verdict")
 
 
-def stopped_before(document: Document) -> str:
-    """The id of the deployment that was stopped to make room for this one, or empty."""
-    room = table(document, "room")
-    return str(room.get("deployment") or "") if room.get("stopped") else ""
-
-
 def table(document: Document, key: str) -> Document:
     """The object under ``key``, or an empty one."""
     found = document.get(key)
@@ -172,7 +167,7 @@ def _all(document: Document) -> Iterator[Finding]:
         text = f"blue {weights['blue']:g} %, green {weights['green']:g} %"
         yield Finding("traffic", "traffic", text, dict(weights))
     for check in checks(document):
-        text = f"{check['name']}: {'yes' if check['passed'] else 'NO'}. {check['reason']}"
+        text = f"{check['name']}: {pass_or_fail(check['passed'])}. {check['reason']}"
         yield Finding("hook", f"hook {check['name']}", text, dict(check))
     waits = table(table(document, "observation"), "analysis").get("waits")
     yield Finding("metrics", "analysis", str(waits or ""))

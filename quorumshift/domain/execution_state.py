@@ -1,0 +1,282 @@
+"""The data that the state machines ``deploy`` and ``handover`` pass from state to state.
+
+Another release may have written it, and Step Functions may have truncated it. So ``read`` never
+raises: an unknown key is ignored, and a missing or malformed one gets its default. A state that
+cannot work without a section reads that section with ``section``, which does raise.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any, Self, TypeVar
+
+from quorumshift.domain.data import from_json, from_partial_json, stored_as
+from quorumshift.domain.deployment.budgets import MOST_FAILED
+from quorumshift.domain.deployment.progress import HookResult
+
+if TYPE_CHECKING:
+    from quorumshift.domain.request.request import Request
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class CaughtError:
+    """An error as Step Functions passes it to a ``Catch``."""
+
+    name: str = field(default="Unknown", metadata=stored_as("Error"))
+    cause: str = field(default="", metadata=stored_as("Cause"))
+
+    @property
+    def message(self) -> str:
+        """The cause, without the JSON in which Lambda wraps it. A timeout has no cause."""
+        try:
+            wrapped = json.loads(self.cause)
+        except ValueError:
+            wrapped = None
+        if isinstance(wrapped, dict) and wrapped.get("errorMessage"):
+            return str(wrapped["errorMessage"])
+        timeout = self.name in ("States.Timeout", "States.HeartbeatTimeout")
+        return self.cause or ("a function timed out" if timeout else "the cause is unknown")
+
+
+@dataclass(frozen=True, slots=True)
+class ExecutionRef:
+    """Identifies the execution. ``id``: its ARN. ``start_time``: ISO 8601."""
+
+    id: str = ""
+    name: str = ""
+    start_time: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Timing:
+    """The poll intervals and deadlines that ``ValidateRequest`` chose."""
+
+    poll_seconds: int = 0
+    deadline_seconds: int = 0
+    build_poll_seconds: int = 0
+    build_deadline_seconds: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Wait:
+    """The last wait. ``seconds``: how long it lasted, if an event ended it early."""
+
+    seconds: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class FailedPolls:
+    """Counts the polls whose function did not run, or crashed. ``last``: the latest error."""
+
+    count: int = field(default=0, metadata=stored_as("looks"))
+    last: CaughtError = CaughtError()
+
+
+@dataclass(frozen=True, slots=True)
+class Build:
+    """The build of the requested commit. ``waited``: seconds. ``log``: a link."""
+
+    id: str = ""
+    waited: int = 0
+    log: str = ""
+    image: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class RevisionChange:
+    """The task definitions (ARNs) before and after; see ``Choice`` in ``usecases/revisions.py``."""
+
+    old: str = field(default="", metadata=stored_as("from"))
+    new: str = field(default="", metadata=stored_as("to"))
+    image: str = ""
+    serves: str = ""
+    moved: Any = None
+
+
+@dataclass(frozen=True, slots=True)
+class Preempted:
+    """The result of ``MakeRoom``; see ``Preemption`` in ``usecases/starting.py``."""
+
+    decision: str = ""
+    deployment: str = ""
+    stopped: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Verification:
+    """The health verdict of ``VerifyRaft``."""
+
+    reasons: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class SavedSnapshot:
+    """Where ``SaveSnapshot`` stored the cluster's data."""
+
+    location: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class DeploymentRef:
+    """Identifies the deployment."""
+
+    id: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Stop:
+    """The result of ``StopDeployment``. ``unstoppable``: the engine refused to stop it."""
+
+    was_running: bool = False
+    unstoppable: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Rollback:
+    """The last poll of the rollback. ``undo``: the id of the deployment that rolls back."""
+
+    undo: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Assessment:
+    """What the last poll concluded. ``cause``: why the deployment must end, or empty."""
+
+    cause: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Evidence:
+    """What a poll or the final verification saw. ``failures``: the green tasks that stopped.
+    ``serving``: which revision serves, as a sentence. ``touched``: a deployment was started."""
+
+    checks: tuple[HookResult, ...] | None = None
+    failures: tuple[Any, ...] = ()
+    meaning: Assessment = Assessment()
+    serving: str = ""
+    touched: bool = False
+
+
+@dataclass(frozen=True)
+class _State:
+    data: Mapping[str, Any] = field(default_factory=dict)
+    failure: CaughtError | None = None
+
+    @classmethod
+    def read(cls, data: Mapping[str, Any]) -> Self:
+        """Read the input of a state. Never raises."""
+        return replace(from_partial_json(cls, data), data=data)
+
+    def section(self, kind: type[T], key: str) -> T:
+        """Read one section completely. Raises ``ValueError`` if it is missing or malformed."""
+        return from_json(kind, self.data.get(key))
+
+    def optional(self, kind: type[T], key: str) -> T | None:
+        """Like :meth:`section`, but ``None`` if no state has written the section yet."""
+        return self.section(kind, key) if self.data.get(key) else None
+
+
+@dataclass(frozen=True)
+class DeployState(_State):
+    """The data of ``deploy``. A section is ``None`` or empty until its state has run.
+
+    ``room``: the preemption of another deployment. ``snapshot``: whether one must be saved.
+    ``missed``, ``missed_of_rollback``: the failed polls of the deployment and of its rollback.
+    """
+
+    execution: ExecutionRef = field(default_factory=ExecutionRef)
+    timing: Timing = field(default_factory=Timing)
+    room: Preempted | None = None
+    build: Build = field(default_factory=Build)
+    revision: RevisionChange = field(default_factory=RevisionChange)
+    verification: Verification | None = None
+    snapshot: bool = False
+    saved: SavedSnapshot | None = None
+    deployment: DeploymentRef = field(default_factory=DeploymentRef)
+    woken: Wait = field(default_factory=Wait)
+    observation: Evidence = field(default_factory=Evidence)
+    missed: FailedPolls = field(default_factory=FailedPolls)
+    stop: Stop | None = None
+    rollback: Rollback = field(default_factory=Rollback)
+    missed_of_rollback: FailedPolls = field(default_factory=FailedPolls)
+    outcome: Evidence = field(default_factory=Evidence)
+
+    @property
+    def request(self) -> Request:
+        """The validated request. Raises ``ValueError`` if there is none."""
+        from quorumshift.domain.request.request import Request  # the polls do not need it
+
+        return self.section(Request, "request")
+
+    @property
+    def known_request(self) -> Request | None:
+        """The validated request, or ``None`` if there is none or it cannot be read."""
+        try:
+            return self.request
+        except ValueError:
+            return None
+
+    @property
+    def irreversible(self) -> bool:
+        """Whether the deployment cannot be rolled back after the handover. Deploying the live
+        revision again with the same image does not change the stored data, so it can."""
+        request, revision = self.known_request, self.revision
+        changes = revision.old != revision.new or revision.moved is not None
+        return request is not None and request.irreversible and changes
+
+    @property
+    def preempted(self) -> str:
+        """The id of the deployment that was stopped in favour of this one, or empty."""
+        return self.room.deployment if self.room and self.room.stopped else ""
+
+    @property
+    def checks(self) -> tuple[HookResult, ...]:
+        """The results of the hooks, as they were last read."""
+        final = self.outcome.checks
+        return (self.observation.checks or ()) if final is None else final
+
+    @property
+    def saving_snapshot(self) -> bool:
+        """Whether the execution has reached ``SaveSnapshot``, and has not passed it."""
+        return self.verification is not None and self.snapshot and self.saved is None
+
+    @property
+    def seconds_saved(self) -> int:
+        """By how much an event shortened the last wait."""
+        waited = self.woken.seconds
+        return 0 if waited is None else max(0, self.timing.poll_seconds - waited)
+
+    @property
+    def error(self) -> CaughtError | None:
+        """The error that ended the deployment: of a state, or of the last of too many polls."""
+        loops = (self.missed_of_rollback, self.missed)
+        return self.failure or next((one.last for one in loops if one.count >= MOST_FAILED), None)
+
+
+@dataclass(frozen=True, slots=True)
+class HandoverStep:
+    """The result of ``Observe``, ``Plan`` or ``Act``, as far as the handlers themselves need it.
+
+    ``stopped``: the deployment was stopped. ``turned``: why the goal changed. ``error``: set by a
+    ``Catch`` if the state failed.
+    """
+
+    stopped: bool = False
+    decision: str = ""
+    reason: str = ""
+    goal: str | None = None
+    turned: str = ""
+    error: str | None = field(default=None, metadata=stored_as("Error"))
+
+
+@dataclass(frozen=True)
+class HandoverState(_State):
+    """The data of ``handover``, apart from its input (``HandoverInput``)."""
+
+    observation: HandoverStep = field(default_factory=HandoverStep)
+    plan: HandoverStep = field(default_factory=HandoverStep)
+    act: HandoverStep = field(default_factory=HandoverStep)

@@ -1,0 +1,212 @@
+"""The news of an execution as lines, and its state as a page and as JSON."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterable
+from datetime import UTC, datetime
+from typing import Any
+
+from quorumshift.domain.data import from_json
+from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position, ending
+from quorumshift.domain.messages.failure import Command, Failure, first_command
+from quorumshift.domain.text import one_line, pass_or_fail
+from quorumshift.report.findings import (
+    Document,
+    checks,
+    short,
+    stop_request,
+    table,
+    traffic,
+    waits_for_approval,
+)
+from quorumshift.report.terminal import folded
+from quorumshift.report.timeline import TimelineEntry
+from quorumshift.states import SKIPPED, STATES
+
+HEADS = {
+    ExecutionResult.RUNNING: "Under way",
+    ExecutionResult.DEPLOYED: "Deployed",
+    ExecutionResult.ROLLED_BACK: "Rolled back",
+    ExecutionResult.REFUSED: "Refused",
+    ExecutionResult.SKIPPED: "Skipped",
+    ExecutionResult.FAILED: "Failed",
+    ExecutionResult.STOPPED: "Stopped",
+    ExecutionResult.TIMED_OUT: "Timed out",
+}
+"""The words for each ending."""
+_REMARKS = {
+    ExecutionResult.REFUSED: "nothing was touched",
+    ExecutionResult.SKIPPED: "nothing was touched",
+    **dict.fromkeys(
+        (ExecutionResult.FAILED, ExecutionResult.STOPPED, ExecutionResult.TIMED_OUT),
+        "it did not see how its deployment ended: look at the deployment",
+    ),
+}
+_WORDS = {"error": "ERROR"}
+_STATUS = {
+    "ABORTED": "was stopped by hand",
+    "TIMED_OUT": "took too long",
+    "FAILED": "failed without a reason",
+}
+
+
+def worth_a_line(told: Iterable[TimelineEntry]) -> list[TimelineEntry]:
+    """The news that people want to read. The page itself says how the execution ended."""
+    return [
+        news
+        for news in told
+        if news.kind != "end" and not (news.kind == "state" and is_quiet(news.text))
+    ]
+
+
+def is_quiet(state: str) -> bool:
+    """Whether reports leave a state out. States of another version are shown."""
+    return state in STATES and STATES[state].quiet
+
+
+def line(news: TimelineEntry) -> str:
+    """The news as one line, without its time."""
+    return one_line(f"{word(news):<11} {news.text}")
+
+
+def word(news: TimelineEntry) -> str:
+    """The word for its kind."""
+    return _WORDS.get(news.kind, news.kind)
+
+
+def clock(seconds: float) -> str:
+    """``2:05`` or ``1:00:00``."""
+    minutes, rest = divmod(max(0, round(seconds)), 60)
+    hours, minutes = divmod(minutes, 60)
+    return f"{hours}:{minutes:02}:{rest:02}" if hours else f"{minutes}:{rest:02}"
+
+
+def moment(at: float) -> str:
+    """``2026-11-23T06:48:40Z``."""
+    return datetime.fromtimestamp(int(at), UTC).isoformat().replace("+00:00", "Z")
+
+
+def title(document: Document, about: str = "") -> str:
+    """How an execution ended, in a few words, with the name of its error (docs/troubleshooting.md).
+    ``about``: what it deploys."""
+    ended = ExecutionResult(document["ending"])
+    remark = _REMARKS.get(ended)
+    if ended is ExecutionResult.REFUSED and document.get("replaces"):
+        remark = f"deployment {document['replaces']} was stopped for it"
+    remarks = "; ".join(filter(None, (document.get("error"), remark)))
+    return f"{HEADS[ended]}{about and f': {about}'}{remarks and f' ({remarks})'}"
+
+
+def titled(document: Document) -> str:
+    """The same with what it deploys, and for a rollback also with what serves again."""
+    revision = table(document, "revision")
+    old, new = (short(revision.get(key)) for key in ("from", "to"))
+    about = new or what(document["request"])
+    if new and old not in ("", new) and document["ending"] == ExecutionResult.ROLLED_BACK:
+        about = f"{new}, back to {old}"
+    return title(document, about)
+
+
+def as_text(document: Document) -> str:
+    """A :func:`record` as a page."""
+    lines = [title(document)]
+    rows = {"execution": document["execution"], "cause": document["cause"], **facts(document)}
+    lines += [row for name, text in rows.items() for row in folded(f"  {name:<11}", text) if text]
+    for check in document["checks"]:
+        head = f"  {check['name']:<22} {pass_or_fail(check['passed']):<5}"
+        lines += folded(head, str(check["reason"]))
+    return "\n".join(lines)
+
+
+def failure_of(execution: Execution, place: Position) -> Failure:
+    """Return the failure that the execution stored. If it stored none (an earlier release ran it,
+    or it was ended from outside), build one from what Step Functions reports."""
+    with contextlib.suppress(ValueError):
+        stored = from_json(Failure, table(place.document, "outcome").get("failure"))
+        if stored.text() == execution.cause:  # otherwise it was redriven, or failed again later
+            return stored
+    cause = execution.cause
+    if not cause and execution.status in _STATUS:
+        cause = f"the execution {_STATUS[execution.status]}"
+    if place.state == SKIPPED:
+        cause = str(place.document.get("skipped") or "another deployment was under way")
+    command = first_command(execution.error, execution.name, DeployState.read(place.document))
+    return Failure(execution.error, cause, command=command)
+
+
+def next_command(execution: Execution, place: Position) -> Command:
+    """Choose the command that the operator most likely needs next."""
+    result = ending(execution.status, place)
+    if result is ExecutionResult.RUNNING:
+        if waits_for_approval(place.document):
+            return Command("quorumshift approve", "or reject: then it is rolled back")
+        if "rollback" in place.document:
+            return Command("quorumshift status", "it is being rolled back")
+        stop = f"quorumshift stop {execution.name}"
+        return Command(stop, "rolls it back; Ctrl-C only stops watching")
+    if result is ExecutionResult.DEPLOYED:
+        return Command("quorumshift rollback", "goes back to the revision before")
+    return failure_of(execution, place).command
+
+
+def facts(document: Document) -> dict[str, str]:
+    """What a record says about its deployment: name → text."""
+    request, revision = document["request"], table(document, "revision")
+    override, stop = request.get("overrideFreeze"), stop_request(document)
+    rows = {
+        "asked for": what(request),
+        "asked by": request.get("initiator"),
+        "about": request.get("description"),
+        "stopped by": stop and stop.by,
+        "because": stop and stop.reason,
+        "freeze": override and f"overridden: {override}",
+        "replaces": document.get("replaces"),
+        "from": short(revision.get("from")),
+        "to": short(revision.get("to")),
+        "image": revision.get("image"),
+        "traffic": request.get("deploymentConfig"),
+        "deployment": document["deployment"],
+        "rollback": document["rollback"],
+        "stands at": document["state"] if document["ending"] == ExecutionResult.RUNNING else "",
+        "started": document["started"],
+        "took": clock(document["seconds"]),
+        "next": document["cause"] and document.get("next"),
+    }
+    return {name: str(text) for name, text in rows.items() if text}
+
+
+def record(execution: Execution, place: Position, now: float) -> dict[str, Any]:
+    """An execution as JSON values: what it deploys, and how far it got. ``now``: epoch seconds."""
+    document = place.document
+    end = now if execution.stopped is None else execution.stopped
+    return {
+        "execution": execution.name,
+        "executionArn": execution.id,
+        "ending": ending(execution.status, place).value,
+        "status": execution.status,
+        "state": place.state,
+        "error": execution.error,
+        "cause": failure_of(execution, place).text(),
+        "request": dict(table(document, "request") or execution.request),
+        "revision": dict(table(document, "revision")) or None,
+        "replaces": DeployState.read(document).preempted or None,
+        "deployment": table(document, "deployment").get("id"),
+        "rollback": table(document, "rollback").get("undo"),
+        "traffic": (dict(traffic(document)) or None) if execution.running else None,
+        "checks": [dict(check) for check in checks(document)],
+        "started": moment(execution.started),
+        "seconds": round(end - execution.started, 1),
+        "next": next_command(execution, place).line,
+    }
+
+
+def what(request: Document) -> str:
+    """What a request asks for, in a few words. It may be the raw input or the checked request."""
+    if source := table(request, "source"):
+        return f"commit {source.get('commit')} of {source.get('repository')}"
+    if request.get("image"):
+        return f"image {request['image']}"
+    name = str(request.get("taskDefinition") or "current")
+    return f"task definition {short(name) or name}"

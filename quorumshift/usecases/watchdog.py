@@ -1,0 +1,154 @@
+"""Cleans up after an execution or a hook that was ended from outside, where no ``Catch`` runs.
+
+The watchdog resumes a handover, fails the hook that waits for it, or rolls the deployment back.
+Every step may be repeated.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.progress import HookResult, Progress
+from quorumshift.domain.errors import InvalidRequest, Transient, without_retry_hint
+from quorumshift.domain.execution_state import CaughtError, DeploymentRef, DeployState, ExecutionRef
+from quorumshift.domain.handover.execution_input import HandoverInput
+from quorumshift.domain.messages.notice import Notification, cleaned_up, resumed
+from quorumshift.domain.messages.outcome import failed
+from quorumshift.domain.recovery.rollback import EndedHandover, Recovery
+from quorumshift.domain.request.request import parse_request
+from quorumshift.names import HOOKS, kebab
+from quorumshift.usecases.hooks import HookInvocation
+from quorumshift.usecases.reconciling import HandoverResumer
+from quorumshift.usecases.retries import find_deployment
+from quorumshift.usecases.votes_first import awaits_answer
+
+if TYPE_CHECKING:
+    from quorumshift.config.settings import Settings
+    from quorumshift.ports.deployments import Deployments, Handovers
+    from quorumshift.ports.system import Clock, Notifier
+    from quorumshift.usecases.ending import Finalizer, TrafficMeter
+
+_ATTEMPT_MINUTES = 12
+"""How long each attempt of a hook waits for AWS."""
+_FAILED, _ABORTED = "FAILED", "ABORTED"
+_ENDED = {_ABORTED: "was stopped from outside", "TIMED_OUT": "timed out"}
+
+
+@dataclass(frozen=True, slots=True)
+class EndedExecution:
+    """An execution that did not succeed, as EventBridge reports it.
+
+    ``started``, ``stopped``: epoch seconds. ``redrives``: how often it was resumed. ``input``:
+    JSON; empty if it is too long for an event (AWS Step Functions Developer Guide, "EventBridge for
+    Step Functions execution status changes").
+    """
+
+    arn: str
+    status: str
+    started: float
+    stopped: float
+    redrives: int
+    input: str
+    error: CaughtError
+
+
+def crashed_hook(function: str, error: str, message: str, attempts: int | None) -> HookResult:
+    """Build the failed result of a hook whose ``function`` ended with ``error``."""
+    stage = next((name for name in HOOKS if function.endswith("-" + kebab(name))), function)
+    reason = f"{function} ended without a result: {error}: {message}"
+    if unmade := error == Transient.__name__:
+        waited = f"{attempts or 'all'} attempts of {_ATTEMPT_MINUTES} minutes each"
+        reason = f"AWS did not respond in {waited}: {without_retry_hint(message)}"
+    return HookResult(stage, False, reason.rstrip(": "), unmade=unmade)
+
+
+@dataclass(frozen=True, slots=True)
+class Watchdog:
+    """Acts on executions of ``deploy`` and ``handover`` that have ended early."""
+
+    settings: Settings
+    deployments: Deployments
+    handovers: Handovers
+    notifier: Notifier
+    clock: Clock
+    check_strategy: Callable[[str], object]
+
+    def after_handover(
+        self, ended: EndedExecution, respond: Callable[[HookInvocation, HookResult], None]
+    ) -> dict[str, str | None]:
+        """Resume the handover, or fail the hook that waits for it with ``respond``."""
+        given = HandoverInput.read(json.loads(ended.input or "{}"))
+        hook = HookInvocation(given.deployment, given.hook if awaits_answer(given) else "")
+        handover = EndedHandover(
+            execution=ended.arn,
+            status=ended.status,
+            stopped=ended.status == _ABORTED,
+            resumed=ended.redrives,
+            age=self.clock.now() - ended.started,
+        )
+        decision = HandoverResumer(self.deployments, self.handovers).after(handover, hook)
+        if decision is Recovery.RESUME:
+            self._publish(resumed(self.settings.service, hook.deployment, ended.arn))
+        if decision is not Recovery.ANSWER:
+            return {"answered": None, "fate": decision.value}
+        reason = f"the handover was ended from outside ({ended.status})"
+        if ended.status == _FAILED:  # the operator reads this if the handover logged no reason
+            reason = f"the handover failed: {ended.error.name}: {ended.error.message}"
+        respond(hook, HookResult(HANDOVER_STAGE, False, reason))
+        return {"answered": hook.deployment, "fate": decision.value, "reason": reason}
+
+    def after_deploy(
+        self, ended: EndedExecution, finalizer: Finalizer, meter: TrafficMeter
+    ) -> dict[str, str | bool]:
+        """Stop the execution's deployment, move the votes back, and notify the operator."""
+        since = datetime.fromtimestamp(ended.started, UTC).isoformat()
+        if ended.status == _FAILED:
+            deployment = self.deployments.of_execution(ended.arn, since)
+            if not finalizer.left_behind(deployment):
+                return {"touched": False, "cause": "it has ended by itself and cleaned up"}
+        else:
+            deployment = find_deployment(
+                self.deployments, self.clock, ended.arn, since, ended.stopped
+            )
+        progress = self.deployments.describe(deployment).progress if deployment else None
+        result = finalizer.after_failure(ended.arn, since, deployment or "")
+        runs_on = result.runs_on and progress is Progress.RUNNING
+        if deployment and not runs_on and finalizer.needs_votes_back(deployment, progress):
+            self.handovers.hand_back(deployment)  # which also releases the locks
+        now = meter.complete(result)
+        if ended.status == _FAILED:  # its last state has already reported the cause
+            self._publish(cleaned_up(self.settings.service, ended.arn, now))
+            return {"touched": result.touched, "cause": now}
+        cause = f"the execution {_ENDED[ended.status]} and could not clean up"
+        state = DeployState(
+            data=self._request(ended),
+            failure=CaughtError(ended.status, cause),
+            execution=ExecutionRef(ended.arn),
+            deployment=DeploymentRef(deployment or ""),
+        )
+        outcome = failed(self.settings.service, state, now, result.touched)
+        self.notifier.publish(outcome.subject, outcome.message)
+        return {"touched": result.touched, "cause": outcome.cause}
+
+    def _request(self, ended: EndedExecution) -> dict[str, object]:
+        """The execution's data with its request, or empty if that cannot be read."""
+        try:
+            given = json.loads(ended.input)
+            return {
+                "request": to_json(
+                    parse_request(
+                        given, self.settings.deployment_config, check_strategy=self.check_strategy
+                    )
+                )
+            }
+        except (ValueError, InvalidRequest):
+            return {}
+
+    def _publish(self, notification: Notification) -> None:
+        self.notifier.publish(notification.subject, notification.message)
