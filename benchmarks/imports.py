@@ -21,7 +21,8 @@ from pathlib import Path
 from benchmarks import page, tls_start
 from benchmarks.page import Section
 from infra.packaging.packages import package
-from quorumshift.function_specs import READ_SECRET, SPECS, FunctionSpec
+from quorumshift import registry
+from quorumshift.function_specs import READ_SECRET, SPECS, FunctionSpec, resolve
 from quorumshift.names import module
 
 TIMES = 3
@@ -103,7 +104,8 @@ def measure_tls(command: str) -> Section:
 
 def clients(spec: FunctionSpec) -> tuple[str, ...]:
     """botocore's names of the services whose actions the function is granted for its own calls."""
-    prefixes = {action.partition(":")[0] for action in spec.actions} - {"iam"}
+    actions = resolve(spec.actions, registry.engine("codedeploy"))
+    prefixes = {action.partition(":")[0] for action in actions} - {"iam"}
     if spec.reaches_nodes:
         prefixes |= {action.partition(":")[0] for action in READ_SECRET}
     return tuple(sorted(_CLIENTS.get(prefix, prefix) for prefix in prefixes))

@@ -1,15 +1,37 @@
-"""What each function needs: time, memory, the network, and which actions of AWS.
+"""Lists what each function needs: time, memory, the network, and IAM actions.
 
-What a state's function does stands in ``quorumshift/states.py``.
+Where the actions depend on the engine, a function states a :class:`Need`, and ``Engine.actions``
+says which actions meet it. What a state's function does is in ``quorumshift/states.py``.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
+from enum import StrEnum, auto
+from typing import TYPE_CHECKING
 
 from quorumshift.names import HOOKS, KEEP, RECONCILE, RECOVER, SLACK, WAKE, WATCHDOG
 from quorumshift.states import SAVE_SNAPSHOT, STATES
+
+if TYPE_CHECKING:
+    from quorumshift.engines.base import Engine
+
+
+class Need(StrEnum):
+    """What a function does with the engine."""
+
+    READ_TASK_SETS = auto()
+    """Find out which deployment started a task, beyond what DescribeServices returns."""
+    READ_DEPLOYMENT = auto()
+    LIST_DEPLOYMENTS = auto()
+    START_DEPLOYMENT = auto()
+    STOP_DEPLOYMENT = auto()
+    ANSWER_HOOK = auto()
+    LIST_ALARMS = auto()
+    """Find out which alarms watch deployments."""
+    READ_ROUTES = auto()
+    """Find out which target groups get the production and the test traffic."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -17,7 +39,7 @@ class FunctionSpec:
     """One function of Lambda.
 
     ``name``: of its state or hook, or its own.
-    ``actions``: the IAM actions that it uses; ``infra/permissions`` says on which resources.
+    ``actions``: IAM actions and needs; ``infra/permissions`` says on which resources.
     ``description``: what the AWS console shows; a state's function has its state's comment.
     ``reaches_nodes``: it talks to the service's nodes, so it runs in the VPC.
     ``settles``: it waits for the cluster, so the times of the policy are added to its timeout.
@@ -43,7 +65,7 @@ TAG_A_TASK = "ecs:TagResource#task"
 
 
 def action_of(granted: str) -> str:
-    """The IAM action itself, without the part that tells two grants of it apart."""
+    """The IAM action itself, without the part that distinguishes two grants of it."""
     return granted.partition("#")[0]
 
 
@@ -54,6 +76,7 @@ _OBSERVE = (
     "ecs:DescribeTasks",
     "ecs:GetTaskProtection",
     "ecs:ListTasks",
+    Need.READ_TASK_SETS,
 )
 _LOCK = (
     "ecs:DescribeTasks",
@@ -63,8 +86,7 @@ _LOCK = (
     TAG_A_TASK,
     "ecs:UntagResource",
 )
-_READ_DEPLOYMENT = ("codedeploy:GetDeployment", "codedeploy:GetDeploymentTarget")
-_LIST_DEPLOYMENTS = ("codedeploy:BatchGetDeployments", "codedeploy:ListDeployments")
+_DEPLOYMENTS = (Need.READ_DEPLOYMENT, Need.LIST_DEPLOYMENTS)
 _SCALE = (
     "application-autoscaling:DescribeScalableTargets",
     "application-autoscaling:ListTagsForResource",
@@ -80,25 +102,17 @@ _READ_EVIDENCE = ("logs:GetLogEvents",)
 _START_HANDOVER = ("states:DescribeExecution", "states:StartExecution")
 _RESUME_HANDOVER = ("states:RedriveExecution",)
 _NOTIFY = ("sns:Publish",)
-_MEASURE_TRAFFIC = (
-    "elasticloadbalancing:DescribeListeners",
-    "elasticloadbalancing:DescribeTargetHealth",
-)
-_CLEAN_UP = (*_OBSERVE, *_LOCK, *_LIST_DEPLOYMENTS, *_READ_DEPLOYMENT, *_RESUME_SCALING)
+_MEASURE_TRAFFIC = (Need.READ_ROUTES, "elasticloadbalancing:DescribeTargetHealth")
+_CLEAN_UP = (*_OBSERVE, *_LOCK, *_DEPLOYMENTS, *_RESUME_SCALING)
 _STOP_AND_CLEAN_UP = (
     *_CLEAN_UP,
-    "codedeploy:StopDeployment",
+    Need.STOP_DEPLOYMENT,
     "codebuild:BatchGetBuilds",
     "codebuild:ListBuildsForProject",
     "codebuild:StopBuild",
 )
 WRITE_EVIDENCE = ("logs:CreateLogStream", "logs:PutLogEvents")
-_ANSWER_HOOK = ("codedeploy:PutLifecycleEventHookExecutionStatus", *WRITE_EVIDENCE)
-ASK_OWN_CHECKS = ("AfterAllowTestTraffic", "PollDeployment")
-"""The functions that ask the team's own checks, if it has any. CodeDeploy asks no hook between two
-steps of the traffic, so the function that polls does it."""
-ASK_OWN_CHECKS_BY_ECS = ("AfterAllowTestTraffic", "BeforeAllowTraffic")
-"""The same for a service that ECS itself deploys."""
+_ANSWER_HOOK = (Need.ANSWER_HOOK, *WRITE_EVIDENCE)
 READ_SECRET = ("secretsmanager:GetSecretValue",)
 """For functions that reach nodes, if the service keeps the nodes' ids in a database."""
 
@@ -116,19 +130,18 @@ watchdog acts when others have failed. One for the deployment that runs, one for
 deployment that has not ended."""
 
 _DEPLOY = (
-    FunctionSpec("ValidateRequest", _LIST_DEPLOYMENTS),
+    FunctionSpec("ValidateRequest", (Need.LIST_DEPLOYMENTS,)),
     FunctionSpec(
         "MakeRoom",
         (
             *_OBSERVE,
             *_LOCK,
-            *_LIST_DEPLOYMENTS,
-            *_READ_DEPLOYMENT,
+            *_DEPLOYMENTS,
             *_START_HANDOVER,
             *_RESUME_HANDOVER,
             *_READ_EVIDENCE,
             *WRITE_EVIDENCE,
-            "codedeploy:StopDeployment",
+            Need.STOP_DEPLOYMENT,
         ),
         reaches_nodes=True,
         timeout_seconds=110,
@@ -138,7 +151,8 @@ _DEPLOY = (
     FunctionSpec(
         "RegisterTaskDefinition",
         (
-            *_LIST_DEPLOYMENTS,
+            Need.LIST_DEPLOYMENTS,
+            Need.READ_TASK_SETS,
             "ecr:BatchGetImage",
             "ecr:DescribeImages",
             "ecr:DescribeRepositories",
@@ -152,7 +166,9 @@ _DEPLOY = (
             "iam:PassRole",
         ),
     ),
-    FunctionSpec("VerifyRaft", (*_OBSERVE, *_LIST_DEPLOYMENTS), reaches_nodes=True, settles=True),
+    FunctionSpec(
+        "VerifyRaft", (*_OBSERVE, Need.LIST_DEPLOYMENTS), reaches_nodes=True, settles=True
+    ),
     FunctionSpec(
         # It may also write into the bucket for snapshots, if there is one.
         SAVE_SNAPSHOT,
@@ -164,16 +180,10 @@ _DEPLOY = (
     FunctionSpec(
         "CreateDeployment",
         (
-            *_LIST_DEPLOYMENTS,
+            Need.LIST_DEPLOYMENTS,
             *_SUSPEND_SCALING,
             "states:ListExecutions",
-            "codedeploy:CreateDeployment",
-            # CreateDeployment needs these three because the call itself contains the revision,
-            "codedeploy:GetApplicationRevision",
-            "codedeploy:GetDeploymentConfig",
-            "codedeploy:RegisterApplicationRevision",
-            # and this one if no alarm may stop the deployment.
-            "codedeploy:UpdateDeploymentGroup",
+            Need.START_DEPLOYMENT,
         ),
     ),
     FunctionSpec("NotifyStarted", _NOTIFY, timeout_seconds=NOTIFY_SECONDS),
@@ -182,10 +192,10 @@ _DEPLOY = (
         (
             *_OBSERVE,
             *_LOCK,
-            *_READ_DEPLOYMENT,
+            Need.READ_DEPLOYMENT,
             *_READ_EVIDENCE,
             "cloudwatch:DescribeAlarms",
-            "codedeploy:GetDeploymentGroup",
+            Need.LIST_ALARMS,
         ),
         reaches_nodes=True,
         timeout_seconds=110,
@@ -197,11 +207,11 @@ _DEPLOY = (
         settles=True,
     ),
     FunctionSpec("NotifySucceeded", _NOTIFY),
-    FunctionSpec("StopDeployment", (*_READ_DEPLOYMENT, "codedeploy:StopDeployment")),
+    FunctionSpec("StopDeployment", (Need.READ_DEPLOYMENT, Need.STOP_DEPLOYMENT)),
     FunctionSpec("NotifyRollingBack", _NOTIFY, timeout_seconds=NOTIFY_SECONDS),
     FunctionSpec(
         "PollRollback",
-        (*_OBSERVE, *_READ_DEPLOYMENT, *_LIST_DEPLOYMENTS, *_START_HANDOVER, *_RESUME_HANDOVER),
+        (*_OBSERVE, *_DEPLOYMENTS, *_START_HANDOVER, *_RESUME_HANDOVER),
         reaches_nodes=True,
         timeout_seconds=110,
     ),
@@ -223,19 +233,19 @@ _DEPLOY = (
 _HANDOVER = (
     FunctionSpec(
         "Observe",
-        (*_OBSERVE, *_READ_DEPLOYMENT, *_LIST_DEPLOYMENTS, *_READ_EVIDENCE),
+        (*_OBSERVE, *_DEPLOYMENTS, *_READ_EVIDENCE),
         reaches_nodes=True,
     ),
     FunctionSpec("Plan", _NOTIFY, memory=512),
     FunctionSpec(
         "Act",
-        (*_LOCK, *_READ_DEPLOYMENT, *_LIST_DEPLOYMENTS),
+        (*_LOCK, *_DEPLOYMENTS),
         reaches_nodes=True,
         timeout_seconds=290,
     ),
     FunctionSpec(
         "AnswerSucceeded",
-        (*_OBSERVE, *_READ_DEPLOYMENT, *_LIST_DEPLOYMENTS, *_ANSWER_HOOK),
+        (*_OBSERVE, *_DEPLOYMENTS, *_ANSWER_HOOK),
         reaches_nodes=True,
     ),
     FunctionSpec(
@@ -243,8 +253,7 @@ _HANDOVER = (
         (
             *_OBSERVE,
             *_LOCK,
-            *_READ_DEPLOYMENT,
-            *_LIST_DEPLOYMENTS,
+            *_DEPLOYMENTS,
             *_ANSWER_HOOK,
             *_READ_EVIDENCE,
             *_NOTIFY,
@@ -258,13 +267,13 @@ _HOOKS = tuple(
     for spec in (
         FunctionSpec(
             "BeforeInstall",
-            (*_OBSERVE, *_LOCK, *_READ_DEPLOYMENT, *_ANSWER_HOOK),
+            (*_OBSERVE, *_LOCK, Need.READ_DEPLOYMENT, *_ANSWER_HOOK),
             "Checks the Raft cluster and locks a quorum of its votes",
             reaches_nodes=True,
         ),
         FunctionSpec(
             "AfterInstall",
-            (*_OBSERVE, *_LOCK, *_READ_DEPLOYMENT, *_ANSWER_HOOK),
+            (*_OBSERVE, *_LOCK, Need.READ_DEPLOYMENT, *_ANSWER_HOOK),
             "Checks that every green task runs, is healthy and has no vote",
             reaches_nodes=True,
         ),
@@ -272,20 +281,20 @@ _HOOKS = tuple(
             "AfterAllowTestTraffic",
             (
                 *_OBSERVE,
-                *_READ_DEPLOYMENT,
+                Need.READ_DEPLOYMENT,
                 *_ANSWER_HOOK,
                 *_MEASURE_TRAFFIC,
                 *_READ_EVIDENCE,
                 *_NOTIFY,
             ),
-            "Sends real requests through the test listener, and may wait for a person's approval",
+            "Sends real requests through the test listener, and may wait for an approval",
             reaches_nodes=True,
         ),
         FunctionSpec(
             "BeforeAllowTraffic",
             (
                 *_OBSERVE,
-                *_READ_DEPLOYMENT,
+                Need.READ_DEPLOYMENT,
                 *_ANSWER_HOOK,
                 "ecr:BatchGetImage",
                 "ecr:DescribeImages",
@@ -295,8 +304,8 @@ _HOOKS = tuple(
         ),
         FunctionSpec(
             "AfterAllowTraffic",
-            (*_READ_DEPLOYMENT, *_ANSWER_HOOK, *_START_HANDOVER, *_READ_EVIDENCE, *_NOTIFY),
-            "Starts the handover, which answers CodeDeploy, or asks a person to approve it",
+            (Need.READ_DEPLOYMENT, *_ANSWER_HOOK, *_START_HANDOVER, *_READ_EVIDENCE, *_NOTIFY),
+            "Starts the handover, which completes this hook, or waits for an approval",
         ),
     )
 )
@@ -320,7 +329,7 @@ _RECONCILE = FunctionSpec(
     RECONCILE,
     (
         *_OBSERVE,
-        *_LIST_DEPLOYMENTS,
+        Need.LIST_DEPLOYMENTS,
         "states:ListExecutions",
         "states:StartExecution",
         *_NOTIFY,
@@ -338,18 +347,18 @@ _KEEP = FunctionSpec(
         *_RESUME_HANDOVER,
         *_READ_EVIDENCE,
         *_NOTIFY,
-        "codedeploy:StopDeployment",
+        Need.STOP_DEPLOYMENT,
         "ecs:StopTask",
         "states:ListExecutions",
     ),
-    "Guards locks, votes, scaling and a deployment that no execution looks after any more",
+    "Periodically reconciles locks, votes, scaling, and deployments without an execution",
     reaches_nodes=True,
     timeout_seconds=290,  # less than the time between two calls
 )
 _RECOVER = FunctionSpec(
     RECOVER,
-    (*_OBSERVE, *_LIST_DEPLOYMENTS, "states:ListExecutions", "states:StartExecution"),
-    "Plans the way back after a lost quorum, and goes it when a person has said yes twice",
+    (*_OBSERVE, Need.LIST_DEPLOYMENTS, "states:ListExecutions", "states:StartExecution"),
+    "Plans the recovery of a lost quorum, and runs it after the operator has confirmed twice",
     reaches_nodes=True,
     timeout_seconds=LONGEST_SECONDS,
     memory=_SNAPSHOT_MEMORY,
@@ -358,85 +367,19 @@ _RECOVER = FunctionSpec(
 _WAKE = FunctionSpec(
     WAKE,
     ("sqs:ReceiveMessage", "states:SendTaskSuccess"),
-    "Has a deployment looked at at once when a hook has answered or the deployment has ended",
+    "Triggers a poll of the deployment when a hook has completed or the deployment has ended",
 )
 
 SPECS = tuple(
     spec if spec.description else replace(spec, description=STATES[spec.name].comment)
     for spec in (*_DEPLOY, *_HANDOVER, *_HOOKS, _WATCHDOG, _RECONCILE, _KEEP, _RECOVER, _WAKE)
 )
-"""The functions that every service has."""
+"""The functions that every service has, with their needs unresolved."""
 FUNCTIONS = tuple(spec.name for spec in SPECS)
 
-READ_THE_GROUP = ("codedeploy:GetDeploymentGroup",)
-"""For what starts deployments of an adopted deployment group, whose alarms it keeps."""
-FIND_RULES = ("elasticloadbalancing:DescribeRules",)
-"""For what starts deployments of a service that gets our hooks from no stack."""
-PASS_TO_ECS = "iam:PassRole#ecs"
-"""``iam:PassRole`` for the roles with which ECS itself moves traffic and calls the hooks."""
-_WITH_ECS: Mapping[str, tuple[str, ...]] = {
-    "codedeploy:BatchGetDeployments": ("ecs:DescribeServiceDeployments", *_READ_EVIDENCE),
-    "codedeploy:CreateDeployment": (
-        "ecs:DescribeServices",
-        "ecs:UpdateService",
-        PASS_TO_ECS,
-        # Whoever names a task definition in UpdateService passes its roles (keidarcy/e1s, issue
-        # 429). With CodeDeploy, its own role does that.
-        "iam:PassRole",
-    ),
-    "codedeploy:GetApplicationRevision": (),
-    "codedeploy:GetDeployment": (
-        "ecs:DescribeServiceDeployments",
-        "ecs:DescribeServices",
-        "ecs:ListServiceDeployments",
-        *_READ_EVIDENCE,
-    ),
-    "codedeploy:GetDeploymentConfig": (),
-    "codedeploy:GetDeploymentGroup": ("ecs:DescribeServices",),
-    "codedeploy:GetDeploymentTarget": (),
-    "codedeploy:ListDeployments": ("ecs:ListServiceDeployments",),
-    "codedeploy:PutLifecycleEventHookExecutionStatus": (),
-    "codedeploy:RegisterApplicationRevision": (),
-    "codedeploy:StopDeployment": ("ecs:StopServiceDeployment",),
-    "codedeploy:UpdateDeploymentGroup": (),
-    "ecs:DescribeServices": (
-        "ecs:DescribeServiceDeployments",
-        "ecs:DescribeServices",
-        "ecs:ListServiceDeployments",
-    ),
-    "elasticloadbalancing:DescribeListeners": (
-        "ecs:DescribeServices",
-        "elasticloadbalancing:DescribeRules",
-    ),
-}
-"""Action for a service that CodeDeploy deploys → those for one that ECS itself deploys."""
-
-
-def _translated(actions: tuple[str, ...]) -> tuple[str, ...]:
-    return tuple(dict.fromkeys(each for one in actions for each in _WITH_ECS.get(one, (one,))))
-
-
-def _with_ecs(spec: FunctionSpec) -> FunctionSpec:
-    """ECS waits for what a hook returns. So its last hook also looks whether the votes have moved,
-    and whether an alarm rings. In a rollback it has the votes moved back."""
-    waits = spec.name == HOOKS[-1]
-    more = (*_OBSERVE, *_RESUME_HANDOVER, "cloudwatch:DescribeAlarms")
-    actions = (*spec.actions, *(more if waits else ()))
-    return replace(spec, actions=_translated(actions), reaches_nodes=spec.reaches_nodes or waits)
-
-
-SPECS_BY_ECS = tuple(map(_with_ecs, SPECS))
-"""The same functions for a service that ECS itself deploys."""
 _ANALYSE = ("cloudwatch:GetMetricData", *_MEASURE_TRAFFIC, *WRITE_EVIDENCE)
 COMPARE_METRICS = {"PollDeployment": _ANALYSE}
 """Function → its further actions if the team's checks compare metrics."""
-COMPARE_METRICS_BY_ECS = {name: _translated(more) for name, more in COMPARE_METRICS.items()}
-"""The same for a service that ECS itself deploys."""
-READ_THE_LISTENER = dict.fromkeys(
-    ("VerifyRollback", "NotifyFailed", WATCHDOG), ("elasticloadbalancing:DescribeListeners",)
-)
-"""Function → its further actions if the service moves from CodeDeploy to ECS. After a move that
-failed it may name no rule, and then the listener says who serves."""
 _BOOTSTRAP = ("dynamodb:GetItem", "dynamodb:PutItem")
 _NOTIFY_ONCE = ("logs:CreateLogStream", "logs:GetLogEvents")
 BOOTSTRAP = {
@@ -459,3 +402,28 @@ PACKAGES = (*FUNCTIONS, SLACK)
 """All functions that are packaged."""
 PINGED = tuple(name for name in PACKAGES if name != KEEP)
 """Those that may be idle for weeks, so that a schedule must keep them active."""
+
+
+def resolve(actions: Iterable[str], engine: Engine) -> tuple[str, ...]:
+    """Replace each need with the engine's IAM actions."""
+    own = engine.actions()
+    groups = (own.get(one, ()) if isinstance(one, Need) else (one,) for one in actions)
+    return tuple(dict.fromkeys(action for group in groups for action in group))
+
+
+def specs_for(engine: Engine) -> dict[str, FunctionSpec]:
+    """Return the functions by name, with IAM actions only."""
+    specs = {spec.name: spec for spec in SPECS}
+    if not engine.has_async_hooks:
+        # The handover cannot complete the last hook, so the hook itself observes the votes and the
+        # alarms. In a rollback it starts the reverse handover.
+        last = specs[HOOKS[-1]]
+        actions = (*last.actions, *_OBSERVE, *_RESUME_HANDOVER, "cloudwatch:DescribeAlarms")
+        specs[last.name] = replace(last, actions=actions, reaches_nodes=True)
+    return {name: replace(one, actions=resolve(one.actions, engine)) for name, one in specs.items()}
+
+
+def runs_own_checks(engine: Engine) -> tuple[str, ...]:
+    """Return the functions that run the team's own checks: on test traffic, and at each step."""
+    at_steps = "BeforeAllowTraffic" if engine.has_hook_per_step else "PollDeployment"
+    return "AfterAllowTestTraffic", at_steps

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from quorumshift import registry
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.function_specs import specs_for
 from quorumshift.ports.raft import RaftControl
 from quorumshift.wiring import Wiring
 
@@ -68,3 +70,8 @@ SNAKETRON = replace(
 def wired(settings: Settings) -> RaftControl:
     """The client that the functions get with these settings, which need nothing of AWS."""
     return Wiring(settings, {}.__getitem__).raft
+
+
+FUNCTIONS_OF = {name: specs_for(registry.engine(name)) for name in registry.ENGINES}
+"""Engine → function → its spec, with IAM actions."""
+EVERY_SPEC = [spec for specs in FUNCTIONS_OF.values() for spec in specs.values()]

@@ -1,4 +1,4 @@
-"""The stack ``<name>-deployment``: everything that deploys the service."""
+"""Creates the stack ``<name>-deployment``: everything that deploys the service."""
 
 from __future__ import annotations
 
@@ -6,17 +6,16 @@ from dataclasses import replace
 
 from aws_cdk import CfnOutput, RemovalPolicy, Stack
 from aws_cdk import aws_logs as logs
-from constructs import Construct
+from constructs import Construct, IDependable
 
-from infra.deployment.codedeploy import CodeDeploy
-from infra.deployment.ecs_controller import EcsController, EcsRoles, target_group
+from infra.deployment.engine import resources_of
 from infra.deployment.events import (
     CanarySchedule,
-    KeeperSchedule,
+    PeriodicSchedule,
     PingSchedules,
     ReconcileRules,
     UndeliveredEvents,
-    Waking,
+    WakeRules,
     WatchdogRules,
 )
 from infra.deployment.functions import Functions
@@ -30,19 +29,17 @@ from infra.deployment.monitoring import (
 from infra.deployment.state_machines import GitHubRole, StateMachines
 from infra.deployment.storage import BootstrapTable, SnapshotBucket
 from infra.packaging.packages import DATABASE_CA, Artifacts
-from infra.permissions.grants import Arns, Grants
+from infra.permissions.grants import Arns
 from infra.resources import NetworkResources, ServiceResources, TrafficResources, stack_properties
 from quorumshift.config import Configuration
-from quorumshift.config.keys import CODEDEPLOY
 from quorumshift.config.settings import Settings, evidence_group
-from quorumshift.domain.deployment.existing_service import ExistingService
 from quorumshift.names import KEEP, RECONCILE, SLACK, WAKE, WATCHDOG, Names
 from quorumshift.states import CREATE_DEPLOYMENT
 
 
 class DeploymentStack(Stack):
-    """CodeDeploy's group or the service itself, the state machines with their functions, schedules,
-    alarms and messages."""
+    """The engine's resources, the state machines with their functions, and the rules, schedules,
+    alarms and notifications."""
 
     def __init__(
         self,
@@ -58,17 +55,14 @@ class DeploymentStack(Stack):
             f"{configuration.service.name}-deployment",
             **stack_properties(configuration, "deployment", "its blue/green deployments"),
         )
-        names = configuration.names
-        arns = Arns(self, names)
-        undelivered = UndeliveredEvents(self, names).queue
+        self._configuration, names = configuration, configuration.names
+        self._arns = arns = Arns(self, names)
+        self._undelivered = UndeliveredEvents(self, names).queue
         notifications = NotificationTopic(self, configuration, names)
-        alarms = DeploymentAlarms(self, configuration, traffic, notifications.topic)
-        roles = None
-        engine: list[Construct] = []
-        if configuration.deployment.engine != CODEDEPLOY:
-            roles = EcsRoles(self, arns, traffic, configuration.adopt)
-        elif not configuration.adopt.deployment_group:
-            engine = [CodeDeploy(self, configuration, names, arns, service, traffic, alarms.names)]
+        alarms = DeploymentAlarms(self, configuration, traffic, notifications.topic).names
+        parts = (self, configuration, arns, network, traffic, service, alarms)
+        self._engine = resources_of(configuration)(*parts)
+        of_engine = self._engine.create()
         if configuration.build.repository:
             ImageBuild(self, configuration, names, arns)
         if configuration.github.repository:
@@ -77,66 +71,56 @@ class DeploymentStack(Stack):
         days = configuration.raft.snapshot_days
         snapshots = SnapshotBucket(self, days).name if days else ""
         settings = _settings(configuration, names, arns, traffic, snapshots)
-        waking = Waking(self, configuration)
-        # The variables of one function may have 4 KB, and these two ask no checks.
-        own = {WAKE: replace(settings, waits=waking.queue.queue_url, checks=())}
-        if roles is not None and configuration.brings_hooks:
-            existing = _existing(self, traffic, roles, alarms.names)
-            own[CREATE_DEPLOYMENT] = replace(settings, existing=existing, checks=())
-        functions = Functions(
-            self,
-            configuration,
-            names,
-            network,
-            Grants(
-                arns,
-                service.task_roles,
-                configuration.secrets_of_functions,
-                (*roles.arns, *configuration.adopt.hook_roles) if roles else (),
-                alarms_via_service=configuration.scaling.alarms_via_service,
-            ),
-            artifacts.code,
-            settings.environment(),
-            snapshots,
-            artifacts.libraries,
-            undelivered=undelivered,
-            own={name: its.environment() for name, its in own.items()},
-        )
+        functions, machines = self._workflows(artifacts, settings)
         if SLACK in functions.by_name:
-            notifications.post_to(functions.by_name[SLACK], undelivered)
-        machines = StateMachines(self, names, artifacts.workflows, functions.by_name, waking.queue)
-        waking.by(functions.by_name[WAKE], arns)
-        made = None
-        if roles is not None and configuration.created_for_ecs:
-            # ECS asks the hooks as soon as the service is created.
-            made = EcsController(
-                self, configuration, arns, network, traffic, roles, alarms.names, service.registry
-            )
-            made.node.add_dependency(functions, machines, evidence)
-        WatchdogRules(self, names, arns, functions.by_name[WATCHDOG], undelivered)
-        raft, rules = configuration.raft, []
-        if raft.reconcile or raft.bootstrap_port:
-            reconcile = functions.by_name[RECONCILE]
-            rules = [ReconcileRules(self, names, arns, reconcile, undelivered, raft.reconcile)]
-        keeper = KeeperSchedule(self, names, arns, functions.by_name[KEEP], undelivered)
-        # The schedule fires as soon as it exists (EventBridge Scheduler User Guide, "Rate-based
-        # schedules"), and reports what it misses.
-        needed = (machines, evidence, notifications.topic, *engine)
-        keeper.node.add_dependency(*needed)
-        if raft.bootstrap_port:  # that run bootstraps tasks that were there before this stack
-            table = BootstrapTable(self, names)
-            for caller in (*rules, keeper):
-                caller.node.add_dependency(table, *needed)
-            if made is not None:  # the events of its first tasks must not be missed
-                made.node.add_dependency(*rules)
-        CanarySchedule(self, configuration, names, arns, undelivered)
-        PingSchedules(self, arns, functions.by_name)
+            notifications.post_to(functions.by_name[SLACK], self._undelivered)
+        own_service = self._engine.create_service()
+        if own_service is not None:  # its hooks are invoked as soon as it is created
+            own_service.node.add_dependency(functions, machines, evidence)
+        self._triggers(
+            functions, (machines, evidence, notifications.topic, *of_engine), own_service
+        )
         Dashboard(self, names, arns, traffic)
-        OperatingAlarms(self, names, arns, undelivered, notifications.topic)
+        OperatingAlarms(self, names, arns, self._undelivered, notifications.topic)
         self._outputs(names, arns, snapshots)
 
+    def _workflows(self, artifacts: Artifacts, settings: Settings) -> tuple[Functions, Construct]:
+        """Create the functions and the state machines, and what wakes an execution."""
+        wake = WakeRules(self, self._configuration)
+        # The variables of one function may have 4 KB, and these two run no checks.
+        own = {WAKE: replace(settings, waits=wake.queue.queue_url, checks=())}
+        if of_starter := self._engine.starter_settings():
+            own[CREATE_DEPLOYMENT] = replace(settings, checks=(), **of_starter)
+        functions = Functions(self._engine, artifacts, settings, own, self._undelivered)
+        names, by_name = self._arns.names, functions.by_name
+        machines = StateMachines(self, names, artifacts.workflows, by_name, wake.queue)
+        wake.invoke(by_name[WAKE], self._engine.progress_events())
+        return functions, machines
+
+    def _triggers(
+        self, functions: Functions, needed: tuple[IDependable, ...], service: Construct | None
+    ) -> None:
+        """Create the rules and schedules. ``needed``: what a reconciliation needs to exist."""
+        arns, undelivered, by_name = self._arns, self._undelivered, functions.by_name
+        WatchdogRules(self, arns, by_name[WATCHDOG], undelivered)
+        raft, rules = self._configuration.raft, []
+        if raft.reconcile or raft.bootstrap_port:
+            rules = [ReconcileRules(self, arns, by_name[RECONCILE], undelivered, raft.reconcile)]
+        periodic = PeriodicSchedule(self, arns, by_name[KEEP], undelivered)
+        # The schedule fires as soon as it exists (EventBridge Scheduler User Guide, "Rate-based
+        # schedules"), and reports what it misses.
+        periodic.node.add_dependency(*needed)
+        if raft.bootstrap_port:  # that run bootstraps tasks that were there before this stack
+            table = BootstrapTable(self, arns.names)
+            for caller in (*rules, periodic):
+                caller.node.add_dependency(table, *needed)
+            if service is not None:  # the events of its first tasks must not be missed
+                service.node.add_dependency(*rules)
+        CanarySchedule(self, self._configuration, arns, undelivered)
+        PingSchedules(self, arns, by_name)
+
     def _evidence(self, configuration: Configuration) -> logs.LogGroup:
-        """The log in which the hooks keep what they saw."""
+        """Create the log of the hooks' results."""
         kept = configuration.environment.is_kept
         adopted = configuration.adopted_from_ecs or configuration.adopt.deployment_group
         return logs.LogGroup(
@@ -163,19 +147,6 @@ class DeploymentStack(Stack):
         }
         for name, value in values.items():
             CfnOutput(self, name, value=value)
-
-
-def _existing(
-    scope: Construct, traffic: TrafficResources, roles: EcsRoles, alarms: list[str]
-) -> ExistingService:
-    return ExistingService(
-        traffic_role=roles.infrastructure.role_arn,
-        hook_role=roles.hooks.role_arn,
-        groups=(target_group(scope, traffic.blue), target_group(scope, traffic.green)),
-        production=traffic.production_listener,
-        test=traffic.test_listener,
-        alarms=tuple(alarms),
-    )
 
 
 def _settings(

@@ -1,11 +1,12 @@
-"""Groups of IAM actions, and the resource that each action is granted on.
+"""Builds the IAM statement for each action: its resources and conditions.
 
-This module does not import the CDK, which takes seconds.
+A role lists actions (``quorumshift/function_specs.py``). This module says on which resources, and
+an engine's module ``cdk`` does so for its own actions.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -17,7 +18,7 @@ from quorumshift.config.settings import bootstrap_table, evidence_group
 from quorumshift.domain.cluster.replacement import TAG as REPLACEMENT_TAG
 from quorumshift.domain.deployment.marks import TAG as SUSPENDED_TAG
 from quorumshift.domain.handover.lock_record import TAG as LOCK_TAG
-from quorumshift.function_specs import PASS_TO_ECS, TAG_A_TASK, action_of
+from quorumshift.function_specs import TAG_A_TASK, action_of
 from quorumshift.names import Names
 
 TRACING = ("xray:PutTraceSegments", "xray:PutTelemetryRecords")
@@ -51,7 +52,7 @@ NETWORK_INTERFACES = tuple(
 # (https://docs.aws.amazon.com/service-authorization/latest/reference/).
 WITHOUT_RESOURCE = frozenset(
     {
-        # Only with ``*`` it tells of composite alarms (API reference of DescribeAlarms).
+        # Only with ``*`` it returns composite alarms (API reference of DescribeAlarms).
         "cloudwatch:DescribeAlarms",
         # A task set has no id before it is created. AWS's own policies for CodeDeploy grant all.
         "ecs:CreateTaskSet",
@@ -95,14 +96,6 @@ WITHOUT_RESOURCE = frozenset(
     }
 )
 
-
-# Which resource each action is granted on.
-#
-# A role lists actions (`infra/deployment/functions.py`); only this module says on which resources.
-# Some actions can only be granted on `*`, because AWS's service authorization reference lists no
-# resource type for them. They stand in `infra/permissions/grants.py`.
-
-
 _CHECKED_BY_SCALING = {
     "Effect": "Allow",
     "Action": ["cloudwatch:DeleteAlarms", "cloudwatch:DescribeAlarms", "cloudwatch:PutMetricAlarm"],
@@ -124,68 +117,41 @@ class Arns:
 
     def state_machine(self, name: str) -> str:
         """A state machine."""
-        return self._arn("states", "stateMachine", name, ArnFormat.COLON_RESOURCE_NAME)
+        return self.of("states", "stateMachine", name, ":")
 
     def executions(self, name: str) -> str:
         """All executions of a state machine."""
-        return self._arn("states", "execution", f"{name}:*", ArnFormat.COLON_RESOURCE_NAME)
+        return self.of("states", "execution", f"{name}:*", ":")
 
     def service(self) -> str:
         """The ECS service."""
-        return self._arn("ecs", "service", f"{self.names.cluster}/{self.names.service}")
-
-    def task_sets(self) -> str:
-        """The service's task sets."""
-        return self._arn("ecs", "task-set", f"{self.names.cluster}/{self.names.service}/*")
-
-    def service_deployments(self) -> str:
-        """The service's deployments by ECS itself. Two actions need them besides the service (ECS
-        Developer Guide, "Permissions required for viewing Amazon ECS service deployments")."""
-        name = f"{self.names.cluster}/{self.names.service}/*"
-        return self._arn("ecs", "service-deployment", name)
+        return self.of("ecs", "service", f"{self.names.cluster}/{self.names.service}")
 
     def cluster(self) -> str:
         """The ECS cluster."""
-        return self._arn("ecs", "cluster", self.names.cluster)
+        return self.of("ecs", "cluster", self.names.cluster)
 
     def tasks(self) -> str:
         """The cluster's tasks."""
-        return self._arn("ecs", "task", f"{self.names.cluster}/*")
+        return self.of("ecs", "task", f"{self.names.cluster}/*")
 
     def task_definitions(self) -> str:
         """All revisions of the service's family."""
-        return self._arn("ecs", "task-definition", f"{self.names.family}:*")
-
-    def deployment_group(self) -> str:
-        """The CodeDeploy deployment group."""
-        name = f"{self.names.application}/{self.names.deployment_group}"
-        return self._arn("codedeploy", "deploymentgroup", name, ArnFormat.COLON_RESOURCE_NAME)
-
-    def application(self) -> str:
-        """The CodeDeploy application."""
-        return self._arn(
-            "codedeploy", "application", self.names.application, ArnFormat.COLON_RESOURCE_NAME
-        )
+        return self.of("ecs", "task-definition", f"{self.names.family}:*")
 
     def scalable_targets(self) -> str:
         """All scalable targets, because AWS chooses their ids."""
-        return self._arn("application-autoscaling", "scalable-target", "*")
-
-    def deployment_configs(self) -> str:
-        """All CodeDeploy configurations, because a request may name any."""
-        return self._arn("codedeploy", "deploymentconfig", "*", ArnFormat.COLON_RESOURCE_NAME)
+        return self.of("application-autoscaling", "scalable-target", "*")
 
     def function(self, state: str) -> str:
         """The function of a state or hook."""
-        return self._arn(
-            "lambda", "function", self.names.function(state), ArnFormat.COLON_RESOURCE_NAME
-        )
+        return self.of("lambda", "function", self.names.function(state), ":")
 
     def own_function(self, which: str) -> str:
         """A function of the team's, from its name or its ARN, each with or without an alias."""
         if which.startswith("arn:"):
             return which
-        return self._arn("lambda", "function", which, ArnFormat.COLON_RESOURCE_NAME)
+        return self.of("lambda", "function", which, ":")
 
     def bucket(self, bucket: str) -> str:
         """A bucket of S3."""
@@ -199,7 +165,7 @@ class Arns:
 
     def bootstrap_table(self) -> str:
         """The table with the record of the bootstrap."""
-        return self._arn("dynamodb", "table", bootstrap_table(self.names.service))
+        return self.of("dynamodb", "table", bootstrap_table(self.names.service))
 
     def listener_rules(self, adopt: Adopt) -> list[str]:
         """The rules of the service's listeners. AWS chooses the id of a listener that the stacks
@@ -210,16 +176,16 @@ class Arns:
         listeners = (adopt.production_listener, adopt.test_listener)
         paths = {one.partition(":listener/")[2] or balancer for one in listeners}
         return [
-            self._arn("elasticloadbalancing", "listener-rule", f"{one}/*") for one in sorted(paths)
+            self.of("elasticloadbalancing", "listener-rule", f"{one}/*") for one in sorted(paths)
         ]
 
     def repository(self) -> str:
         """The ECR repository."""
-        return self._arn("ecr", "repository", self.names.repository)
+        return self.of("ecr", "repository", self.names.repository)
 
     def project(self) -> str:
         """The CodeBuild project."""
-        return self._arn("codebuild", "project", self.names.project)
+        return self.of("codebuild", "project", self.names.project)
 
     def topic(self) -> str:
         """The SNS topic."""
@@ -227,7 +193,7 @@ class Arns:
 
     def schedule_group(self) -> str:
         """The default group of schedules."""
-        return self._arn("scheduler", "schedule-group", "default")
+        return self.of("scheduler", "schedule-group", "default")
 
     def undelivered(self) -> str:
         """The queue of undelivered events."""
@@ -239,7 +205,7 @@ class Arns:
 
     def log_streams(self, group: str) -> str:
         """The streams of a log group."""
-        return self._arn("logs", "log-group", f"{group}:*", ArnFormat.COLON_RESOURCE_NAME)
+        return self.of("logs", "log-group", f"{group}:*", ":")
 
     def secret(self, which: str) -> str:
         """A secret, from its name or its ARN. Secrets Manager adds a hyphen and six random
@@ -248,14 +214,13 @@ class Arns:
         if which.startswith("arn:"):
             return which
         ending = f"{which}-??????"
-        return self._arn("secretsmanager", "secret", ending, ArnFormat.COLON_RESOURCE_NAME)
+        return self.of("secretsmanager", "secret", ending, ":")
 
-    def _arn(self, service: str, resource: str, name: str, form: ArnFormat | None = None) -> str:
+    def of(self, service: str, resource: str, name: str, separator: str = "/") -> str:
+        """Any resource of this account and region."""
+        form = ArnFormat.SLASH_RESOURCE_NAME if separator == "/" else ArnFormat.COLON_RESOURCE_NAME
         return self.stack.format_arn(
-            service=service,
-            resource=resource,
-            resource_name=name,
-            arn_format=form or ArnFormat.SLASH_RESOURCE_NAME,
+            service=service, resource=resource, resource_name=name, arn_format=form
         )
 
 
@@ -263,7 +228,7 @@ class Grants:
     """Makes IAM statements for actions.
 
     ``task_roles``: the ARNs of the roles of tasks. ``secrets``: names or ARNs of the secrets that
-    functions need to ask nodes. ``ecs_roles``: the ARNs of the roles with which ECS deploys.
+    functions need to ask nodes. ``of_engine``: the statements of the engine's own actions.
     ``alarms_via_service``: the key of ``[scaling]``.
     """
 
@@ -272,15 +237,15 @@ class Grants:
         arns: Arns,
         task_roles: Iterable[str],
         secrets: Iterable[str] = (),
-        ecs_roles: Iterable[str] = (),
+        of_engine: Mapping[str, dict[str, Any]] | None = None,
         *,
         alarms_via_service: bool = True,
     ) -> None:
         self.arns = arns
+        self._of_engine = of_engine or {}
         self._resources = {
             **_resources(arns),
             "iam:PassRole": list(task_roles),
-            PASS_TO_ECS: list(ecs_roles),
             "secretsmanager:GetSecretValue": [arns.secret(secret) for secret in secrets],
         }
         self._conditions = _conditions(arns)
@@ -293,6 +258,8 @@ class Grants:
         return [*map(self._statement, wanted), *([self._of_scaling] if scales else [])]
 
     def _statement(self, action: str) -> dict[str, Any]:
+        if action in self._of_engine:
+            return self._of_engine[action]
         if action in WITHOUT_RESOURCE:
             return allow(action, "*")
         statement = allow(action_of(action), *self._resources[action])
@@ -301,7 +268,6 @@ class Grants:
 
 
 def _resources(arns: Arns) -> dict[str, list[str]]:
-    group = [arns.deployment_group()]
     evidence = evidence_group(arns.names.service)
     return {
         "application-autoscaling:ListTagsForResource": [arns.scalable_targets()],
@@ -313,29 +279,17 @@ def _resources(arns: Arns) -> dict[str, list[str]]:
         "codebuild:ListBuildsForProject": [arns.project()],
         "codebuild:StartBuild": [arns.project()],
         "codebuild:StopBuild": [arns.project()],
-        "codedeploy:BatchGetDeployments": group,
-        "codedeploy:CreateDeployment": group,
-        "codedeploy:GetApplicationRevision": [arns.application()],
-        "codedeploy:GetDeployment": group,
-        "codedeploy:GetDeploymentConfig": [arns.deployment_configs()],
-        "codedeploy:GetDeploymentGroup": group,
-        "codedeploy:ListDeployments": group,
-        "codedeploy:RegisterApplicationRevision": [arns.application()],
-        "codedeploy:UpdateDeploymentGroup": group,
         "dynamodb:GetItem": [arns.bootstrap_table()],
         "dynamodb:PutItem": [arns.bootstrap_table()],
         "ecr:BatchGetImage": [arns.repository()],
         "ecr:DescribeImages": [arns.repository()],
         "ecr:DescribeRepositories": [arns.repository()],
-        "ecs:DescribeServiceDeployments": [arns.service(), arns.service_deployments()],
         "ecs:DescribeServices": [arns.service()],
         "ecs:DescribeTasks": [arns.tasks()],
         "ecs:GetTaskProtection": [arns.tasks()],
-        "ecs:ListServiceDeployments": [arns.service()],
         "ecs:ListTasks": ["*"],
         "ecs:TagResource": [arns.task_definitions()],
         TAG_A_TASK: [arns.tasks()],
-        "ecs:StopServiceDeployment": [arns.service(), arns.service_deployments()],
         "ecs:StopTask": [arns.tasks()],
         "ecs:UntagResource": [arns.tasks(), arns.service()],
         "ecs:UpdateService": [arns.service()],
@@ -379,7 +333,6 @@ def _conditions(arns: Arns) -> dict[str, dict[str, Any]]:
         },
         "ecs:TagResource": {"StringEquals": {"ecs:CreateAction": "RegisterTaskDefinition"}},
         "iam:PassRole": {"StringEquals": {"iam:PassedToService": "ecs-tasks.amazonaws.com"}},
-        PASS_TO_ECS: {"StringEquals": {"iam:PassedToService": "ecs.amazonaws.com"}},
     }
 
 

@@ -1,7 +1,7 @@
 """The ECS service with its task definition, and its cluster unless that is adopted.
 
 A service that is created for ECS's own deployments stands in the stack of deployments, together
-with the functions that ECS asks (``infra/deployment/ecs_controller.py``).
+with the hooks (``quorumshift/engines/ecs/cdk.py``).
 
 All others are created with the CODE_DEPLOY controller. After the first deployment CodeDeploy
 manages the service's task definition, load balancers and network configuration, and ECS refuses to

@@ -15,6 +15,7 @@ from quorumshift.config.keys import OwnKeys
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.config import Configuration
+    from quorumshift.function_specs import Need
     from quorumshift.ports.deployments import (
         AlarmReader,
         DeploymentRecords,
@@ -130,7 +131,11 @@ class Engine:
         """Run ``hook`` for the event of its function, and return what the function returns."""
         raise ValueError(f"{self.title} invokes no hooks, so {hook.name} cannot read this event")
 
-    # Provisioning
+    # Provisioning: the resources are in the package's module `cdk` (infra/deployment/engine.py).
+
+    def actions(self) -> Mapping[Need, tuple[str, ...]]:
+        """Return the IAM actions that meet each need of a function. A missing need takes none."""
+        return {}
 
     # Doctor, probe and adoption
 

@@ -17,7 +17,7 @@ from quorumshift.doctor.traffic import listener_on
 from quorumshift.domain.cluster.observation import ClusterObservation, Membership
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.engines.ecs.doctor import required_hooks
-from quorumshift.function_specs import READ_SECRET, SPECS, SPECS_BY_ECS
+from quorumshift.function_specs import READ_SECRET
 from tests.doctor.accounts import (
     BALANCER,
     BLUE,
@@ -49,6 +49,7 @@ from tests.doctor.spoilt import (
     task_set,
 )
 from tests.domain.cluster_builder import cluster
+from tests.sample import EVERY_SPEC
 
 
 def test_the_file_is_named_with_what_it_adopts() -> None:
@@ -119,7 +120,7 @@ def test_each_side_must_reach_aws_and_the_others() -> None:
 
 
 def test_there_must_be_an_endpoint_for_all_that_is_called_from_inside_the_vpc() -> None:
-    inside = [spec for spec in (*SPECS, *SPECS_BY_ECS) if spec.reaches_nodes]
+    inside = [spec for spec in EVERY_SPEC if spec.reaches_nodes]
     called = {one.partition(":")[0] for spec in inside for one in (*spec.actions, *READ_SECRET)}
     other_names = {"cloudwatch": "monitoring", "ecr": "ecr.api"}
     to_pull_images = {"ecr.dkr", "s3"}

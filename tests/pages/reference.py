@@ -28,8 +28,9 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.releases import FORMAT
 from quorumshift.files import MOST_BYTES, MOST_LEVELS
-from quorumshift.function_specs import SPECS, SPECS_BY_ECS, action_of
+from quorumshift.function_specs import action_of
 from tests.pages.blocks import ROOT
+from tests.sample import EVERY_SPEC
 
 _MARK = "<!-- Written by make golden, from tests/pages/reference.py. -->"
 _READS = re.compile(r"\w[\w-]*:(BatchGet|Describe|Get|List)")
@@ -213,7 +214,7 @@ def _commands() -> dict[tuple[str, ...], callers.Needs]:
 def permissions() -> str:
     """docs/permissions.md."""
     holders: dict[str, set[str]] = {}
-    for spec in (*SPECS, *SPECS_BY_ECS):
+    for spec in EVERY_SPEC:
         for action in spec.actions:
             holders.setdefault(action_of(action), set()).add(spec.name)
     changes: dict[str, list[str]] = {}

@@ -6,9 +6,9 @@ import pytest
 
 from infra.permissions import callers
 from quorumshift.domain.messages.execution import ExecutionResult
-from quorumshift.function_specs import SPECS_BY_ECS
 from tests.pages.blocks import ROOT
 from tests.pages.reference import GENERATED, command_parsers
+from tests.sample import FUNCTIONS_OF
 
 
 @pytest.mark.parametrize("page", GENERATED)
@@ -38,5 +38,5 @@ def test_every_command_says_what_its_caller_needs() -> None:
 
 def test_who_stops_a_deployment_of_ecs_is_told_what_that_needs() -> None:
     """The command makes the same calls as the state."""
-    (state,) = (one for one in SPECS_BY_ECS if one.name == "StopDeployment")
+    state = FUNCTIONS_OF["ecs"]["StopDeployment"]
     assert set(state.actions) <= set(callers.BY_ECS.each())

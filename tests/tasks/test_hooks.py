@@ -9,7 +9,6 @@ import pytest
 from quorumshift.domain.errors import (
     Transient,
 )
-from quorumshift.function_specs import SPECS_BY_ECS
 from quorumshift.names import HOOKS, snake
 from tasks.wiring import wiring
 from tests.adapters.aws.api import refusal
@@ -20,6 +19,7 @@ from tests.crash.scripted import (
     DOWN,
     G1,
 )
+from tests.sample import FUNCTIONS_OF
 from tests.tasks.conftest import BY_ECS, ENGINES
 
 EACH = pytest.mark.parametrize("hook", HOOKS)
@@ -193,6 +193,6 @@ def test_the_last_hook_may_make_every_call_that_moves_votes(world):
     world.admit(G1)
     world.machines.stop(world.handovers["green"])
     assert (going_back(world), world.handovers["green"].redrives) == ("IN_PROGRESS", 1)
-    (spec,) = (one for one in SPECS_BY_ECS if one.name == LAST)
+    spec = FUNCTIONS_OF["ecs"][LAST]
     calls = {name for name, _ in world.made if "execution" in name}
     assert calls <= {snake(action.partition(":")[2]) for action in spec.actions}

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
@@ -14,6 +14,7 @@ from quorumshift.names import HOOKS, kebab
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.config import Configuration
+    from quorumshift.function_specs import Need
     from quorumshift.ports.deployments import (
         AlarmReader,
         DeploymentRecords,
@@ -104,6 +105,27 @@ class CodeDeploy(Engine):
         return hook.run(HookInvocation.read(event))
 
     # Provisioning
+
+    def actions(self) -> Mapping[Need, tuple[str, ...]]:
+        from quorumshift.function_specs import Need
+
+        return {
+            Need.READ_DEPLOYMENT: ("codedeploy:GetDeployment", "codedeploy:GetDeploymentTarget"),
+            Need.LIST_DEPLOYMENTS: ("codedeploy:BatchGetDeployments", "codedeploy:ListDeployments"),
+            Need.START_DEPLOYMENT: (
+                "codedeploy:CreateDeployment",
+                # CreateDeployment needs these three because the call itself contains the revision,
+                "codedeploy:GetApplicationRevision",
+                "codedeploy:GetDeploymentConfig",
+                "codedeploy:RegisterApplicationRevision",
+                # and this one if no alarm may stop the deployment.
+                "codedeploy:UpdateDeploymentGroup",
+            ),
+            Need.STOP_DEPLOYMENT: ("codedeploy:StopDeployment",),
+            Need.ANSWER_HOOK: ("codedeploy:PutLifecycleEventHookExecutionStatus",),
+            Need.LIST_ALARMS: ("codedeploy:GetDeploymentGroup",),
+            Need.READ_ROUTES: ("elasticloadbalancing:DescribeListeners",),
+        }
 
     # Doctor, probe and adoption
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
@@ -11,6 +12,7 @@ from quorumshift.engines.base import Engine, Hook
 if TYPE_CHECKING:
     from quorumshift.config import Configuration
     from quorumshift.engines.base import TaskSets
+    from quorumshift.function_specs import Need
     from quorumshift.ports.deployments import (
         AlarmReader,
         DeploymentRecords,
@@ -19,6 +21,9 @@ if TYPE_CHECKING:
     )
     from quorumshift.ports.traffic import TrialRoute
     from quorumshift.wiring import Wiring
+
+PASS_TO_ECS = "iam:PassRole#ecs"
+"""``iam:PassRole`` for the roles with which ECS shifts traffic and invokes the hooks."""
 
 
 class Ecs(Engine):
@@ -109,6 +114,28 @@ class Ecs(Engine):
         return handle(hook, event)
 
     # Provisioning
+
+    def actions(self) -> Mapping[Need, tuple[str, ...]]:
+        from quorumshift.function_specs import Need
+
+        listing = ("ecs:DescribeServiceDeployments", "ecs:ListServiceDeployments")
+        marked = (*listing, "logs:GetLogEvents")  # a deployment's mark may be only in the evidence
+        return {
+            Need.READ_TASK_SETS: listing,
+            Need.READ_DEPLOYMENT: (*marked, "ecs:DescribeServices"),
+            Need.LIST_DEPLOYMENTS: marked,
+            Need.START_DEPLOYMENT: (
+                "ecs:DescribeServices",
+                "ecs:UpdateService",
+                PASS_TO_ECS,
+                # Whoever names a task definition in UpdateService passes its roles (keidarcy/e1s,
+                # issue 429).
+                "iam:PassRole",
+            ),
+            Need.STOP_DEPLOYMENT: ("ecs:StopServiceDeployment",),
+            Need.LIST_ALARMS: ("ecs:DescribeServices",),
+            Need.READ_ROUTES: ("ecs:DescribeServices", "elasticloadbalancing:DescribeRules"),
+        }
 
     # Doctor, probe and adoption
 

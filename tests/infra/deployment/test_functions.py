@@ -14,15 +14,15 @@ from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS
 from quorumshift.config import load
 from quorumshift.config.settings import Settings, evidence_group
 from quorumshift.domain.deployment.marks import Suspension
+from quorumshift.engines.ecs import PASS_TO_ECS
 from quorumshift.function_specs import (
     COMPARE_METRICS,
     FUNCTIONS,
     NOTIFY_SECONDS,
     PACKAGES,
-    PASS_TO_ECS,
     READ_SECRET,
     SPECS,
-    SPECS_BY_ECS,
+    Need,
     action_of,
 )
 from quorumshift.names import (
@@ -37,6 +37,7 @@ from quorumshift.names import (
     snake,
 )
 from tests.infra.template import Template, as_list, merged
+from tests.sample import EVERY_SPEC
 from tests.synthesized import ETCD, ROOT, WITHOUT_TRANSFER, synthesized
 from tests.workflows.interpreter import type_of
 
@@ -174,9 +175,9 @@ NOT_THE_FUNCTIONS = {"doctor", "executions", "history", "listener_guard"}
 
 
 def test_what_the_adapters_call_is_granted_and_nothing_else() -> None:
-    specs = (*SPECS, *SPECS_BY_ECS)
+    specs = EVERY_SPEC
     granted = {action for spec in specs for action in spec.actions} | set(READ_SECRET)
-    granted.update(*COMPARE_METRICS.values())
+    granted.update(set().union(*COMPARE_METRICS.values()) - set(Need))
     assert {
         action_of(each) for each in granted - NOT_CALLED
     } == called_by_adapters() - CALLED_ELSEWHERE

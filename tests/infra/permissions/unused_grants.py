@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from infra.permissions.grants import NETWORK_INTERFACES, TRACING
-from quorumshift.function_specs import READ_SECRET, SPECS, action_of
+from quorumshift.function_specs import READ_SECRET, action_of
 from quorumshift.names import RECOVER
 from quorumshift.states import SAVE_SNAPSHOT
+from tests.sample import FUNCTIONS_OF
 
 _LAMBDA = (
     "Lambda itself does this with the function's role; in a rehearsal, functions are processes"
@@ -110,9 +111,9 @@ _CHANGES = (
     "states:StartExecution",
 )
 """The keeper's actions that change something."""
-_MAKES_ROOM = [action_of(one) for spec in SPECS if spec.name == "MakeRoom" for one in spec.actions]
-_SAVES = next(spec.actions for spec in SPECS if spec.name == SAVE_SNAPSHOT)
-_RECOVERS = next(spec.actions for spec in SPECS if spec.name == RECOVER)
+_SPECS = FUNCTIONS_OF["codedeploy"]
+_MAKES_ROOM = [action_of(one) for one in _SPECS["MakeRoom"].actions]
+_SAVES, _RECOVERS = _SPECS[SAVE_SNAPSHOT].actions, _SPECS[RECOVER].actions
 
 OWN: Mapping[str, Mapping[str, str]] = {
     "RegisterTaskDefinition": {
@@ -220,8 +221,7 @@ OWN: Mapping[str, Mapping[str, str]] = {
 
 def unused(name: str) -> dict[str, str]:
     """Action → reason, for one function."""
-    spec = next(spec for spec in SPECS if spec.name == name)
     found = {**EVERYWHERE, **OWN.get(name, {})}
-    if spec.reaches_nodes:
+    if _SPECS[name].reaches_nodes:
         found |= IN_THE_NETWORK
     return found

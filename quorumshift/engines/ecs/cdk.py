@@ -1,8 +1,8 @@
-"""The ECS service itself, if ECS also deploys it.
+"""Creates the ECS service and the roles with which ECS deploys it. Only the CDK app loads this.
 
-Its lifecycle hooks belong to the service and not to one deployment. So they also guard what
-somebody else starts: the console, Terraform, or an update of this stack. ECS asks them when it
-creates the service, too. That is why the service stands in this stack, after the functions.
+The lifecycle hooks belong to the service and not to one deployment. So they also guard what
+somebody else starts: the console, Terraform, or an update of this stack. ECS invokes them when it
+creates the service, too. That is why the service is in the deployment stack, after the functions.
 
 The template names the task definition by its family, and nothing here depends on which revision or
 which target group serves. So an update that changes nothing of the service starts no deployment.
@@ -10,20 +10,29 @@ which target group serves. So an update that changes nothing of the service star
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from functools import cached_property
+from typing import Any
+
 from aws_cdk import ArnFormat, Stack
 from aws_cdk import aws_applicationautoscaling as appscaling
 from aws_cdk import aws_ecs as ecs
+from aws_cdk import aws_events as events
 from aws_cdk import aws_iam as iam
 from constructs import Construct
 
+from infra.deployment.engine import EngineResources
 from infra.permissions.grants import Arns, allow
 from infra.permissions.roles import exact_role
-from infra.resources import NetworkResources, TargetGroupNames, TrafficResources
+from infra.resources import TargetGroupNames, TrafficResources
 from infra.service.ecs_service import rebalancing, track
 from quorumshift.config import Configuration
 from quorumshift.config.adopt import Adopt
+from quorumshift.domain.deployment.existing_service import ExistingService
 from quorumshift.domain.deployment.strategy import BLUE_GREEN, stages_of_hooks
-from quorumshift.names import HOOKS
+from quorumshift.engines.ecs import PASS_TO_ECS
+from quorumshift.names import HOOKS, WATCHDOG
+from quorumshift.states import CREATE_DEPLOYMENT
 
 _SERVICE_ROLE = (
     "aws-service-role/ecs.application-autoscaling.amazonaws.com/"
@@ -35,6 +44,73 @@ _MOVES_TRAFFIC = (
     "DescribeTargetGroups",
     "DescribeTargetHealth",
 )
+
+
+class Resources(EngineResources):
+    @cached_property
+    def _roles(self) -> EcsRoles:
+        return EcsRoles(self.stack, self.arns, self.traffic, self.configuration.adopt)
+
+    def create_service(self) -> Construct | None:
+        return EcsController(self, self._roles) if self.configuration.created_for_ecs else None
+
+    def statements(self) -> Mapping[str, dict[str, Any]]:
+        arns, names = self.arns, self.arns.names
+        # Two actions need the deployments besides the service (ECS Developer Guide, "Permissions
+        # required for viewing Amazon ECS service deployments").
+        deployments = arns.of("ecs", "service-deployment", f"{names.cluster}/{names.service}/*")
+        resources = {
+            "ecs:DescribeServiceDeployments": (arns.service(), deployments),
+            "ecs:ListServiceDeployments": (arns.service(),),
+            "ecs:StopServiceDeployment": (arns.service(), deployments),
+        }
+        passes = allow("iam:PassRole", *self._roles.arns, *self.configuration.adopt.hook_roles)
+        to_ecs = {"Condition": {"StringEquals": {"iam:PassedToService": "ecs.amazonaws.com"}}}
+        statements = {action: allow(action, *on) for action, on in resources.items()}
+        return {**statements, PASS_TO_ECS: passes | to_ecs}
+
+    def extra_actions(self) -> Mapping[str, tuple[str, ...]]:
+        extra = {}
+        if self.configuration.brings_hooks:  # each deployment finds the listener rules
+            extra[CREATE_DEPLOYMENT] = ("elasticloadbalancing:DescribeRules",)
+        if self.configuration.deployment.moved_from_codedeploy:
+            # After a failed move the service may name no rule. Then the listener says who serves.
+            measuring = ("VerifyRollback", "NotifyFailed", WATCHDOG)
+            extra |= dict.fromkeys(measuring, ("elasticloadbalancing:DescribeListeners",))
+        return extra
+
+    def starter_settings(self) -> Mapping[str, Any]:
+        if not self.configuration.brings_hooks:
+            return {}
+        traffic, stack = self.traffic, self.stack
+        existing = ExistingService(
+            traffic_role=self._roles.infrastructure.role_arn,
+            hook_role=self._roles.hooks.role_arn,
+            groups=(target_group(stack, traffic.blue), target_group(stack, traffic.green)),
+            production=traffic.production_listener,
+            test=traffic.test_listener,
+            alarms=tuple(self.alarms),
+        )
+        return {"existing": existing}
+
+    def progress_events(self) -> Mapping[str, events.EventPattern]:
+        states = ("IN_PROGRESS", "COMPLETED", "FAILED")
+        return {
+            "deployment": events.EventPattern(
+                source=["aws.ecs"],
+                detail_type=["ECS Deployment State Change"],
+                resources=[self.arns.service()],
+                detail={"eventName": [f"SERVICE_DEPLOYMENT_{state}" for state in states]},
+            ),
+            "hook": events.EventPattern(
+                source=["aws.ecs"],
+                detail_type=["ECS Hook State Change"],
+                detail={
+                    "serviceArn": [self.arns.service()],
+                    "eventName": ["HOOK_SUCCEEDED", "HOOK_FAILED", "HOOK_TIMED_OUT"],
+                },
+            ),
+        }
 
 
 class EcsRoles(Construct):
@@ -76,27 +152,19 @@ class EcsRoles(Construct):
             "Hooks",
             service="ecs",
             says_for_whom=False,
-            description="ECS: asks the hooks of one service",
+            description="ECS: invokes the hooks of one service",
             statements=[allow("lambda:InvokeFunction", *(arns.function(hook) for hook in HOOKS))],
         )
         self.arns = (self.infrastructure.role_arn, self.hooks.role_arn)
 
 
 class EcsController(Construct):
-    """The service, with how it is deployed. ``registry``: its ARN in Cloud Map, or empty."""
+    """The service, with its deployment configuration."""
 
-    def __init__(
-        self,
-        scope: Construct,
-        configuration: Configuration,
-        arns: Arns,
-        network: NetworkResources,
-        traffic: TrafficResources,
-        roles: EcsRoles,
-        alarms: list[str],
-        registry: str,
-    ) -> None:
-        super().__init__(scope, "Service")
+    def __init__(self, of: EngineResources, roles: EcsRoles) -> None:
+        super().__init__(of.stack, "Service")
+        configuration, network, traffic = of.configuration, of.network, of.traffic
+        registry = of.service.registry
         names, service = configuration.names, configuration.service
         kind = ecs.CfnService
         made = kind(
@@ -108,7 +176,7 @@ class EcsController(Construct):
             desired_count=service.desired_count,
             deployment_controller=kind.DeploymentControllerProperty(type="ECS"),
             deployment_configuration=_deployments(
-                _hooks(arns, roles, configuration.deployment.hook_minutes), alarms
+                _hooks(of.arns, roles, configuration.deployment.hook_minutes), of.alarms
             ),
             load_balancers=[
                 kind.LoadBalancerProperty(
@@ -185,8 +253,8 @@ def _deployments(
         bake_time_in_minutes=0,
         minimum_healthy_percent=100,
         maximum_percent=200,
-        # While the first tasks found their cluster, an alarm may ring, and there is nothing to roll
-        # back to. Each deployment of ours switches the alarms on.
+        # While the first tasks bootstrap, an alarm may fire, and there is nothing to roll back
+        # to. Each deployment of ours switches the alarms on.
         alarms=kind.DeploymentAlarmsProperty(alarm_names=alarms, enable=False, rollback=True),
         deployment_circuit_breaker=kind.DeploymentCircuitBreakerProperty(
             enable=True, rollback=True

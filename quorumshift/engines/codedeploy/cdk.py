@@ -1,40 +1,81 @@
-"""CodeDeploy's application, deployment group and role."""
+"""Creates CodeDeploy's application, deployment group and role. Only the CDK app loads this."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
 
 from aws_cdk import aws_codedeploy as codedeploy
+from aws_cdk import aws_events as events
 from aws_cdk import aws_iam as iam
 from constructs import Construct
 
+from infra.deployment.engine import EngineResources
+from infra.deployment.events import execution_ended
 from infra.permissions.grants import Arns, allow
 from infra.permissions.roles import exact_role
-from infra.resources import ServiceResources, TrafficResources
-from quorumshift.config import Configuration
+from infra.resources import TrafficResources
 from quorumshift.config.adopt import Adopt
 from quorumshift.domain.deployment.appspec import ROLLBACK_EVENTS
-from quorumshift.names import HOOKS, Names
+from quorumshift.names import HOOKS
+from quorumshift.states import CREATE_DEPLOYMENT
 
 
-class CodeDeploy(Construct):
-    """The AppSpec of each deployment names the hooks."""
+class Resources(EngineResources):
+    def create(self) -> Sequence[Construct]:
+        return () if self.configuration.adopt.deployment_group else [DeploymentGroup(self)]
 
-    def __init__(
-        self,
-        scope: Construct,
-        configuration: Configuration,
-        names: Names,
-        arns: Arns,
-        service: ServiceResources,
-        traffic: TrafficResources,
-        alarms: Iterable[str],
-    ) -> None:
-        super().__init__(scope, "Deployment")
+    def statements(self) -> Mapping[str, dict[str, Any]]:
+        arns = self.arns
+        group = _group_arn(arns)
+        application = arns.of("codedeploy", "application", arns.names.application, ":")
+        resources = {
+            "codedeploy:BatchGetDeployments": group,
+            "codedeploy:CreateDeployment": group,
+            "codedeploy:GetApplicationRevision": application,
+            "codedeploy:GetDeployment": group,
+            # A request may name any configuration.
+            "codedeploy:GetDeploymentConfig": arns.of("codedeploy", "deploymentconfig", "*", ":"),
+            "codedeploy:GetDeploymentGroup": group,
+            "codedeploy:ListDeployments": group,
+            "codedeploy:RegisterApplicationRevision": application,
+            "codedeploy:UpdateDeploymentGroup": group,
+        }
+        return {action: allow(action, arn) for action, arn in resources.items()}
+
+    def extra_actions(self) -> Mapping[str, tuple[str, ...]]:
+        """Each deployment reads the alarms of an adopted group, to keep them."""
+        adopted = self.configuration.adopt.deployment_group
+        return {CREATE_DEPLOYMENT: ("codedeploy:GetDeploymentGroup",)} if adopted else {}
+
+    def progress_events(self) -> Mapping[str, events.EventPattern]:
+        """CodeDeploy sends no event when a hook completes. So Lambda reports the hooks
+        (``infra/deployment/functions.py``), and Step Functions the handover."""
+        names = self.arns.names
+        return {
+            "deployment": events.EventPattern(
+                source=["aws.codedeploy"],
+                detail_type=["CodeDeploy Deployment State-change Notification"],
+                detail={
+                    "application": [names.application],
+                    "deploymentGroup": [names.deployment_group],
+                    "state": ["START", "SUCCESS", "FAILURE", "STOP"],
+                },
+            ),
+            "handover": execution_ended(self.arns, names.handover, ("SUCCEEDED", "FAILED")),
+        }
+
+
+class DeploymentGroup(Construct):
+    """The application and its group. The AppSpec of each deployment names the hooks."""
+
+    def __init__(self, of: EngineResources) -> None:
+        super().__init__(of.stack, "Deployment")
+        configuration, names, traffic = of.configuration, of.arns.names, of.traffic
         application = codedeploy.EcsApplication(
             self, "Application", application_name=names.application
         )
-        role = self._role(arns, traffic, service.task_roles, configuration.adopt)
+        role = self._role(of.arns, traffic, of.service.task_roles, configuration.adopt)
         group = codedeploy.CfnDeploymentGroup
         group(
             self,
@@ -47,7 +88,7 @@ class CodeDeploy(Construct):
                 deployment_type="BLUE_GREEN", deployment_option="WITH_TRAFFIC_CONTROL"
             ),
             ecs_services=[
-                group.ECSServiceProperty(cluster_name=names.cluster, service_name=service.name)
+                group.ECSServiceProperty(cluster_name=names.cluster, service_name=of.service.name)
             ],
             load_balancer_info=group.LoadBalancerInfoProperty(
                 target_group_pair_info_list=[_pair(traffic)]
@@ -57,7 +98,7 @@ class CodeDeploy(Construct):
             ),
             alarm_configuration=group.AlarmConfigurationProperty(
                 enabled=True,
-                alarms=[group.AlarmProperty(name=each) for each in alarms],
+                alarms=[group.AlarmProperty(name=each) for each in of.alarms],
             ),
             auto_rollback_configuration=group.AutoRollbackConfigurationProperty(
                 enabled=True,
@@ -69,11 +110,15 @@ class CodeDeploy(Construct):
         self, arns: Arns, traffic: TrafficResources, task_roles: Iterable[str], adopt: Adopt
     ) -> iam.IRole:
         """The same actions as in AWSCodeDeployRoleForECS, but only on our own resources."""
+        names = arns.names
         statements = [
             allow("ecs:DescribeServices", arns.service()),
             allow("ecs:UpdateServicePrimaryTaskSet", arns.service()),
             allow("ecs:CreateTaskSet", "*"),
-            allow("ecs:DeleteTaskSet", arns.task_sets()),
+            allow(
+                "ecs:DeleteTaskSet",
+                arns.of("ecs", "task-set", f"{names.cluster}/{names.service}/*"),
+            ),
             allow("elasticloadbalancing:DescribeTargetGroups", "*"),
             allow("elasticloadbalancing:DescribeListeners", "*"),
             allow("elasticloadbalancing:DescribeRules", "*"),
@@ -92,10 +137,15 @@ class CodeDeploy(Construct):
             self,
             "Role",
             service="codedeploy",
-            source=arns.deployment_group(),
+            source=_group_arn(arns),
             description="CodeDeploy: task sets, listeners, alarms and hooks of one service",
             statements=statements,
         )
+
+
+def _group_arn(arns: Arns) -> str:
+    name = f"{arns.names.application}/{arns.names.deployment_group}"
+    return arns.of("codedeploy", "deploymentgroup", name, ":")
 
 
 def _pair(traffic: TrafficResources) -> codedeploy.CfnDeploymentGroup.TargetGroupPairInfoProperty:
