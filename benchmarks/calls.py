@@ -17,9 +17,9 @@ from pathlib import Path
 
 from awsstage.core.world import Event
 from benchmarks import page
-from quorumshift.config.keys import ENGINES
 from quorumshift.names import HOOKS, WAKE
 from quorumshift.states import HANDOVER, POLL_DEPLOYMENT, tasks
+from quorumshift_rehearsal import ENGINES
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.samples import ETCD

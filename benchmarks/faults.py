@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks import page
-from quorumshift.config.keys import CODEDEPLOY, ECS
+from quorumshift_rehearsal import CODEDEPLOY, ECS
 from quorumshift_rehearsal.faults.matrix import (
     all_faults,
     cause_of,

@@ -92,7 +92,7 @@ class Names:
         return f"{self.root}-canary"
 
     @property
-    def keeper(self) -> str:
+    def reconciler(self) -> str:
         """The schedule of the periodic reconciler, the function ``Keep``."""
         return f"{self.root}-keeper"
 

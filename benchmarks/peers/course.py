@@ -17,8 +17,8 @@ from benchmarks.page import ROOT
 from benchmarks.peers.door import Door
 from benchmarks.peers.report import Measured, Reaction
 from benchmarks.peers.tools import BIN, Tool, followers, our_action
-from quorumshift.config.keys import ECS
 from quorumshift.domain.cluster.observation import RaftRole
+from quorumshift_rehearsal import ECS
 from quorumshift_rehearsal.faults.engines import engine_of
 from quorumshift_rehearsal.faults.interruptions import Interruptions
 from quorumshift_rehearsal.options import Options

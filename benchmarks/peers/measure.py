@@ -11,7 +11,7 @@ from benchmarks.page import Section
 from benchmarks.peers.course import run
 from benchmarks.peers.report import report
 from benchmarks.peers.tools import fetch_action
-from quorumshift.config.keys import CODEDEPLOY, ECS
+from quorumshift_rehearsal import CODEDEPLOY, ECS
 
 
 def beside_the_peers(runs: int, action_from: str, command: str) -> Section:

@@ -12,8 +12,8 @@ from pathlib import Path
 
 from awsstage.core.world import ACCOUNT, REGION
 from quorumshift.config import Configuration
-from quorumshift.config.keys import ECS
 from quorumshift.domain.deployment.appspec import Blueprint, app_spec
+from quorumshift_rehearsal import ECS
 
 OURS = "`quorumshift watch`"
 PUBLIC_ACTION = "amazon-ecs-deploy-task-definition 2.6.3"

@@ -210,7 +210,7 @@ class PeriodicSchedule(Construct):
         _Schedule(
             self,
             "Schedule",
-            name=names.keeper,
+            name=names.reconciler,
             description=f"Reconciles the locks, votes, scaling and deployments of {names.service} "
             "when no execution does",
             schedule_expression=f"rate({EVERY_SECONDS // 60} minutes)",

@@ -279,7 +279,8 @@ class OperatingAlarms(Construct):
             names.unguarded,
             "quorumshift cannot guard the quorum: `quorumshift status` and `quorumshift doctor` "
             f"say why. Without data, {names.function(KEEP)} does not run: check its log and the "
-            f"schedule {names.keeper}. The vote locks outlast that by half of raft.lock_minutes.",
+            f"schedule {names.reconciler}. The vote locks outlast that by half of "
+            "raft.lock_minutes.",
             cloudwatch.Metric(
                 namespace=NAMESPACE,
                 metric_name=METRIC,

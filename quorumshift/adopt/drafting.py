@@ -12,7 +12,6 @@ from collections.abc import Iterator, Mapping
 from quorumshift.adopt.obstacles import SECRETS_MANAGER, to_do
 from quorumshift.adopt.running_service import RunningService
 from quorumshift.config.deployment import LONGEST_DEADLINE, OWN_ALARMS, Deployment
-from quorumshift.config.keys import ECS
 from quorumshift.config.service import looks_secret
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
 from quorumshift.domain.handover.ending_voters import DEPARTURE_SECONDS
@@ -189,7 +188,7 @@ def _deployment(seen: RunningService) -> Iterator[str]:
     has, usual = seen.safeguards, Deployment()
     by_ecs = seen.controller == "ECS" and len(seen.groups) == 2
     if by_ecs:
-        yield _key("engine", ECS)
+        yield _key("engine", "ecs")
     if has.config and (by_ecs or seen.controller != "ECS"):
         yield _key("config", has.config)
     stays = usual.termination_wait_minutes if has.wait_minutes is None else has.wait_minutes

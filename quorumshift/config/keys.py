@@ -22,7 +22,6 @@ if TYPE_CHECKING:
 # Of each choice, the first word is the default.
 LEARNERS, TRANSFER = OPTIONAL = ("learners", "transfer")
 """The capabilities that a server may lack (``raft.without``)."""
-CODEDEPLOY, ECS = ENGINES = ("codedeploy", "ecs")
 X86_64, ARM64 = ARCHITECTURES = ("x86_64", "arm64")
 FROM_NODES, FROM_DATABASE = DISCOVERIES = ("ecs", "postgres")
 """Where the functions read the nodes' Raft ids (``discovery.kind``)."""

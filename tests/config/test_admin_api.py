@@ -16,13 +16,13 @@ from tests.sample import SETTINGS, wired
 from tests.servers.http.admin_api import COMPLETE, EXAMPLES
 
 
-def described(name: str) -> str:
+def example(name: str) -> str:
     return SMALLEST + (EXAMPLES / f"{name}.toml").read_text()
 
 
 def test_the_table_reaches_the_functions(write: Any) -> None:
     resources = {name: getattr(SETTINGS, name) for name in RESOURCES}
-    written = Settings.of(checked(load(write(described("complete")))), **resources)
+    written = Settings.of(checked(load(write(example("complete")))), **resources)
     settings = Settings.read(written.environment())
     assert settings.raft_http == COMPLETE
     assert isinstance(wired(settings), MappedRaft)
@@ -31,7 +31,7 @@ def test_the_table_reaches_the_functions(write: Any) -> None:
 
 @pytest.mark.parametrize("name", ["consul", "vault", "rqlite"])
 def test_what_cannot_be_handed_over_is_never_deployed(write: Any, name: str) -> None:
-    said = refusal(write(described(name)))
+    said = refusal(write(example(name)))
     assert "quorumshift.toml:8: raft.http is not enough for a safe handover" in said
     assert "no `committed`" in said
     assert "no `promote`" in said
@@ -47,11 +47,11 @@ def test_what_cannot_be_handed_over_is_never_deployed(write: Any, name: str) -> 
     ],
 )
 def test_mistakes_are_placed(write: Any, old: str, new: str, said: str) -> None:
-    assert said in refusal(write(described("complete").replace(old, new)))
+    assert said in refusal(write(example("complete").replace(old, new)))
 
 
 def test_calls_that_the_raft_lacks_need_no_path(write: Any) -> None:
-    file = write(described("complete").replace("promote =", "#").replace("transfer =", "#"))
+    file = write(example("complete").replace("promote =", "#").replace("transfer =", "#"))
     assert "no `transfer`" in refusal(file, {"raft.without": ["learners"]})
     assert "no `promote`" in refusal(file, {"raft.without": ["transfer"]})
     more = {"raft.without": ["learners", "transfer"], "service.desired_count": 5}

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from quorumshift.config import load
-from quorumshift.domain.errors import InvalidConfiguration
+from tests.config import files
 
 _ELASTIC = "arn:aws:elasticloadbalancing:us-east-1:123456789012"
 _BALANCER = "app/shared/0123456789abcdef"
@@ -60,9 +60,7 @@ def write(tmp_path: Path) -> Any:
 
 
 def refusal(path: Path) -> str:
-    with pytest.raises(InvalidConfiguration) as caught:
-        load(path, {"format": 3})
-    return str(caught.value)
+    return files.refusal(path, {"format": 3})
 
 
 def without(keys: dict[str, Any], *names: str) -> dict[str, Any]:

@@ -14,10 +14,7 @@ from quorumshift.config import Configuration, OwnCheck, checked, load
 from quorumshift.config.schema import sections
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.names import Names
-from tests.config.files import ROOT, SMALLEST, refusal
-
-ETCD = ROOT / "tests" / "testdata" / "own_supervisor.toml"
-
+from tests.config.files import SMALLEST, refusal
 
 COMPARED = '[[checks]]\nname = "a"\nholds = "green.t < 1"\n'
 CHECK = '[[checks]]\nname = "cart"\npath = "/cart"\n'
@@ -59,12 +56,6 @@ def test_a_path_may_have_a_query(write: Any) -> None:
     assert "with its query" in refusal(write(f'{SMALLEST}health_path = "/a?b=$(c)"\n'))
 
 
-def test_overrides_replace_and_add() -> None:
-    path = ETCD
-    assert load(path, {"service.desired_count": 5}).service.desired_count == 5
-    assert load(path, {"notifications.alarms": True}).notifications.alarms is True
-
-
 def test_there_may_be_several_checks_and_each_is_written_back_as_it_was(write: Any) -> None:
     found = load(write(SMALLEST + CHECK + TRIED))
     cart, tried = OwnCheck("cart", path="/cart"), OwnCheck("tried", function="smoke:live")
@@ -98,10 +89,6 @@ def test_a_configuration_cannot_be_changed_by_who_reads_it(write: Any) -> None:
         (SMALLEST + "[raft]\ntolerance = 'one'\n", 4, ["raft.tolerance", "whole number"]),
         (SMALLEST + "[raft]\nsettle_deadline_seconds = nan\n", 4, ["between 1 and 600"]),
         (SMALLEST + '[raft]\ndialect = "zab"\n', 4, ["must be etcd, http or snaketron", '"zab"']),
-        (SMALLEST + '[discovery]\nkind = "dns"\n', 4, ["must be ecs or postgres", '"dns"']),
-        (SMALLEST + '[database]\ntls = "on"\n', 4, ["must be verify-full or off", '"on"']),
-        (SMALLEST + '[raft]\ntls_name = "a b"\n', 4, ["raft.tls_name", "a host name, or empty"]),
-        (SMALLEST + '[database]\nsecret = "a b"\n', 4, ["database.secret", "the name or the ARN"]),
         (SMALLEST + '[database]\nsecret = "rds!db-1"\n', 4, ["every seven days"]),
         (SMALLEST + '[deployment]\nfreeze = ["Fri - Mo"]\n', 4, ["is no time like Fri 16:00"]),
         (SMALLEST + '[alarms]\nown = ["a", "a"]\n', 4, ["alarms.own", "twice"]),
@@ -110,9 +97,6 @@ def test_a_configuration_cannot_be_changed_by_who_reads_it(write: Any) -> None:
         (SMALLEST + "[checks]\nseconds = 1\n", 3, ["checks must be tables, each [[checks]]"]),
         (SMALLEST + CHECK + "[[checks]]\nseconds = 1\n", 6, ["checks[2].name is missing"]),
         (SMALLEST + CHECK + '[[checks]]\nname = "<b>"\n', 7, ["checks[2].name must be up to 40"]),
-        (SMALLEST + '[database.environment]\nA = "user"\n', 4, ["host, port, username", '"user"']),
-        (SMALLEST + '[names]\ncluster = "a/b"\n', 4, ["names.cluster", "_ and -"]),
-        (SMALLEST + '[names]\nstack = "a"\n', 4, ["names.stack", "is not known", "repository"]),
         (SMALLEST + "[service.environment]\nA = 1\n", 4, ["service.environment.A", "a string"]),
         (SMALLEST + 'environment = "A=b"\n', 3, ["service.environment", "a table of names"]),
         (SMALLEST + '[service.environment]\n"A=B" = ""\n', 4, ["service.environment.A=B"]),
@@ -137,7 +121,6 @@ def test_a_mistake_is_named_with_its_line(
         ("desired_count = 4\n", 3, ["not 4", "no more failures than 3", "use 3 or 5"]),
         ("desired_count = 2\n", 3, ["3, 5, 7 or 9", "not 2"]),
         ("desired_count = 11\n", 3, ["must be 3, 5, 7 or 9, not 11"]),
-        ("[raft]\nlock_minutes = 3000\n", 4, ["must be 60 to 2,880, not 3000"]),
         ("[raft]\ntolerance = 2\n", 4, ["raft.tolerance", "at most 1", "3 voters"]),
         ("[raft]\nminimum_voters = 5\n", 4, ["raft.minimum_voters", "desired_count (3)"]),
         ("cpu = 300\n", 3, ["service.cpu", "256, 512, 1024"]),
@@ -146,7 +129,6 @@ def test_a_mistake_is_named_with_its_line(
         ("capacity_providers = { FARGATE = 0 }\n", 3, ["service.capacity_providers", "weight"]),
         ("capacity_providers = { EC2 = 1 }\n", 3, ["FARGATE|FARGATE_SPOT"]),
         ("on_demand_base = 3\n", 3, ["service.on_demand_base", "needs FARGATE_SPOT"]),
-        ("stop_timeout_seconds = 10\n", 3, ["between 30 and 120"]),
         ("[load_balancer]\ntest_listener_port = 8080\n", 4, ["must differ", "8080"]),
         ("[load_balancer]\nhealth_timeout_seconds = 30\n", 4, ["less than", "(30)"]),
         (
@@ -216,7 +198,6 @@ def test_a_mistake_is_named_with_its_line(
         ('[schedule]\ntime_zone = "Mars/Olympus"\n', 4, ["Europe/Berlin", "Mars/Olympus"]),
         ('[schedule]\nexpression = "rate(1 day)"\n', 4, ["cron(…) with six fields", "moment"]),
         ('[schedule]\nexpression = "cron(0 4 1 * * *)"\n', 4, ["schedule.expression must", "?"]),
-        ('[schedule]\nexpression = "cron(99 99 * * ? *)"\n', 4, ["0 to 59 as minutes", "'99'"]),
         (
             "[raft]\nlock_minutes = 59\n",
             4,

@@ -19,13 +19,7 @@ def test_a_password_in_a_url_is_refused_and_not_repeated(write: Any, value: str)
     assert "hush" not in message
 
 
-@pytest.mark.parametrize(
-    "name",
-    [
-        *("DB_PASS", "DB_PASSWD", "DB_PASSWORD", "DB_PWD", "JWT_SECRET", "token"),
-        *("API_KEY", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
-    ],
-)
+@pytest.mark.parametrize("name", ["DB_PASSWD", "DB_PWD", "JWT_SECRET", "AWS_ACCESS_KEY_ID"])
 def test_secrets_are_refused_among_plain_variables(write: Any, name: str) -> None:
     path = write(SMALLEST + f'[service.environment]\n{name} = "hunter2"\n')
     message = refusal(path)

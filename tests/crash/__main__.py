@@ -15,7 +15,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 
-from quorumshift.config.keys import CODEDEPLOY, ECS
+from quorumshift_rehearsal import CODEDEPLOY, ECS
 from tests.crash.by_ecs import BY_ECS
 from tests.crash.campaign import (
     Tally,

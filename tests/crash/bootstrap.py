@@ -27,11 +27,11 @@ import botocore.exceptions
 
 from quorumshift.adapters.nodes.calls import NoReply, NotSent
 from quorumshift.adapters.nodes.http import JsonResponse
-from quorumshift.config.keys import CODEDEPLOY
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.data import from_json
 from quorumshift.domain.recovery.lone_restart import Recovered
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift_rehearsal import CODEDEPLOY
 from tests.adapters.aws.api import refusal
 from tests.crash.faults import CALLS, Fault, Schedule, read, tell
 from tests.crash.functions import FunctionError

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
-from quorumshift.config.keys import CODEDEPLOY
+from quorumshift_rehearsal import CODEDEPLOY
 from tests.crash.faults import APIS, EVENTS, USERS, Fault, Schedule, crowded, read, shuffled, tell
 from tests.crash.recording import Call, Recording, reads
 from tests.crash.world import Ran, World

@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from quorumshift.config.keys import CODEDEPLOY, ECS
 from quorumshift.function_specs import FUNCTIONS
+from quorumshift_rehearsal import CODEDEPLOY, ECS
 from tests.crash import campaign
 from tests.crash.__main__ import main
 from tests.crash.by_ecs import BY_ECS

@@ -13,10 +13,10 @@ from typing import Any
 from unittest import mock
 
 import tasks.wiring
-from quorumshift.config.keys import CODEDEPLOY
 from quorumshift.domain.cluster.observation import RaftView, Report
 from quorumshift.domain.deployment.approval import PAUSES
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from quorumshift_rehearsal import CODEDEPLOY
 from tests.crash.alike import outcome
 from tests.crash.aws import Aws
 from tests.crash.by_ecs import OwnDeployments

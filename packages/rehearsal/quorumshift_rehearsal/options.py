@@ -14,10 +14,11 @@ from awsstage.cloudwatch.metrics import STATISTICS
 from awsstage.core.preflight import CannotStart
 from quorumshift.config import Configuration, OwnCheck, load, override
 from quorumshift.config.checks import function_name
-from quorumshift.config.keys import ECS, TLS_OFF
+from quorumshift.config.keys import TLS_OFF
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.analysis import BALANCER, parse_metric
 from quorumshift.files import BadFile, read_text, read_toml
+from quorumshift_rehearsal import ECS
 from quorumshift_rehearsal.counting.protocols import KV
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT, SCHEDULED, VERSION_2, Way

@@ -217,7 +217,7 @@ class Rehearsal:
         report_membership(world, self.observer)
         self._wait_until(self._is_up, "the service to come up")
         if options.way.self_joining:  # the cluster is bootstrapped; now nothing of ours acts
-            aws.schedules.hold(self.configuration.names.keeper)
+            aws.schedules.hold(self.configuration.names.reconciler)
             world.drops_events.set()
             self._wait_until(aws.lambdas.is_idle, "the end of the bootstrap")
         self._calls_before = aws.calls.count()

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.cli.service import default_configuration
-from quorumshift.config.keys import CODEDEPLOY, ENGINES
+from quorumshift_rehearsal import CODEDEPLOY, ENGINES
 from quorumshift_rehearsal.between.scenarios import Scenario, parse_scenario
 from quorumshift_rehearsal.faults.table import Fault, parse_fault
 from quorumshift_rehearsal.processors import LEAST_RATE, carried_rate, free_processors

@@ -8,8 +8,8 @@ from awsstage.codedeploy.models import ACTIVE as RUNS_IN_CODEDEPLOY
 from awsstage.core.world import World
 from awsstage.ecs.deployments.models import ENDED, IN_PROGRESS, PENDING
 from quorumshift.config import Configuration
-from quorumshift.config.keys import ECS
 from quorumshift.names import Names
+from quorumshift_rehearsal import ECS
 
 
 class Engine(Protocol):

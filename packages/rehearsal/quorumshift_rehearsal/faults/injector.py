@@ -20,13 +20,13 @@ from awsstage.lambdas.environment import Outcome as Answered
 from awsstage.lambdas.environment import failed_in_lambda
 from awsstage.server import EmbeddedAws
 from quorumshift.config import Configuration
-from quorumshift.config.keys import ECS
 from quorumshift.config.settings import PREFIX
 from quorumshift.domain.errors import DeploymentActive, Transient
 from quorumshift.domain.handover.steps import Step
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.states import ACT
+from quorumshift_rehearsal import ECS
 from quorumshift_rehearsal.deploying.execution import Execution
 from quorumshift_rehearsal.deploying.scheduled import Scheduled
 from quorumshift_rehearsal.faults.aftermath import DEPLOYMENT_SECONDS, Aftermath

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
-from quorumshift.config.keys import CODEDEPLOY, ECS
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -23,6 +22,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.planner import goal_for, plan
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.registry import server_kind
+from quorumshift_rehearsal import CODEDEPLOY, ECS
 from quorumshift_rehearsal.faults.moments import Moment, Phase
 from quorumshift_rehearsal.faults.table import FAULTS, Action, Fault, parse_fault
 from quorumshift_rehearsal.result import Outcome

@@ -11,9 +11,9 @@ import re
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from quorumshift.config.keys import ECS
 from quorumshift.domain.deployment.approval import BEFORE_HANDOVER, BEFORE_TRAFFIC
 from quorumshift.domain.handover.steps import StepKind
+from quorumshift_rehearsal import ECS
 from quorumshift_rehearsal.faults.moments import Moment, Phase, examples, read_moment
 
 ALL = (
