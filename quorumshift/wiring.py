@@ -37,12 +37,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.policy import Capabilities, Policy
     from quorumshift.domain.deployment.marks import StopRequest
     from quorumshift.domain.deployment.progress import Deployment
-    from quorumshift.ports.deployments import (
-        AlarmReader,
-        DeploymentRecords,
-        DeploymentStarter,
-        Evidence,
-    )
+    from quorumshift.ports.deployments import AlarmReader, Deployments, DeploymentStarter, Evidence
     from quorumshift.ports.raft import RaftControl
     from quorumshift.ports.system import Clock, SentMessages
     from quorumshift.servers.base import ServerKind
@@ -54,12 +49,11 @@ if TYPE_CHECKING:
     from quorumshift.usecases.observer import Observer
     from quorumshift.usecases.own_checks import MetricAnalyzer, OwnChecks
     from quorumshift.usecases.periodic import Alerter, PeriodicReconciler
-    from quorumshift.usecases.reconciling import NodeReplacer
+    from quorumshift.usecases.reconciling import NodeReplacer, Reconciler
     from quorumshift.usecases.recovering import QuorumRecovery, Snapshots
     from quorumshift.usecases.starting import Preflight
     from quorumshift.usecases.stopping import DeploymentStopper
     from quorumshift.usecases.vote_locks import VoteLocks
-    from quorumshift.usecases.votes_first import HandoverGate
     from quorumshift.usecases.watching import DeploymentMonitor
 
 _STOP_SECONDS = 3
@@ -67,7 +61,7 @@ _STOP_SECONDS = 3
 
 
 def evidence(client: Callable[[str], Client], service: str) -> Evidence:
-    """The log in which the hooks of a service keep what they saw."""
+    """Build the log of the hooks' results. Of the settings it needs only the service's name."""
     from quorumshift.adapters.aws.logs import EvidenceLog
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.config.settings import evidence_group
@@ -79,8 +73,7 @@ class Wiring:
     """All adapters and use cases of one service, each made on first use."""
 
     def __init__(self, settings: Settings, client: Callable[..., Client]) -> None:
-        """``client``: AWS service → its client. With a number of seconds after the service: one
-        that waits so long for an answer."""
+        """``client``: AWS service and, optionally, a read timeout in seconds → its client."""
         self.settings = settings
         self.client = client
         self.engine = registry.engine(settings.engine)
@@ -96,14 +89,12 @@ class Wiring:
 
     @cached_property
     def clock(self) -> Clock:
-        """The system's clock."""
         from quorumshift.adapters.clock import SystemClock
 
         return SystemClock()
 
     @property
     def policy(self) -> Policy:
-        """The rules for moving votes, from ``[raft]``."""
         return self.settings.policy
 
     @cached_property
@@ -118,12 +109,10 @@ class Wiring:
 
     @cached_property
     def raft(self) -> RaftControl:
-        """Reads and changes the Raft cluster."""
         return self.server_kind.client(self.settings, self.access, self.client)
 
     @cached_property
     def access(self) -> Access:
-        """How the nodes let us in: with TLS, a user or a token if the settings say so."""
         from quorumshift.adapters.aws.secrets import NodeSecret
         from quorumshift.adapters.nodes.security import Access, NodeCredentials
 
@@ -137,19 +126,16 @@ class Wiring:
 
     @property
     def dialect(self) -> Capabilities:
-        """What the service's kind of Raft can do."""
         return self.server_kind.capabilities(self.settings.raft_without)
 
     @cached_property
     def observer(self) -> Observer:
-        """Observes the tasks and the Raft cluster together."""
         from quorumshift.usecases.observer import Observer
 
         return Observer(self.service, self.raft, self.clock, self.policy)
 
     @cached_property
     def locks(self) -> VoteLocks:
-        """Protects the tasks that vote."""
         from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
         from quorumshift.usecases.vote_locks import VoteLocks
 
@@ -157,7 +143,7 @@ class Wiring:
         return VoteLocks(self.observer, protection, self.policy)
 
     @cached_property
-    def deployments(self) -> DeploymentRecords:
+    def deployments(self) -> Deployments:
         return self.engine.deployments(self)
 
     @cached_property
@@ -166,7 +152,6 @@ class Wiring:
 
     @cached_property
     def definitions(self) -> EcsTaskDefinitions:
-        """The revisions of the task definition."""
         from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 
         return EcsTaskDefinitions(
@@ -181,35 +166,30 @@ class Wiring:
 
     @cached_property
     def images(self) -> EcrImages:
-        """Container images."""
         from quorumshift.adapters.aws.ecr import EcrImages
 
         return EcrImages(self.client("ecr"), self.locate("repository"), self.settings.images_allow)
 
     @cached_property
     def builds(self) -> CodeBuilds:
-        """Builds images."""
         from quorumshift.adapters.aws.codebuild import CodeBuilds
 
         return CodeBuilds(self.client("codebuild"), self.settings.project, self.settings.repository)
 
     @cached_property
     def notifier(self) -> SnsNotifier:
-        """Sends messages to people."""
         from quorumshift.adapters.aws.sns import SnsNotifier
 
         return SnsNotifier(self.client("sns"), self.settings.topic)
 
     @cached_property
     def sent(self) -> SentMessages:
-        """Remembers what people were told."""
         from quorumshift.adapters.aws.logs import SentMessageLog
 
         return SentMessageLog(self.client("logs"), self.settings.evidence_group)
 
     @cached_property
     def alerter(self) -> Alerter:
-        """Notifies the operator of what quorumshift cannot repair."""
         from quorumshift.usecases.periodic import Alerter
 
         return Alerter(self.settings.service, self.notifier, self.sent)
@@ -219,7 +199,6 @@ class Wiring:
 
     @cached_property
     def slack(self) -> SlackNotifier:
-        """Sends messages to Slack."""
         from quorumshift.adapters.aws.secrets import WebhookSecret
         from quorumshift.adapters.slack import SlackNotifier
 
@@ -229,14 +208,12 @@ class Wiring:
 
     @cached_property
     def handovers(self) -> StepFunctionsHandovers:
-        """Executions of the state machine ``handover``."""
         from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
 
         return StepFunctionsHandovers(self.client("stepfunctions"), self.locate("handover"))
 
     @cached_property
     def waits(self) -> Waits:
-        """Wakes the execution that waits for its next look."""
         from quorumshift.adapters.aws.stepfunctions.handovers import Waits
 
         clients = self.client("sqs"), self.client("stepfunctions")
@@ -244,7 +221,6 @@ class Wiring:
 
     @cached_property
     def scaling(self) -> ServiceScaling:
-        """The service's automatic scaling."""
         from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 
         settings = self.settings
@@ -254,7 +230,6 @@ class Wiring:
 
     @cached_property
     def replacer(self) -> NodeReplacer:
-        """Replaces a node that a person names."""
         from quorumshift.adapters.aws.ecs.service import EcsServiceSize
         from quorumshift.usecases.reconciling import NodeReplacer
 
@@ -262,14 +237,12 @@ class Wiring:
 
     @cached_property
     def preflight(self) -> Preflight:
-        """Checks that a deployment may begin."""
         from quorumshift.usecases.starting import Preflight
 
         return Preflight(self.deployments, self.handovers, self.clock)
 
     @cached_property
     def handover(self) -> Handover:
-        """The turns of the handover."""
         from quorumshift.adapters.aws.ecs.service import EcsServiceSize
         from quorumshift.usecases.handover import Handover
 
@@ -289,7 +262,6 @@ class Wiring:
 
     @cached_property
     def monitor(self) -> DeploymentMonitor:
-        """Reports how a deployment stands."""
         from quorumshift.usecases.watching import DeploymentMonitor
 
         return DeploymentMonitor(
@@ -325,17 +297,17 @@ class Wiring:
             evidence=self.evidence(),
         )
 
-    def votes_may_move(self, rollout: Deployment) -> bool:
+    def votes_may_move(self, deployment: Deployment) -> bool:
         """Whether the metrics that the team compares were good. Raises ``Transient``."""
         if not self.metric_checks:
             return True
         from quorumshift.usecases.own_checks import votes_may_move
 
-        return votes_may_move(rollout, self.evidence())
+        return votes_may_move(deployment, self.evidence())
 
     @cached_property
     def own_checks(self) -> OwnChecks | None:
-        """Asks the team's own paths and functions. ``None``: it has none."""
+        """Runs the team's own paths and functions. ``None``: it has none."""
         settings = self.settings
         asked = tuple(check for check in settings.checks if not check.holds)
         if not asked:
@@ -356,7 +328,6 @@ class Wiring:
 
     @cached_property
     def snapshots(self) -> Snapshots:
-        """Saves the data of the Raft cluster."""
         from quorumshift.usecases.recovering import Snapshots
 
         source = self.server_kind.snapshots(self.settings, self.access)
@@ -370,7 +341,6 @@ class Wiring:
 
     @cached_property
     def finalizer(self) -> Finalizer:
-        """Cleans up at the end of an execution."""
         from quorumshift.usecases.ending import Finalizer
 
         return Finalizer(
@@ -384,28 +354,11 @@ class Wiring:
 
     @cached_property
     def traffic_meter(self) -> TrafficMeter:
-        """Measures which tasks serve users."""
         from quorumshift.adapters.aws.listeners import ProductionListener
         from quorumshift.usecases.ending import TrafficMeter
 
         route = ProductionListener(self.client("elbv2"), lambda: self.engine.production_route(self))
         return TrafficMeter(route, self.service, self.clock)
-
-    @cached_property
-    def handover_gate(self) -> HandoverGate:
-        """Answers ECS's last hook."""
-        from quorumshift.usecases.votes_first import HandoverGate
-
-        return HandoverGate(
-            self.observer,
-            self.deployments,
-            self.handovers,
-            self.clock,
-            self.settings.termination_wait_minutes,
-            self.votes_may_move,
-            self.approval_gate.before_handover,
-            self.alarms,
-        )
 
     @cached_property
     def bootstrapper(self) -> Bootstrapper | None:
@@ -428,12 +381,15 @@ class Wiring:
             clock=self.clock,
         )
 
+    def _reconciler(self) -> Reconciler:
+        from quorumshift.usecases.reconciling import Reconciler
+
+        return Reconciler(self.handover, self.handovers, self.dialect, self.policy)
+
     @cached_property
     def periodic_reconciler(self) -> PeriodicReconciler:
-        """The keeper, which looks every ten minutes and never gives up."""
         from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsFollowers
         from quorumshift.usecases.periodic import PeriodicReconciler
-        from quorumshift.usecases.reconciling import Reconciler
 
         steps, settings = self.client("stepfunctions"), self.settings
         return PeriodicReconciler(
@@ -447,7 +403,7 @@ class Wiring:
             evidence=self.evidence,
             finalizer=self.finalizer,
             scaling=self.scaling,
-            reconciler=Reconciler(self.handover, self.handovers, self.dialect, self.policy),
+            reconciler=self._reconciler(),
             replacer=self.replacer,
             sent=self.sent,
             alerter=self.alerter,
@@ -458,9 +414,7 @@ class Wiring:
 
     @cached_property
     def recovery(self) -> QuorumRecovery:
-        """Brings a cluster back that has lost its quorum."""
         from quorumshift.adapters.nodes.launcher import RecoveryPort
-        from quorumshift.usecases.reconciling import Reconciler
         from quorumshift.usecases.recovering import QuorumRecovery
 
         port = self.settings.recovery_port
@@ -468,7 +422,7 @@ class Wiring:
             observer=self.observer,
             restart=RecoveryPort(port) if port else None,
             snapshots=self._saved if self.settings.snapshots else None,
-            reconciler=Reconciler(self.handover, self.handovers, self.dialect, self.policy),
+            reconciler=self._reconciler(),
             clock=self.clock,
             policy=self.policy,
             bootstrapper=self.bootstrapper,
@@ -476,7 +430,6 @@ class Wiring:
 
     @cached_property
     def approval_gate(self) -> ApprovalGate:
-        """Has a deployment wait for a person."""
         from quorumshift.domain.messages.execution import dashboard_page
         from quorumshift.usecases.approvals import ApprovalGate
 
@@ -488,7 +441,6 @@ class Wiring:
 
     @cached_property
     def approver(self) -> Approver:
-        """Gives a deployment that person's answer."""
         from quorumshift.usecases.approvals import Approver
 
         answers = self.engine.hook_answers(self.client)
@@ -496,7 +448,6 @@ class Wiring:
 
     @cached_property
     def checks(self) -> HookChecks:
-        """What the hooks check."""
         from quorumshift.adapters.http_probe import HttpProbe
         from quorumshift.usecases.hook_checks import Addresses, HookChecks, TrialLoad
 

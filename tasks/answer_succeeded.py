@@ -7,9 +7,8 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.deployment.progress import UNSENT
-from quorumshift.domain.handover.execution_input import HandoverInput
+from quorumshift.domain.handover.execution_input import RETURNED, HandoverInput
 from quorumshift.usecases.hooks import HookInvocation, log
-from quorumshift.usecases.votes_first import RETURNED
 from tasks.wiring import answers_ping, evidence, hook_answers, patience, wiring
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.data import to_json
+from quorumshift.domain.deployment.marks import mark_for
 from quorumshift.domain.execution_state import DeployState
 from tasks.wiring import answers_ping, wiring
 
@@ -19,16 +20,21 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     w, state = wiring(), DeployState.read(event)
     request, execution = state.request, state.execution
     w.preflight.wait_until_votes_rest(execution.id, execution.start_time)
-    started = w.starter.start(
-        task_definition=state.revision.new,
-        replaces=state.revision.old,
-        config=request.deployment_config,
-        description=request.description,
-        execution=execution.id,
-        since=execution.start_time,
-        ignore_alarms=request.ignore_alarms,
+    revision = state.revision
+    mark = mark_for(
+        execution.id,
+        revision.new,
+        revision.old,
         irreversible=state.irreversible,
         approve=request.approval,
-        was=state.revision.serves,
+        was=revision.serves,
+    )
+    started = w.starter.start(
+        revision.new,
+        request.deployment_config,
+        request.description,
+        mark,
+        execution.start_time,
+        ignore_alarms=request.ignore_alarms,
     )
     return {**to_json(started), "scalingSuspended": w.scaling.suspend(started.id)}

@@ -47,7 +47,7 @@ def _session() -> Any:
 def client(name: str, read_seconds: int = 0) -> Client:
     """The client of one AWS service; nothing is built before its first operation.
 
-    ``read_seconds``: it asks once, and waits so long for an answer.
+    ``read_seconds``: it makes one attempt, with this read timeout.
     """
     from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS, once
     from quorumshift.adapters.aws.client import Client
@@ -73,7 +73,7 @@ def hook_answers() -> HookAnswers:
 
 
 def evidence() -> Evidence:
-    """Where the hooks keep what they saw. Needs the service's name and no other setting."""
+    """The log of the hooks' results. Needs the service's name and no other setting."""
     return evidence_of(client, os.environ.get(f"{PREFIX}SERVICE", "unknown"))
 
 

@@ -11,9 +11,8 @@ from typing import Any
 from awsstage.core.world import ACCOUNT, REGION
 from benchmarks.handover.stage import Stage
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.handover.execution_input import HandoverInput
+from quorumshift.domain.handover.execution_input import RETURNED, HandoverInput
 from quorumshift.states import ACT
-from quorumshift.usecases.votes_first import RETURNED
 
 LONGEST_SECONDS = 180.0
 _RAFT_STEPS = ("admit", "promote", "transfer", "remove")

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from quorumshift.function_specs import Need
     from quorumshift.ports.deployments import (
         AlarmReader,
-        DeploymentRecords,
+        Deployments,
         DeploymentStarter,
         HookAnswers,
         TrafficPlan,
@@ -47,7 +47,7 @@ class Hook(NamedTuple):
 class NoAnswers:
     """Implements ``ports.HookAnswers`` for an engine that takes no answer through an API."""
 
-    def answer(self, deployment: str, question: str, succeeded: bool) -> None:
+    def answer(self, deployment: str, invocation: str, succeeded: bool) -> None:
         """Do nothing."""
 
 
@@ -94,7 +94,7 @@ class Engine:
     def check_strategy(self, config: str) -> None:
         """Raise ``ValueError``, which says what to write, if this is no ``deploymentConfig``."""
 
-    def deployments(self, w: Wiring) -> DeploymentRecords:
+    def deployments(self, w: Wiring) -> Deployments:
         """Build the adapter that reads and stops deployments."""
         raise NotImplementedError
 

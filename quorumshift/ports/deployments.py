@@ -1,4 +1,4 @@
-"""The deployment engine, and the executions of the two state machines."""
+"""Ports to the deployment engine, and to the executions of the two state machines."""
 
 from __future__ import annotations
 
@@ -12,14 +12,18 @@ from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.domain.recovery.rollback import ReverseHandovers
 
 if TYPE_CHECKING:
+    from quorumshift.domain.deployment.marks import Mark
     from quorumshift.domain.deployment.serving import Deployed
+
+RECONCILE = "reconcile-"
+"""The name of a handover that belongs to no deployment begins with this."""
 
 
 class DeploymentReader(Protocol):
-    """Tells how deployments stand."""
+    """Reads deployments."""
 
     def describe(self, deployment: str) -> Deployment:
-        """How this deployment stands. Raises ``MissingResource``."""
+        """Read one deployment. Raises ``MissingResource``."""
 
     def brief(self, deployment: str) -> Deployment:
         """The same without its stages and its traffic, which may cost the engine a call less."""
@@ -32,11 +36,26 @@ class DeploymentReader(Protocol):
         ended."""
 
 
+@dataclass(frozen=True, slots=True)
+class OwnDeployment:
+    """A deployment that one of our executions started. ``execution``: twelve hex digits made from
+    that execution's id (``domain.deployment.marks``)."""
+
+    id: str
+    execution: str
+
+
 class Deployments(DeploymentReader, Protocol):
-    """Tells how deployments stand, and can stop them."""
+    """Reads and stops deployments, and lists those that our executions started."""
 
     def stop(self, deployment: str) -> None:
         """Stop it and roll it back. A deployment that has ended is not an error."""
+
+    def newest_of_ours(self, since: str) -> OwnDeployment | None:
+        """The last deployment that one of our executions started after ``since`` (ISO 8601)."""
+
+    def ended_well(self) -> Iterable[Deployed]:
+        """The successful deployments of our executions, newest first."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,52 +74,21 @@ class DeploymentStarter(Protocol):
         task_definition: str,
         config: str,
         description: str,
-        execution: str,
+        mark: Mark,
         since: str,
         *,
-        replaces: str = "",
         ignore_alarms: bool = False,
-        irreversible: bool = False,
-        approve: tuple[str, ...] = (),
-        was: str = "",
     ) -> StartedDeployment:
-        """Start a deployment, or adopt the one that ``execution`` started after ``since``.
+        """Start a deployment, or adopt the one that the mark's execution started after ``since``.
 
         ``task_definition``: ARN of the revision to deploy.
-        ``config``: how traffic moves, by the engine's name for it.
-        ``description``: a line for people.
+        ``config``: how traffic shifts, by the engine's name for it.
+        ``description``: a line for the operator.
         ``since``: ISO 8601.
-        ``replaces``: ARN of the revision that serves now.
         ``ignore_alarms``: no alarm stops this deployment.
-        ``irreversible``: the revision that serves cannot read what the new one stores.
-        ``approve``: where it waits for a person.
-        ``was``: the digest that serves now, if its revision names a tag; a rollback needs it.
 
         Raises ``DeploymentActive`` while another deployment runs, and ``DeploymentRefused``.
         """
-
-
-@dataclass(frozen=True, slots=True)
-class OwnDeployment:
-    """A deployment that one of our executions started. ``execution``: twelve hex digits made from
-    that execution's id (``domain.deployment.marks``)."""
-
-    id: str
-    execution: str
-
-
-class DeploymentHistory(Protocol):
-    """The deployments that our executions started."""
-
-    def newest_of_ours(self, since: str) -> OwnDeployment | None:
-        """The last one that was started after ``since`` (ISO 8601)."""
-
-
-class DeploymentRecords(Deployments, DeploymentHistory, Protocol):
-    """Everything that an engine knows of its deployments."""
-
-    def ended_well(self) -> Iterable[Deployed]:
-        """The successful deployments of our executions, newest first."""
 
 
 class TrafficPlan(Protocol):
@@ -114,39 +102,31 @@ class TrafficPlan(Protocol):
 
 
 class HookAnswers(Protocol):
-    """Answers the question that the engine asks at one stage of a deployment."""
+    """Sends the results of hooks to the engine."""
 
-    def answer(self, deployment: str, question: str, succeeded: bool) -> None:
-        """Say yes or no to ``question`` (its id). A question that already has an answer is not an
-        error."""
+    def answer(self, deployment: str, invocation: str, succeeded: bool) -> None:
+        """Pass or fail a hook invocation. One that has a result already is not an error."""
 
 
 class Evidence(Protocol):
-    """What the hooks answered, and what they saw."""
+    """The log of the hooks' results and observations."""
 
     def write(self, deployment: str, check: HookResult) -> None:
-        """Keep one answer."""
+        """Log one result."""
 
     def read(self, deployment: str) -> tuple[HookResult, ...]:
-        """All answers, oldest first."""
+        """All results, oldest first."""
 
 
 class AlarmReader(Protocol):
     """The alarms that watch the deployments."""
 
     def describe(self) -> tuple[Alarm, ...]:
-        """How each of them stands."""
-
-
-# Executions of the two state machines, `deploy` and `handover`.
-
-
-RECONCILE = "reconcile-"
-"""The name of a handover that belongs to no deployment begins with this."""
+        """Read the state of each."""
 
 
 class Executions(Protocol):
-    """Executions of ``deploy``, as the person who started one sees them."""
+    """Executions of ``deploy``, as a command reads and stops them."""
 
     def describe(self, arn: str) -> Execution:
         """One execution."""
@@ -171,29 +151,29 @@ class Handovers(Protocol):
     deployment at once."""
 
     def start(self, deployment: str, hook: str, goal: Colour) -> bool:
-        """Start one that moves the votes to ``goal`` and then answers the question ``hook``.
+        """Start one that moves the votes to ``goal``, then completes the invocation ``hook``.
 
         The same call twice starts one execution; for blue another one, if the first has ended.
-        Returns ``False`` when an execution for another question was started instead.
+        Returns ``False`` when an execution for another invocation was started instead.
         """
 
     def resume(self, deployment: str, execution: str) -> bool:
-        """Let an execution (its id) that somebody stopped continue where it stood. This works once.
+        """Let an execution (its id) that somebody stopped continue from there. This works once.
         Returns whether it runs now."""
 
     def hand_back(self, deployment: str) -> None:
         """Move the votes back to blue, unless an execution already does."""
 
     def state(self, deployment: str) -> ReverseHandovers:
-        """How far the votes are on their way back."""
+        """The state of the reverse handover."""
 
     def succeeded(self, deployment: str, by: float) -> bool | None:
         """Whether this deployment's handover has found that blue may end. ``None``: it still runs,
         or was stopped after ``by`` (epoch seconds) and may be resumed."""
 
     def unanswered(self, deployment: str, by: float) -> str:
-        """The question that this deployment's handover should have answered, if that handover
-        failed and had ended ``by`` then (epoch seconds). Otherwise empty."""
+        """The hook invocation that this deployment's handover should have completed, if the
+        handover had failed ``by`` then (epoch seconds). Otherwise empty."""
 
     def reconcile(self, cause: str) -> str:
         """Start one between deployments, so that exactly the serving tasks vote.
@@ -204,9 +184,3 @@ class Handovers(Protocol):
 
     def running(self) -> tuple[str, ...]:
         """The names of all that run. One that was started seconds ago may be missing."""
-
-
-# Messages to people.
-
-
-# Time.

@@ -6,14 +6,14 @@ from typing import Protocol
 
 
 class Notifier(Protocol):
-    """Sends messages to people."""
+    """Notifies the operator."""
 
     def publish(self, subject: str, message: str) -> None:
         """Send one message. The subject is cut to one line of 99 characters."""
 
 
 class SentMessages(Protocol):
-    """Remembers what people were already told. ``cause``: letters, digits and ``-``."""
+    """Remembers which notifications were sent. ``cause``: letters, digits and ``-``."""
 
     def told(self, cause: str) -> bool:
         """Whether somebody has claimed this cause."""

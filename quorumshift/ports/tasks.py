@@ -19,8 +19,8 @@ class Roster:
     ``tasks``: every task that exists and should run.
     ``desired``: how many tasks each colour should have.
     ``steady``: green has as many running tasks as it should; without a green, blue has.
-    ``stopping``: the addresses of tasks that were told to stop, and may still answer.
-    ``replacement``: the node that a person replaces.
+    ``stopping``: the addresses of tasks that are stopping, and may still respond.
+    ``replacement``: the node that the operator replaces.
     ``scaled_in``: when ECS last ended a serving task because fewer were wanted, in epoch seconds;
     ``None``: not lately, or a task was lost after that.
     ``unreadable``: our tags whose values cannot be read, each with its place.
@@ -33,19 +33,6 @@ class Roster:
     replacement: Replacement | None = None
     scaled_in: float | None = None
     unreadable: tuple[str, ...] = ()
-
-
-class TaskDiscovery(Protocol):
-    """Which tasks exist, their addresses, and their colours."""
-
-    def roster(self, deployment: str | None) -> Roster:
-        """Return every task that exists now.
-
-        The colours are relative to ``deployment``. The tasks that it started are green. The tasks
-        that serve beside them, or that they replaced, are blue. All other tasks have no colour: a
-        later deployment's green, or something left over. When its own tasks are gone, the tasks
-        that serve are blue. With ``None``, the tasks that serve are blue and all others are green.
-        """
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,18 +51,23 @@ class GreenTask:
     digest: str
 
 
-class GreenTasks(Protocol):
-    """Details of the green tasks that the roster does not have."""
+class TaskDiscovery(Protocol):
+    """Lists the tasks: their addresses, colours and revisions."""
+
+    def roster(self, deployment: str | None) -> Roster:
+        """Return every task that exists now.
+
+        The colours are relative to ``deployment``. The tasks that it started are green. The tasks
+        that serve beside them, or that they replaced, are blue. All other tasks have no colour: a
+        later deployment's green, or something left over. When its own tasks are gone, the tasks
+        that serve are blue. With ``None``, the tasks that serve are blue and all others are green.
+        """
 
     def running(self, deployment: str) -> tuple[GreenTask, ...]:
         """What each green task runs."""
 
     def failures(self, deployment: str) -> tuple[TaskFailure, ...]:
         """The green tasks that stopped, oldest first."""
-
-
-class TaskRevisions(Protocol):
-    """Which revision each task of the service runs."""
 
     def revisions(self) -> Mapping[str, str]:
         """Address of a running task → ARN of its revision."""
@@ -98,7 +90,7 @@ class TaskProtection(Protocol):
 
 
 class ServiceSize(Protocol):
-    """How many tasks the service wants, and which node a person replaces."""
+    """How many tasks the service wants, and which node the operator replaces."""
 
     def remember(self, replacement: Replacement) -> None:
         """Write down, beside the service, which node is replaced."""
@@ -111,7 +103,7 @@ class ServiceSize(Protocol):
         the number, and it stays."""
 
     def stop(self, task: str, reason: str) -> None:
-        """End one task (its id), whatever its protection. One that has ended is no error."""
+        """Stop one task (its id), whatever its protection. A stopped one is no error."""
 
 
 class AutoScaling(Protocol):
@@ -134,9 +126,6 @@ class AutoScaling(Protocol):
 
     def suspended_for(self) -> str | None:
         """The deployment that scaling is suspended for; ``None``: none of ours."""
-
-
-# What can be deployed: task definition revisions, images, and builds of images.
 
 
 class TaskDefinitions(Protocol):
@@ -202,7 +191,7 @@ class Builds(Protocol):
         """Start a build, or adopt the one with this ``mark``. Returns its id."""
 
     def describe(self, build: str) -> BuildStatus:
-        """How the build stands."""
+        """Read the status of a build."""
 
     def stop(self, mark: str) -> str | None:
         """Stop the build with this ``mark`` if it still runs. Returns its id."""

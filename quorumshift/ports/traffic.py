@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """``ok``: the answer was the expected one. ``text``: what was seen, for a person."""
+    """A probe's result. ``ok``: the response was as expected. ``text``: for the operator."""
 
     ok: bool
     text: str
@@ -23,7 +23,7 @@ class Reply:
 
 @dataclass(frozen=True, slots=True)
 class StatusSeen:
-    """``code``: of the answer; 0: there was none. ``text``: what was seen, for a person."""
+    """A response's status ``code``; 0: there was no response. ``text``: for the operator."""
 
     code: int
     text: str
@@ -43,7 +43,7 @@ class LoadSeen:
 
 
 class Probe(Protocol):
-    """Asks the service as its users do. Never raises."""
+    """Sends requests to the service as its users do. Never raises."""
 
     def get(self, url: str) -> Reply:
         """Whether ``GET url`` is answered with 200 to 299."""
@@ -70,9 +70,6 @@ class TrialRoute(Protocol):
 
     def healthy_targets(self) -> frozenset[str]:
         """The addresses that it sends requests to now."""
-
-
-# Functions and metrics with which a team checks its own new version.
 
 
 class CheckFunctions(Protocol):

@@ -18,7 +18,7 @@ from quorumshift.domain.handover.locks import unneeded_locks
 from quorumshift.domain.recovery.rollback import left_behind, members_to_remove
 from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.system import Clock
-from quorumshift.ports.tasks import AutoScaling, Builds, TaskRevisions
+from quorumshift.ports.tasks import AutoScaling, Builds, TaskDiscovery
 from quorumshift.ports.traffic import ProductionRoute
 from quorumshift.usecases.observer import HealthCheck, Observer, require_healthy
 from quorumshift.usecases.retries import describe_owner, other_deployment
@@ -34,7 +34,7 @@ class TrafficMeter:
     """Needs the production listener and the tasks; see ``ports``."""
 
     route: ProductionRoute
-    tasks: TaskRevisions
+    tasks: TaskDiscovery
     clock: Clock
 
     def now(self) -> Serving:

@@ -16,7 +16,7 @@ from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.ports.system import Clock
-from quorumshift.ports.tasks import GreenTasks, ImageResolver, TaskDefinitions, TaskDiscovery
+from quorumshift.ports.tasks import ImageResolver, TaskDefinitions, TaskDiscovery
 from quorumshift.ports.traffic import Probe, TrialRoute
 from quorumshift.usecases.observer import PAUSE, HealthCheck, Observer
 from quorumshift.usecases.own_checks import OwnChecks
@@ -64,7 +64,7 @@ class HookChecks:
     observer: Observer
     locks: VoteLocks
     discovery: TaskDiscovery
-    green: GreenTasks
+    green: TaskDiscovery
     deployments: DeploymentReader
     definitions: TaskDefinitions
     images: ImageResolver

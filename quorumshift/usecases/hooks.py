@@ -8,8 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from quorumshift.domain.data import to_json
-from quorumshift.domain.deployment.hook_call import ASKED
-from quorumshift.domain.deployment.progress import HookResult, at_step
+from quorumshift.domain.deployment.progress import ASKED, HookResult, at_step
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.text import as_json, one_line
 from quorumshift.ports.deployments import Evidence, HookAnswers

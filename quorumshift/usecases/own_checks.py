@@ -41,7 +41,7 @@ from quorumshift.domain.errors import Transient
 from quorumshift.domain.text import one_line
 from quorumshift.ports.deployments import Evidence
 from quorumshift.ports.system import Clock
-from quorumshift.ports.tasks import TaskRevisions
+from quorumshift.ports.tasks import TaskDiscovery
 from quorumshift.ports.traffic import CheckFunctions, MetricReader, Probe, ProductionRoute
 
 _PAUSE = 1.0
@@ -112,7 +112,7 @@ class MetricAnalyzer:
     groups: tuple[str, ...]
     metrics: MetricReader
     route: ProductionRoute
-    tasks: TaskRevisions
+    tasks: TaskDiscovery
     evidence: Evidence
 
     def look(self, seen: DeploymentObservation) -> DeploymentObservation:

@@ -28,14 +28,7 @@ from quorumshift.domain.recovery.periodic import (
     locks_to_release,
     needs_renewal,
 )
-from quorumshift.ports.deployments import (
-    DeploymentHistory,
-    Deployments,
-    Evidence,
-    Followers,
-    Handovers,
-    HookAnswers,
-)
+from quorumshift.ports.deployments import Deployments, Evidence, Followers, Handovers, HookAnswers
 from quorumshift.ports.system import Clock, Notifier, SentMessages
 from quorumshift.ports.tasks import AutoScaling
 from quorumshift.usecases.bootstrap import Bootstrapper
@@ -73,7 +66,7 @@ class PeriodicReconciler:
     observer: Observer
     locks: VoteLocks
     deployments: Deployments
-    history: DeploymentHistory
+    history: Deployments
     handovers: Handovers
     followers: Followers
     answers: HookAnswers

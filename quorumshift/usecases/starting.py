@@ -14,7 +14,7 @@ from quorumshift.domain.deployment.progress import HookResult, Progress
 from quorumshift.domain.errors import DeploymentActive, Transient
 from quorumshift.domain.recovery.rollback import RollbackDecision
 from quorumshift.domain.text import one_line
-from quorumshift.ports.deployments import RECONCILE, DeploymentHistory, DeploymentReader, Handovers
+from quorumshift.ports.deployments import RECONCILE, DeploymentReader, Deployments, Handovers
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.periodic import LONGEST_SECONDS
 from quorumshift.usecases.watching import DeploymentMonitor, PollIntervals, RollbackStatus
@@ -100,7 +100,7 @@ class Preemptor:
     """``watch``: looks at deployments, and stops them. ``history``: the same deployments."""
 
     monitor: DeploymentMonitor
-    history: DeploymentHistory
+    history: Deployments
 
     def look(self, last: Preemption | None, poll_seconds: int, why: HookResult) -> Preemption:
         """Stop what is under way at the first look, unless it is safer to let it end. After that,

@@ -33,7 +33,7 @@ from quorumshift.domain.recovery.rollback import (
 from quorumshift.domain.text import one_line
 from quorumshift.ports.deployments import AlarmReader, Deployments, Evidence, Handovers
 from quorumshift.ports.system import Clock
-from quorumshift.ports.tasks import GreenTasks
+from quorumshift.ports.tasks import TaskDiscovery
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.own_checks import MetricAnalyzer, OwnChecks
 from quorumshift.usecases.retries import describe_owner
@@ -100,7 +100,7 @@ class DeploymentMonitor:
     observer: Observer
     locks: VoteLocks
     deployments: Deployments
-    green: GreenTasks
+    green: TaskDiscovery
     alarms: AlarmReader
     evidence: Evidence
     handovers: Handovers

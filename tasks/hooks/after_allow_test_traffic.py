@@ -1,7 +1,6 @@
 """Hook ``AfterAllowTestTraffic``: checks that green answers real requests.
 
-A deployment that a person must approve waits here. ``quorumshift approve`` answers CodeDeploy; ECS
-asks again until somebody has said something.
+A deployment that needs an approval waits here, until the operator approves or rejects it.
 """
 
 from __future__ import annotations

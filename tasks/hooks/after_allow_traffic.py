@@ -1,6 +1,6 @@
-"""Hook ``AfterAllowTraffic``: starts the handover, which answers CodeDeploy.
+"""Hook ``AfterAllowTraffic``: starts the handover, which sends the hook's result.
 
-ECS is answered when the handover has ended. It also asks this hook before tasks end in a rollback.
+An engine that waits for the function's return value has its own protocol for this hook.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ def _start(w: Wiring, question: HookInvocation) -> HookResult | None:
     if not w.votes_may_move(rollout):
         raise Transient("the checks of the metrics have not said yes with all users on green")
     if not w.approval_gate.before_handover(rollout, question.execution):
-        return None  # `quorumshift approve` starts the handover, and `reject` says no
+        return None  # `quorumshift approve` starts the handover, and `reject` fails the hook
     if w.handovers.start(question.deployment, question.execution, Colour.GREEN):
         return None
     reason = "a handover was already started for another call of this hook"

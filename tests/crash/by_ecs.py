@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from quorumshift.domain.deployment.hook_call import FOR
 from quorumshift.domain.deployment.strategy import stages_of_hooks
+from quorumshift.engines.ecs.hook_call import FOR
 from quorumshift.names import HOOKS, kebab
 from tests.adapters.aws.api import refusal
 from tests.crash.aws import ALARM, when

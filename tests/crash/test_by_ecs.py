@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from quorumshift.usecases.votes_first import HandoverGate
+from quorumshift.engines.ecs.handover_gate import HandoverGate
 from tests.crash.by_ecs import BY_ECS
 from tests.crash.campaign import again, plain, run, tally_of_seeds
 from tests.crash.faults import read

@@ -30,13 +30,13 @@ import tasks.validate_request
 import tasks.watchdog
 import tests.crash.calls
 import tests.crash.world
+from quorumshift.adapters.aws.alarms import AlarmConfiguration
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.deployment.progress import HookResult, Progress
 from quorumshift.domain.errors import DeploymentActive, Transient
 from quorumshift.domain.handover.steps import LockCover
 from quorumshift.domain.recovery.rollback import RollbackAssessment, RollbackDecision
-from quorumshift.engines.codedeploy.groups import AlarmConfiguration
 from quorumshift.engines.codedeploy.starter import CodeDeployStarter
 from quorumshift.usecases.ending import Finalizer, TrafficMeter
 from quorumshift.usecases.periodic import PeriodicReconciler

@@ -27,7 +27,7 @@ def test_codedeploy_deploys_and_then_ecs_does_under_the_same_load(
 
 def without_our_hooks_it_is_adopted(stage: Stage, file: Path) -> None:
     """Then it is what a team has that starts with ECS's own deployments. Its deployments begin
-    as the move did: tests/adapters/aws/service_deployments/test_takeover.py."""
+    as the move did: tests/engines/ecs/test_takeover.py."""
     plain = {
         "strategy": "BLUE_GREEN",
         "bakeTimeInMinutes": 15,

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.adapters.aws.client import every
+from quorumshift.domain.deployment.progress import Alarm
 
 _AT_ONCE = 100
 """The most names that one call of DescribeAlarms takes."""
@@ -26,3 +28,24 @@ def _page(cloudwatch: Any, **arguments: Any) -> dict[str, Any]:
     page = cloudwatch.describe_alarms(AlarmTypes=["MetricAlarm", "CompositeAlarm"], **arguments)
     both = [one for kind in _KINDS for one in page.get(kind) or ()]
     return {"both": both, "NextToken": page.get("NextToken")}
+
+
+@dataclass(frozen=True, slots=True)
+class AlarmConfiguration:
+    """The alarms that watch deployments. ``off``: they stop nothing."""
+
+    names: tuple[str, ...]
+    off: bool
+
+
+def alarms_of(cloudwatch: Any, found: AlarmConfiguration) -> tuple[Alarm, ...]:
+    """Read the state of these alarms. None of them fires if they are off."""
+    return tuple(
+        Alarm(
+            name=one["AlarmName"],
+            ringing=one["StateValue"] == "ALARM" and not found.off,
+            reason=one.get("StateReason") or "",
+            off=found.off,
+        )
+        for one in described(cloudwatch, found.names)
+    )

@@ -11,6 +11,15 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
+WAS_STOPPED = "the rollout was stopped"
+"""How the reason begins if a handover turned back because its rollout was stopped."""
+_PERCENT = "greenPercent"
+"""The key of the evidence that says at which step of the traffic an answer was given."""
+UNSENT = "unsent"
+"""The key of the evidence of a yes that ECS only hears if the handover then ends well."""
+ASKED = "asked"
+"""The key of the first hook's evidence with the deployment's mark: ECS may not show that again."""
+
 
 class Progress(StrEnum):
     """How far a rollout has got."""
@@ -113,10 +122,6 @@ class Deployment:
         return next(found, StageStatus.PENDING)
 
 
-WAS_STOPPED = "the rollout was stopped"
-"""How the reason begins if a handover turned back because its rollout was stopped."""
-
-
 @dataclass(frozen=True, slots=True)
 class HookResult:
     """What a hook, or the handover, found.
@@ -178,12 +183,6 @@ class Alarm:
 #
 # CodeDeploy asks each hook once and takes the first answer. Before users reach green, that is so
 # with ECS too. But ECS asks the same hook again before each further step of the traffic.
-
-
-_PERCENT = "greenPercent"
-"""The key of the evidence that says at which step of the traffic an answer was given."""
-UNSENT = "unsent"
-"""The key of the evidence of a yes that ECS only hears if the handover then ends well."""
 
 
 def at_step(green: float) -> dict[str, Any]:

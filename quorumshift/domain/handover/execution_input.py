@@ -13,6 +13,9 @@ from typing import Any
 
 from quorumshift.domain.cluster.observation import Colour
 
+RETURNED = "returned"
+"""The hook invocation of a handover that sends no result, because the hook reads how it ended."""
+
 
 @dataclass(frozen=True, slots=True)
 class HandoverInput:
@@ -51,3 +54,9 @@ class HandoverInput:
             "goal": self.goal.value if self.goal else "",
         }
         return json.dumps({key: value for key, value in told.items() if value})
+
+
+def awaits_answer(asked: HandoverInput) -> bool:
+    """Whether this handover passes or fails a deployment. One that brings the votes to blue
+    before ECS goes on has nothing to refuse: if it fails, the hook starts another."""
+    return bool(asked.hook) and (asked.hook, asked.goal) != (RETURNED, Colour.BLUE)

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from quorumshift.function_specs import Need
     from quorumshift.ports.deployments import (
         AlarmReader,
-        DeploymentRecords,
+        Deployments,
         DeploymentStarter,
         HookAnswers,
         TrafficPlan,
@@ -55,7 +55,7 @@ class CodeDeploy(Engine):
                 "write a configuration's name, such as CodeDeployDefault.ECSCanary10Percent5Minutes"
             )
 
-    def deployments(self, w: Wiring) -> DeploymentRecords:
+    def deployments(self, w: Wiring) -> Deployments:
         from quorumshift.engines.codedeploy.deployments import CodeDeployDeployments
 
         return CodeDeployDeployments(*_group(w), f"{w.settings.cluster}:{w.settings.service}")

@@ -1,4 +1,4 @@
-"""Reads and stops CodeDeploy's deployments, and answers their hooks."""
+"""Reads and stops CodeDeploy's deployments, and sends the results of their hooks."""
 
 from __future__ import annotations
 
@@ -26,6 +26,32 @@ ACTIVE = ("Created", "Queued", "InProgress", "Baking", "Ready")
 """CodeDeploy's statuses of a deployment that has not ended."""
 _AT_ONCE = 25
 """The most deployments that one call of BatchGetDeployments takes."""
+_ENDS = {
+    "Succeeded": Progress.SUCCEEDED,
+    "Failed": Progress.FAILED,
+    "Stopped": Progress.STOPPED,
+}
+_STAGES = {
+    "Pending": StageStatus.PENDING,
+    "InProgress": StageStatus.RUNNING,
+    "Succeeded": StageStatus.DONE,
+    "Failed": StageStatus.FAILED,
+    "Skipped": StageStatus.SKIPPED,
+    "Unknown": StageStatus.PENDING,
+}
+_CODES = {
+    "ALARM_ACTIVE": EndedBy.ALARM,
+    "MANUAL_STOP": EndedBy.REQUEST,
+    "HOOK_EXECUTION_FAILURE": EndedBy.CHECK,
+}
+_PAST = frozenset(
+    {
+        "LifecycleEventAlreadyCompletedException",
+        "DeploymentAlreadyCompletedException",
+        # The deployment was rolled back, and the invocation is gone with it.
+        "InvalidLifecycleEventHookExecutionIdException",
+    }
+)
 
 
 class MarkedDeployments:
@@ -80,31 +106,8 @@ def _ours(some: Iterable[dict[str, Any]]) -> Iterator[tuple[dict[str, Any], Mark
             yield one, mark
 
 
-# How CodeDeploy's deployments stand, in the domain's words.
-
-
-_ENDS = {
-    "Succeeded": Progress.SUCCEEDED,
-    "Failed": Progress.FAILED,
-    "Stopped": Progress.STOPPED,
-}
-_STAGES = {
-    "Pending": StageStatus.PENDING,
-    "InProgress": StageStatus.RUNNING,
-    "Succeeded": StageStatus.DONE,
-    "Failed": StageStatus.FAILED,
-    "Skipped": StageStatus.SKIPPED,
-    "Unknown": StageStatus.PENDING,
-}
-_CODES = {
-    "ALARM_ACTIVE": EndedBy.ALARM,
-    "MANUAL_STOP": EndedBy.REQUEST,
-    "HOOK_EXECUTION_FAILURE": EndedBy.CHECK,
-}
-
-
 class CodeDeployDeployments:
-    """Implements ``ports.Deployments`` and ``ports.DeploymentHistory`` for one deployment group."""
+    """Implements ``ports.Deployments`` for one deployment group."""
 
     def __init__(self, codedeploy: Any, application: str, group: str, target: str) -> None:
         """``target``: ``cluster:service``, which is the id of a deployment's only target."""
@@ -114,16 +117,16 @@ class CodeDeployDeployments:
 
     def describe(self, deployment: str) -> Deployment:
         """The deployment and its only target, in the domain's words."""
-        rollout = self.brief(deployment)
-        target = self._look_at_target(deployment)
+        brief = self.brief(deployment)
+        target = self._read_target(deployment)
         return replace(
-            rollout,
+            brief,
             stages=tuple(_stage(event) for event in target.get("lifecycleEvents") or []),
             traffic=_traffic(target.get("taskSetsInfo") or []),
         )
 
     def brief(self, deployment: str) -> Deployment:
-        """Only what the deployment itself tells."""
+        """Read the deployment without its target."""
         try:
             info = self._codedeploy.get_deployment(deploymentId=deployment)["deploymentInfo"]
         except ClientError as error:
@@ -133,7 +136,7 @@ class CodeDeployDeployments:
                 ) from error
             raise
         progress = _ENDS.get(str(info.get("status")), Progress.RUNNING)
-        said = info.get("errorInformation") or {}
+        error_info = info.get("errorInformation") or {}
         undo = info.get("rollbackInfo") or {}
         override = info.get("overrideAlarmConfiguration") or {}
         mark = read_mark(info.get("description"))
@@ -141,8 +144,8 @@ class CodeDeployDeployments:
         return Deployment(
             id=deployment,
             progress=progress,
-            ended_by=_ended_by(progress, str(said.get("code") or "")),
-            message=_said(said),
+            ended_by=_ended_by(progress, str(error_info.get("code") or "")),
+            message=_error_text(error_info),
             undone_by=undo.get("rollbackDeploymentId") or None,
             undoes=undo.get("rollbackTriggeringDeploymentId") or None,
             revision=mark.revision if mark else None,
@@ -184,7 +187,7 @@ class CodeDeployDeployments:
         found = max(self._marked.ours(since), key=lambda one: one[0]["createTime"], default=None)
         return OwnDeployment(str(found[0]["deploymentId"]), found[1].execution) if found else None
 
-    def _look_at_target(self, deployment: str) -> dict[str, Any]:
+    def _read_target(self, deployment: str) -> dict[str, Any]:
         try:
             found = self._codedeploy.get_deployment_target(
                 deploymentId=deployment, targetId=self._target
@@ -195,7 +198,7 @@ class CodeDeployDeployments:
                 "DeploymentTargetDoesNotExistException",
                 "InvalidDeploymentTargetIdException",
             ):
-                return {}  # just created: CodeDeploy has not looked at the service yet
+                return {}  # just created: CodeDeploy has not read the service yet
             raise
         return dict(found["deploymentTarget"].get("ecsTarget") or {})
 
@@ -230,23 +233,10 @@ def _ended_by(progress: Progress, error: str) -> EndedBy:
     return EndedBy.REQUEST if by_hand else EndedBy.ENGINE
 
 
-def _said(error: dict[str, Any]) -> str:
+def _error_text(error: dict[str, Any]) -> str:
     if not error:
         return ""
     return f"{error.get('message') or 'no message'} ({error.get('code') or 'no code'})"
-
-
-# Answers the questions of CodeDeploy's hooks (PutLifecycleEventHookExecutionStatus).
-
-
-_PAST = frozenset(
-    {
-        "LifecycleEventAlreadyCompletedException",
-        "DeploymentAlreadyCompletedException",
-        # The deployment was rolled back, and the question is gone with it.
-        "InvalidLifecycleEventHookExecutionIdException",
-    }
-)
 
 
 class CodeDeployAnswers:
@@ -255,12 +245,12 @@ class CodeDeployAnswers:
     def __init__(self, codedeploy: Any) -> None:
         self._codedeploy = codedeploy
 
-    def answer(self, deployment: str, question: str, succeeded: bool) -> None:
-        """Say yes or no. A question that has an answer already, or is gone, is not an error."""
+    def answer(self, deployment: str, invocation: str, succeeded: bool) -> None:
+        """Pass or fail an invocation. One that has a result already, or is gone, is no error."""
         try:
             self._codedeploy.put_lifecycle_event_hook_execution_status(
                 deploymentId=deployment,
-                lifecycleEventHookExecutionId=question,
+                lifecycleEventHookExecutionId=invocation,
                 status="Succeeded" if succeeded else "Failed",
             )
         except ClientError as error:

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.alarms import described
+from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of
 from quorumshift.adapters.aws.client import code, every
 from quorumshift.domain.deployment.progress import Alarm, TrafficStep, at_once, canary, linear
 from quorumshift.domain.errors import InvalidRequest, MissingResource
@@ -75,17 +74,6 @@ def _content(revision: Mapping[str, Any]) -> str:
     return str((revision.get("appSpecContent") or revision.get("string") or {}).get("content", ""))
 
 
-# The alarms that watch a deployment group.
-
-
-@dataclass(frozen=True, slots=True)
-class AlarmConfiguration:
-    """The alarms that watch deployments. ``off``: they stop nothing."""
-
-    names: tuple[str, ...]
-    off: bool
-
-
 def alarm_configuration(
     group: Mapping[str, Any], brought: Sequence[str] | None = None
 ) -> AlarmConfiguration:
@@ -97,19 +85,6 @@ def alarm_configuration(
     if brought is None:
         return AlarmConfiguration(names, off)
     return AlarmConfiguration(tuple(dict.fromkeys((*brought, *(() if off else names)))), off=False)
-
-
-def alarms_of(cloudwatch: Any, found: AlarmConfiguration) -> tuple[Alarm, ...]:
-    """How each of these alarms stands. None of them rings if they are off."""
-    return tuple(
-        Alarm(
-            name=one["AlarmName"],
-            ringing=one["StateValue"] == "ALARM" and not found.off,
-            reason=one.get("StateReason") or "",
-            off=found.off,
-        )
-        for one in described(cloudwatch, found.names)
-    )
 
 
 class GroupAlarms:
@@ -135,9 +110,6 @@ class GroupAlarms:
             applicationName=self._application, deploymentGroupName=self._group
         )["deploymentGroupInfo"]
         return alarms_of(self._cloudwatch, alarm_configuration(group, self._brought))
-
-
-# How CodeDeploy moves traffic in a deployment.
 
 
 class TrafficShifts:

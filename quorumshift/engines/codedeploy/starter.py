@@ -1,6 +1,6 @@
 """Starts CodeDeploy's deployments, each of them once.
 
-CreateDeployment has no idempotency token. So a step that is repeated first looks for what the
+CreateDeployment has no idempotency token. So a step that is repeated first searches for what the
 earlier try started.
 """
 
@@ -21,7 +21,7 @@ from quorumshift.domain.deployment.appspec import (
     Blueprint,
     app_spec,
 )
-from quorumshift.domain.deployment.marks import describe, mark_for
+from quorumshift.domain.deployment.marks import Mark, describe
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
 from quorumshift.engines.codedeploy.deployments import ACTIVE, MarkedDeployments, started_by
 from quorumshift.engines.codedeploy.groups import alarm_configuration
@@ -57,30 +57,18 @@ class CodeDeployStarter:
         task_definition: str,
         config: str,
         description: str,
-        execution: str,
+        mark: Mark,
         since: str,
         *,
-        replaces: str = "",
         ignore_alarms: bool = False,
-        irreversible: bool = False,
-        approve: tuple[str, ...] = (),
-        was: str = "",
     ) -> StartedDeployment:
         """Create the deployment, or adopt the one that an earlier try of this execution created.
         See ``ports.DeploymentStarter``.
 
-        CodeDeploy rolls back whenever an alarm rings, even if an irreversible deployment cannot go
+        CodeDeploy rolls back whenever an alarm fires, even if an irreversible deployment cannot go
         back any more. So ``PollDeployment`` watches the alarms of such a deployment instead.
         """
-        unwatched = ignore_alarms or irreversible
-        mark = mark_for(
-            execution,
-            task_definition,
-            replaces,
-            irreversible=irreversible,
-            approve=approve,
-            was=was,
-        )
+        unwatched = ignore_alarms or mark.irreversible
         mine = self._marked.find(mark.execution, since) or self._refuse_other(mark.execution)
         if mine:
             return StartedDeployment(mine, adopted=True)

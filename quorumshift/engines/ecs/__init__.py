@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from quorumshift.function_specs import Need
     from quorumshift.ports.deployments import (
         AlarmReader,
-        DeploymentRecords,
+        Deployments,
         DeploymentStarter,
         TrafficPlan,
     )
@@ -54,7 +54,7 @@ class Ecs(Engine):
 
         parse_strategy(config)
 
-    def deployments(self, w: Wiring) -> DeploymentRecords:
+    def deployments(self, w: Wiring) -> Deployments:
         from quorumshift.engines.ecs.deployments import ServiceDeployments
         from quorumshift.engines.ecs.listed import logged_details
 

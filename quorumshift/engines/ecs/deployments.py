@@ -1,7 +1,7 @@
 """Reads and stops ECS's own deployments, and reads their alarms.
 
 ECS rolls back within the same deployment. CodeDeploy starts another one for that, and so do we in
-words: the rollback of ``X`` is the rollout ``X-rollback``. So nothing that decides needs to know
+name: the rollback of ``X`` is the deployment ``X-rollback``. So nothing that decides needs to know
 which engine it is.
 """
 
@@ -13,19 +13,18 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
+from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of
 from quorumshift.adapters.aws.client import code
 from quorumshift.domain.deployment.marks import Mark, mark_for
 from quorumshift.domain.deployment.progress import Alarm, Deployment, EndedBy, Progress, Traffic
 from quorumshift.domain.deployment.serving import Deployed
 from quorumshift.domain.deployment.strategy import BAKE_TIME, CLEAN_UP, SHIFT, stages_at
 from quorumshift.domain.errors import MissingResource
-from quorumshift.engines.codedeploy.groups import AlarmConfiguration, alarms_of
-from quorumshift.engines.ecs import deployments as reading
 from quorumshift.engines.ecs.listed import (
     ACTIVE,
     ROLLING_BACK,
-    Asked,
     ListedDeployments,
+    LoggedDetails,
     id_of,
     started_by,
 )
@@ -36,6 +35,9 @@ _RUNS = ("PENDING", "IN_PROGRESS")
 _STOPS = ("STOP_REQUESTED", "STOPPED")
 _SUCCESSFUL = "SUCCESSFUL"
 _ENDS_BACK = {"ROLLBACK_SUCCESSFUL": Progress.SUCCEEDED, "ROLLBACK_FAILED": Progress.FAILED}
+_CONFIGURATION = "deploymentConfiguration"
+_OVER = "ConflictException"
+"""It has ended, or its old tasks are ending (API reference, StopServiceDeployment)."""
 
 
 def rollback_of(deployment: str) -> str:
@@ -58,7 +60,7 @@ def is_replaced(found: Mapping[str, Any]) -> bool:
     return found["status"] in _STOPS
 
 
-def rollout(found: Mapping[str, Any], mark: Mark | None) -> Deployment:
+def deployment_of(found: Mapping[str, Any], mark: Mark | None) -> Deployment:
     """A deployment as DescribeServiceDeployments returns it. ``mark``: of the execution that
     started it."""
     status, traffic = str(found["status"]), _traffic(found)
@@ -102,11 +104,11 @@ def rollback(found: Mapping[str, Any]) -> Deployment:
     )
 
 
-def _stage(told: str, traffic: Traffic | None) -> str:
+def _stage(reported: str, traffic: Traffic | None) -> str:
     """AWS does not say what it calls the pause between two steps of the traffic. In its guide that
     is a bake time, too."""
-    between_steps = told == BAKE_TIME and traffic is not None and traffic.blue > 0
-    return SHIFT if between_steps else told
+    between_steps = reported == BAKE_TIME and traffic is not None and traffic.blue > 0
+    return SHIFT if between_steps else reported
 
 
 def _progress(status: str, ended_by: EndedBy) -> Progress:
@@ -123,10 +125,10 @@ def _ended_by(found: Mapping[str, Any]) -> EndedBy:
     calls its own shift of the traffic a lifecycle hook too."""
     if (found.get("alarms") or {}).get("triggeredAlarmNames"):
         return EndedBy.ALARM
-    said = _reason(found).lower()
-    if "lifecycle hook" in said and "elasticloadbalancing:" not in said:
+    reason = _reason(found).lower()
+    if "lifecycle hook" in reason and "elasticloadbalancing:" not in reason:
         return EndedBy.CHECK
-    by_hand = str(found["status"]) == "ROLLBACK_REQUESTED" or "by user" in said
+    by_hand = str(found["status"]) == "ROLLBACK_REQUESTED" or "by user" in reason
     return EndedBy.REQUEST if by_hand else EndedBy.ENGINE
 
 
@@ -142,53 +144,44 @@ def _traffic(found: Mapping[str, Any]) -> Traffic | None:
     return None if green is None else Traffic(100.0 - float(green), float(green))
 
 
-# How the deployments of ECS itself stand, and how to stop one.
-
-
-_CONFIGURATION = "deploymentConfiguration"
-_OVER = "ConflictException"
-"""It has ended, or its old tasks are ending (API reference, StopServiceDeployment)."""
-
-
 class ServiceDeployments:
-    """Implements ``ports.Deployments`` and ``ports.DeploymentHistory`` for one service under the
-    ECS controller."""
+    """Implements ``ports.Deployments`` for one service under the ECS controller."""
 
     def __init__(
-        self, ecs: Any, cluster: str, service: str, asked: Asked, *, moved: bool = False
+        self, ecs: Any, cluster: str, service: str, logged: LoggedDetails, *, moved: bool = False
     ) -> None:
-        """``moved``: CodeDeploy deployed the service before, so no deployment of ECS founds it."""
+        """``moved``: CodeDeploy deployed the service before, so ECS bootstraps nothing."""
         self._ecs = ecs
         self._moved = moved
-        self._listed = ListedDeployments(ecs, cluster, service, asked)
+        self._listed = ListedDeployments(ecs, cluster, service, logged)
 
     def describe(self, deployment: str) -> Deployment:
         """The deployment, or its rollback, in the domain's words."""
-        itself, back = reading.without_rollback(deployment)
+        itself, back = without_rollback(deployment)
         found = next(self._listed.described([self._listed.arn(itself)]), None)
         if found is None:
             raise MissingResource(
                 f"ECS knows no service deployment {itself}; it is kept for 90 days"
             )
         if back:
-            return reading.rollback(found)
-        rollout = reading.rollout(self._with_alarms(found), self._listed.mark(found))
-        if rollout.founds and (self._moved or self._runs_beside(found)):
-            rollout = replace(rollout, founds=False)
-        if not reading.is_replaced(found):
-            return rollout
+            return rollback(found)
+        read = deployment_of(self._with_alarms(found), self._listed.mark(found))
+        if read.founds and (self._moved or self._runs_beside(found)):
+            read = replace(read, founds=False)
+        if not is_replaced(found):
+            return read
         later = self._listed.briefs(createdAt={"after": found["createdAt"]})
         next_ones = [id_of(one) for one in later if id_of(one) != itself]
-        return replace(rollout, replaced_by=next_ones[-1] if next_ones else None)
+        return replace(read, replaced_by=next_ones[-1] if next_ones else None)
 
     def _with_alarms(self, found: Mapping[str, Any]) -> Mapping[str, Any]:
         """AWS does not promise to show a deployment's alarms. While it runs, they are the
         service's."""
-        told = found.get(_CONFIGURATION) or {}
-        if "alarms" in told or found["status"] not in ACTIVE:
+        reported = found.get(_CONFIGURATION) or {}
+        if "alarms" in reported or found["status"] not in ACTIVE:
             return found
         alarms = (self._listed.service().get(_CONFIGURATION) or {}).get("alarms")
-        return {**found, _CONFIGURATION: {**told, "alarms": alarms}}
+        return {**found, _CONFIGURATION: {**reported, "alarms": alarms}}
 
     def _runs_beside(self, found: Mapping[str, Any]) -> bool:
         """Whether tasks of another revision run. Then this is not the first deployment, although it
@@ -200,12 +193,12 @@ class ServiceDeployments:
         return any(one["id"] != own and one.get("runningCount") for one in running)
 
     def brief(self, deployment: str) -> Deployment:
-        """It costs no call more to tell all."""
+        """The whole deployment costs no further call."""
         return self.describe(deployment)
 
     def stop(self, deployment: str) -> None:
         """Have ECS roll it back."""
-        arn = self._listed.arn(reading.without_rollback(deployment)[0])
+        arn = self._listed.arn(without_rollback(deployment)[0])
         try:
             self._ecs.stop_service_deployment(serviceDeploymentArn=arn, stopType="ROLLBACK")
         except ClientError as error:
@@ -216,7 +209,7 @@ class ServiceDeployments:
         """The service's deployment that has not ended, or the rollback that has not."""
         for one in self._listed.briefs(status=list(ACTIVE)):
             back = one["status"] in ROLLING_BACK
-            return reading.rollback_of(id_of(one)) if back else id_of(one)
+            return rollback_of(id_of(one)) if back else id_of(one)
         return None
 
     def of_execution(self, execution: str, since: str) -> str | None:
@@ -240,9 +233,6 @@ class ServiceDeployments:
         return self._listed.ours(createdAt={"after": since})
 
 
-# The alarms that watch a service's deployments.
-
-
 class ServiceAlarms:
     """Implements ``ports.AlarmReader`` for one service under the ECS controller."""
 
@@ -251,7 +241,7 @@ class ServiceAlarms:
         self._cloudwatch = cloudwatch
 
     def describe(self) -> tuple[Alarm, ...]:
-        """All of them. None counts as off, although the service may say so: that only tells whether
+        """All of them. None counts as off, although the service may say so: that only shows whether
         ECS watches the last deployment, and each of ours sets it anew."""
         has = (self._listed.service().get("deploymentConfiguration") or {}).get("alarms") or {}
         names = tuple(has.get("alarmNames") or ())

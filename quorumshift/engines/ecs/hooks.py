@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import sys
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from quorumshift.domain.deployment.hook_call import HookCall, HookReply, HookStatus
 from quorumshift.domain.deployment.strategy import RECONCILE
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.text import one_line
 from quorumshift.engines.base import Hook
+from quorumshift.engines.ecs.hook_call import HookCall, HookReply, HookStatus
 from quorumshift.names import HOOKS
 from quorumshift.usecases.hooks import HookInvocation
+
+if TYPE_CHECKING:
+    from quorumshift.engines.ecs.handover_gate import HandoverGate
+    from quorumshift.wiring import Wiring
 
 _RETRY_SECONDS = 30
 """When ECS invokes a hook again that has no result yet, in AWS's time."""
@@ -20,7 +24,7 @@ _RETRY_SECONDS = 30
 def handle(hook: Hook, event: Any) -> dict[str, Any]:
     """Return the hook's result as ECS reads it.
 
-    An exception would end the deployment at once, or its rollback. So ECS is told to retry after a
+    An exception would end the deployment at once, or its rollback. So the hook is retried after a
     transient error, and after any error while tasks wait for their votes to leave.
     """
     call = HookCall.read(event)
@@ -42,8 +46,23 @@ def handle(hook: Hook, event: Any) -> dict[str, Any]:
 
 def _run(hook: Hook, call: HookCall) -> HookReply:
     if hook.name == HOOKS[-1]:  # passes when the votes have moved, also back in a rollback
-        return hook.wiring().handover_gate.answer(call)
+        return _gate(hook.wiring()).answer(call)
     result = hook.run(HookInvocation(call.deployment, "", call.green, call.asked))
     if not result["answered"]:
         return call.again(_RETRY_SECONDS)
     return HookReply(HookStatus.SUCCEEDED if result["passed"] else HookStatus.FAILED)
+
+
+def _gate(w: Wiring) -> HandoverGate:
+    from quorumshift.engines.ecs.handover_gate import HandoverGate
+
+    return HandoverGate(
+        w.observer,
+        w.deployments,
+        w.handovers,
+        w.clock,
+        w.settings.termination_wait_minutes,
+        w.votes_may_move,
+        w.approval_gate.before_handover,
+        w.alarms,
+    )

@@ -12,12 +12,13 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import code, every
 from quorumshift.adapters.aws.ecs import service as active_service
 from quorumshift.domain.deployment.existing_service import is_of_codedeploy
-from quorumshift.domain.deployment.hook_call import ASKED, AT, FOR
 from quorumshift.domain.deployment.marks import Mark, read_mark
+from quorumshift.domain.deployment.progress import ASKED
+from quorumshift.engines.ecs.hook_call import AT, FOR
 from quorumshift.ports.deployments import Evidence
 
-Asked = Callable[[str], Mapping[str, Any]]
-"""Id of a deployment → what its first hook was told that it is for: ECS may not show that again."""
+LoggedDetails = Callable[[str], Mapping[str, Any]]
+"""Id of a deployment → the ``hookDetails`` that its first hook got. ECS may not show them again."""
 
 ROLLING_BACK = ("ROLLBACK_REQUESTED", "ROLLBACK_IN_PROGRESS")
 ACTIVE = ("PENDING", "IN_PROGRESS", "STOP_REQUESTED", *ROLLING_BACK)
@@ -26,17 +27,24 @@ OWN_SECONDS = 60.0
 """A service keeps its ``hookDetails``. So a later deployment of somebody else has our mark too.
 Ours is the first one, and was created within so many seconds of the time in the details."""
 _LISTED, _AT_ONCE = 100, 20
-"""The most deployments that one call of ListServiceDeployments tells, and that one call of
+"""The most deployments that one call of ListServiceDeployments returns, and that one call of
 DescribeServiceDeployments takes."""
+_SUCCESSFUL = "SUCCESSFUL"
+_GOES_BACK = (*ROLLING_BACK, "ROLLBACK_SUCCESSFUL")
+_BEFORE = timedelta(hours=1)
+"""A deployment is older than the revision that it makes."""
+_LISTED_FOR = timedelta(days=85)
+"""ECS refuses to list deployments since a time more than three months ago."""
 
 
 class ListedDeployments:
-    """Lists them, newest first."""
+    """Lists the deployments of one service, newest first."""
 
-    def __init__(self, ecs: Any, cluster: str, service: str, asked: Asked = lambda _: {}) -> None:
-        """``asked``: see :data:`Asked`."""
+    def __init__(
+        self, ecs: Any, cluster: str, service: str, logged: LoggedDetails = lambda _: {}
+    ) -> None:
         self._ecs = ecs
-        self._asked = asked
+        self._logged = logged
         self._which = {"cluster": cluster, "service": service}
 
     def service(self, *, whole: bool = False) -> dict[str, Any]:
@@ -84,13 +92,13 @@ class ListedDeployments:
         """What a described deployment is for, with our mark, if an execution of ours started it."""
         hooks = (found.get("deploymentConfiguration") or {}).get("lifecycleHooks") or ()
         shown = [one["hookDetails"] for one in hooks if isinstance(one.get("hookDetails"), dict)]
-        told = next((one for one in shown if FOR in one), None)
-        if told is None and not shown:
-            told = self._asked(id_of(found))
-        if not told:
+        details = next((one for one in shown if FOR in one), None)
+        if details is None and not shown:
+            details = self._logged(id_of(found))
+        if not details:
             return ""
-        age = found["createdAt"].timestamp() - float(told.get(AT) or 0)
-        return str(told[FOR]) if abs(age) <= OWN_SECONDS else ""
+        age = found["createdAt"].timestamp() - float(details.get(AT) or 0)
+        return str(details[FOR]) if abs(age) <= OWN_SECONDS else ""
 
     def mark(self, found: Mapping[str, Any]) -> Mark | None:
         """The mark of the execution that started a described deployment."""
@@ -103,7 +111,7 @@ class ListedDeployments:
         return f"{account}:service-deployment/{self._which['cluster']}/{self._which['service']}"
 
 
-def logged_details(evidence: Callable[[], Evidence]) -> Asked:
+def logged_details(evidence: Callable[[], Evidence]) -> LoggedDetails:
     """Build the function that reads a deployment's ``hookDetails`` from the hooks' log."""
 
     def read(deployment: str) -> Mapping[str, Any]:
@@ -118,17 +126,6 @@ def id_of(found: Mapping[str, Any]) -> str:
     return str(found["serviceDeploymentArn"]).rpartition("/")[2]
 
 
-# The service revisions that run or ran, described as CodeDeploy's task sets are.
-
-
-_SUCCESSFUL = "SUCCESSFUL"
-_GOES_BACK = (*ROLLING_BACK, "ROLLBACK_SUCCESSFUL")
-_BEFORE = timedelta(hours=1)
-"""A deployment is older than the revision that it makes."""
-_LISTED_FOR = timedelta(days=85)
-"""ECS refuses to list deployments since a time more than three months ago."""
-
-
 class ServiceRevisions:
     """The revisions of one service, each with the id that its tasks are ``startedBy``."""
 
@@ -136,10 +133,10 @@ class ServiceRevisions:
         self._listed = ListedDeployments(ecs, cluster, service)
 
     def __call__(self, service: Mapping[str, Any]) -> list[dict[str, Any]]:
-        """As DescribeServices tells of CodeDeploy's task sets. ``service``: what it tells of this
-        one. ``PRIMARY``: it serves. ``externalId``: the deployment that started it. One without
+        """Describe the revisions of a service, as DescribeServices returns it, like task sets.
+        ``PRIMARY``: it serves. ``externalId``: the deployment that started it. One without
         tasks is left over, ``DRAINING``. The first deployment of a service that was CodeDeploy's
-        replaces a task set, and AWS does not say in which of both lists that stands."""
+        replaces a task set, and AWS does not say in which of both lists that is."""
         sets: list[dict[str, Any]] = list(service.get("taskSets") or ())
         if is_of_codedeploy(service):
             return sets

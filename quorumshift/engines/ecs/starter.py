@@ -1,10 +1,10 @@
 """Starts deployments that ECS itself makes, each of them once.
 
 ECS refuses no second deployment: it would stop the first one. And UpdateService has no idempotency
-token. So a step that is repeated first looks for what the earlier try started, and for any other
+token. So a step that is repeated first searches for what the earlier try started, and for any
 deployment that is under way. ECS may list a deployment late, but the service has its mark at once.
 
-Two executions may both look before either starts. Then ECS stops the first deployment, before any
+Two executions may both check before either starts. Then ECS stops the first deployment, before any
 vote has moved, and its execution must not take the second one for its own.
 """
 
@@ -19,16 +19,16 @@ from quorumshift.adapters.aws.client import code, every, message
 from quorumshift.adapters.aws.listeners import weights
 from quorumshift.adapters.aws.newer_fields import RAW
 from quorumshift.domain.deployment.existing_service import ExistingService, is_of_codedeploy
-from quorumshift.domain.deployment.hook_call import AT, FOR
-from quorumshift.domain.deployment.marks import describe, mark_for
+from quorumshift.domain.deployment.marks import Mark, describe
 from quorumshift.domain.deployment.strategy import RECONCILE, parse_strategy, stage_of_hook
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
-from quorumshift.engines.ecs.listed import ACTIVE, Asked, ListedDeployments, id_of
+from quorumshift.engines.ecs.hook_call import AT, FOR
+from quorumshift.engines.ecs.listed import ACTIVE, ListedDeployments, LoggedDetails, id_of
 from quorumshift.ports.deployments import StartedDeployment
 from quorumshift.ports.system import Clock
 
 _FIRST = stage_of_hook("BeforeInstall")
-_NOT_ASKED_YET = ("", RECONCILE, _FIRST)
+_BEFORE_FIRST_HOOK = ("", RECONCILE, _FIRST)
 _OF_STRATEGY = ("linearConfiguration", "canaryConfiguration")
 _LISTED_LATE = "ECS has begun the deployment, and does not list it yet; try again"
 
@@ -41,7 +41,7 @@ class ServiceStarter:
         ecs: Any,
         cluster: str,
         service: str,
-        asked: Asked,
+        logged: LoggedDetails,
         clock: Clock,
         *,
         bake_minutes: int = 0,
@@ -54,7 +54,7 @@ class ServiceStarter:
         self._takeover = takeover
         self._ecs = ecs
         self._which = {"cluster": cluster, "service": service}
-        self._listed = ListedDeployments(ecs, cluster, service, asked)
+        self._listed = ListedDeployments(ecs, cluster, service, logged)
         self._clock = clock
 
     def start(
@@ -62,14 +62,10 @@ class ServiceStarter:
         task_definition: str,
         config: str,
         description: str,
-        execution: str,
+        mark: Mark,
         since: str,
         *,
-        replaces: str = "",
         ignore_alarms: bool = False,
-        irreversible: bool = False,
-        approve: tuple[str, ...] = (),
-        was: str = "",
     ) -> StartedDeployment:
         """Update the service, or adopt the deployment that an earlier try of this execution began.
         See ``ports.DeploymentStarter``.
@@ -77,14 +73,6 @@ class ServiceStarter:
         The service keeps everything else that its stack says about deployments, so that the hooks
         also guard deployments that somebody else starts.
         """
-        mark = mark_for(
-            execution,
-            task_definition,
-            replaces,
-            irreversible=irreversible,
-            approve=approve,
-            was=was,
-        )
         if mine := self._find(mark.execution, since):
             return StartedDeployment(mine, adopted=True)
         earlier = self._ids(since)
@@ -95,8 +83,8 @@ class ServiceStarter:
         configuration = self._configuration(
             service.get("deploymentConfiguration") or {},
             details,
-            parse_strategy(config).settings(0 if irreversible else self._bake_minutes),
-            watched=not (ignore_alarms or irreversible),
+            parse_strategy(config).settings(0 if mark.irreversible else self._bake_minutes),
+            watched=not (ignore_alarms or mark.irreversible),
         )
         update = {
             **self._which,
@@ -143,7 +131,7 @@ class ServiceStarter:
         running = self._listed.briefs(status=list(ACTIVE))
         for one in self._listed.described([each["serviceDeploymentArn"] for each in running]):
             whose = self._listed.purpose(one)
-            if not whose and str(one.get("lifecycleStage") or "") in _NOT_ASKED_YET:
+            if not whose and str(one.get("lifecycleStage") or "") in _BEFORE_FIRST_HOOK:
                 raise Transient(
                     f"ECS has just begun the deployment {id_of(one)}; whose it is will be known "
                     "when its first hook has been called"
@@ -184,19 +172,16 @@ class ServiceStarter:
 
 
 def _details(hook: Mapping[str, Any]) -> dict[str, Any]:
-    told = hook.get("hookDetails")
-    return told if isinstance(told, dict) else {}
+    details = hook.get("hookDetails")
+    return details if isinstance(details, dict) else {}
 
 
 def _first_hook(hooks: Iterable[dict[str, Any]]) -> dict[str, Any] | None:
     return next((one for one in hooks if _FIRST in one.get("lifecycleStages", ())), None)
 
 
-# Gives an existing service what ECS needs to deploy it under the guard of our hooks.
-
-
 class ServiceTakeover:
-    """Completes the calls that start deployments of such a service."""
+    """Adds our hooks and listener rules to an existing service, with each deployment."""
 
     def __init__(
         self, elbv2: Any, existing: ExistingService, hook_prefix: str, *, moves: bool

@@ -1,4 +1,4 @@
-"""The listener rules in which ECS weighs the target groups, and its traffic steps."""
+"""Finds the listener rules in which ECS weighs the target groups, and predicts its steps."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from quorumshift.engines.ecs.listed import ListedDeployments
 
 
 class ServiceRules:
-    """ARNs of the rules. The service names them."""
+    """Reads the ARNs of the listener rules from the service."""
 
     def __init__(self, ecs: Any, cluster: str, service: str, listener: str = "") -> None:
         """``listener``: ARN of the production listener, which stands for its default rule until ECS
@@ -43,12 +43,8 @@ class ServiceRules:
         raise MissingResource(f"the service {self._name} names no {key}; deploy the stack again")
 
 
-# How ECS moves traffic in a deployment.
-
-
 class ServiceShifts:
-    """What a deployment of one service will do. ``minutes``: how long green serves all users before
-    blue may end."""
+    """Implements ``ports.TrafficPlan``. ``minutes``: how long green serves before blue may stop."""
 
     def __init__(self, minutes: int) -> None:
         self._minutes = minutes

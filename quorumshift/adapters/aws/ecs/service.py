@@ -197,8 +197,7 @@ def _listed_task_sets(service: dict[str, Any]) -> list[dict[str, Any]]:
 
 
 class EcsService:
-    """Implements ``ports.TaskDiscovery``, ``ports.GreenTasks`` and ``ports.TaskRevisions`` for one
-    service. Each of its task sets has the id of its deployment."""
+    """Implements ``ports.TaskDiscovery``. Each task set has the id of its deployment."""
 
     def __init__(
         self,

@@ -17,7 +17,7 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.service import EcsService
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.deployment.hook_call import FOR, HookCall
+from quorumshift.domain.deployment.marks import mark_for
 from quorumshift.domain.deployment.progress import EndedBy, Progress, StageStatus, Traffic
 from quorumshift.domain.errors import (
     DeploymentActive,
@@ -26,6 +26,7 @@ from quorumshift.domain.errors import (
     Transient,
 )
 from quorumshift.engines.ecs.deployments import ServiceAlarms, ServiceDeployments
+from quorumshift.engines.ecs.hook_call import FOR, HookCall
 from quorumshift.engines.ecs.listed import ListedDeployments, ServiceRevisions, id_of
 from quorumshift.engines.ecs.starter import ServiceStarter
 from quorumshift.engines.ecs.traffic import ServiceRules
@@ -52,13 +53,13 @@ class Ours:
         """What the first hook was told."""
         return dict(self.told.get(deployment, {}))
 
-    def start(self, execution: str, config: str = "blue-green", **more: Any) -> str:
+    def start(self, execution: str, config: str = "blue-green", ignore_alarms=False, **more) -> str:
         """Deploy another revision; the deployment's id."""
         starter = ServiceStarter(*self.which, self.asked, SystemClock())
         live = self.tasks.live()
         new = self.stage.stage.definition()
-        found = starter.start(new, config, "why", execution, self.began, replaces=live, **more)
-        return found.id
+        mark = mark_for(execution, new, live, **more)
+        return starter.start(new, config, "why", mark, self.began, ignore_alarms=ignore_alarms).id
 
     def colours(self, deployment: str | None) -> list[Colour]:
         """Of all tasks that run."""
@@ -188,8 +189,8 @@ def test_after_a_lost_reply_the_deployment_is_adopted(guard: Callable[..., Ours]
     starter = ServiceStarter(Lossy(), cluster, name, ours.asked, SystemClock())
     new = ours.stage.stage.definition()
     with pytest.raises(Transient):
-        starter.start(new, "blue-green", "", execution, ours.began)
-    again = starter.start(new, "blue-green", "", execution, ours.began)
+        starter.start(new, "blue-green", "", mark_for(execution, new), ours.began)
+    again = starter.start(new, "blue-green", "", mark_for(execution, new), ours.began)
     assert again.adopted
     ours.end(again.id)
     found = ours.client.list_service_deployments(
@@ -223,10 +224,10 @@ def test_a_deployment_that_ecs_does_not_list_yet_is_not_started_again(
     new = ours.stage.stage.definition()
     for _ in range(2):
         with pytest.raises(Transient, match="does not list it yet"):
-            starter.start(new, "blue-green", "", execution, ours.began)
+            starter.start(new, "blue-green", "", mark_for(execution, new), ours.began)
     assert updates == ["update_service"]
     late.lists = True
-    found = starter.start(new, "blue-green", "", execution, ours.began)
+    found = starter.start(new, "blue-green", "", mark_for(execution, new), ours.began)
     assert found.adopted
     ours.end(found.id)
 
@@ -256,10 +257,13 @@ def test_who_is_overtaken_at_the_start_never_follows_the_other_deployment(
     starter = ServiceStarter(Overtaken(), *ours.which[1:], ours.asked, SystemClock())
     new = ours.stage.stage.definition()
     if shown:
-        assert starter.start(new, "blue-green", "", execution, ours.began).id not in theirs
+        assert (
+            starter.start(new, "blue-green", "", mark_for(execution, new), ours.began).id
+            not in theirs
+        )
     else:
         with pytest.raises(Transient, match="which deployment is ours"):
-            starter.start(new, "blue-green", "", execution, ours.began)
+            starter.start(new, "blue-green", "", mark_for(execution, new), ours.began)
     assert len(theirs) == 1
 
 
@@ -365,7 +369,9 @@ def test_blue_stays_as_long_as_it_is_of_use(
     ours = guard()
     starter = ServiceStarter(*ours.which, ours.asked, SystemClock(), bake_minutes=1)
     new, execution = ours.stage.stage.definition(), uuid.uuid4().hex
-    found = starter.start(new, "blue-green", "", execution, ours.began, irreversible=irreversible)
+    found = starter.start(
+        new, "blue-green", "", mark_for(execution, new, irreversible=irreversible), ours.began
+    )
     described = ours.client.describe_services(cluster=ours.which[1], services=[ours.which[2]])
     (service,) = described["services"]
     assert service["deploymentConfiguration"]["bakeTimeInMinutes"] == minutes

@@ -9,13 +9,13 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.hook_call import HookCall, HookReply, HookStatus
 from quorumshift.domain.deployment.progress import Alarm, Progress
-from quorumshift.domain.handover.execution_input import HandoverInput
+from quorumshift.domain.handover.execution_input import HandoverInput, awaits_answer
 from quorumshift.domain.recovery.periodic import GRACE_SECONDS
 from quorumshift.domain.recovery.rollback import ReverseHandovers
+from quorumshift.engines.ecs.handover_gate import HandoverGate
+from quorumshift.engines.ecs.hook_call import HookCall, HookReply, HookStatus
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.votes_first import HandoverGate, awaits_answer
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
 LAST = HookCall(DEPLOYMENT, "POST_PRODUCTION_TRAFFIC_SHIFT", waited=300)

@@ -10,7 +10,8 @@ import botocore.session
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.clock import SystemClock
-from quorumshift.domain.deployment.hook_call import AT, FOR
+from quorumshift.domain.deployment.marks import mark_for
+from quorumshift.engines.ecs.hook_call import AT, FOR
 from quorumshift.engines.ecs.listed import ListedDeployments
 from quorumshift.engines.ecs.starter import ServiceStarter
 from tests.adapters.aws.loopback import Reply, client, serving
@@ -49,7 +50,13 @@ def test_a_hook_keeps_the_time_that_its_stack_gave_it() -> None:
 
     with serving(ecs) as url:
         starter = ServiceStarter(client("ecs", url), "c", "s", lambda _: {}, SystemClock())
-        starter.start("family:2", "canary:10%/5m", "why", "execution", "2026-12-22T08:00:00Z")
+        starter.start(
+            "family:2",
+            "canary:10%/5m",
+            "why",
+            mark_for("execution", "family:2"),
+            "2026-12-22T08:00:00Z",
+        )
     (asked,) = sent
     assert asked["forceNewDeployment"] is True
     configuration = asked["deploymentConfiguration"]

@@ -22,6 +22,7 @@ from quorumshift.adapters.clock import SystemClock
 from quorumshift.adopt.reading import read_running_service
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.existing_service import ExistingService
+from quorumshift.domain.deployment.marks import mark_for
 from quorumshift.domain.deployment.progress import Progress, Traffic
 from quorumshift.domain.deployment.strategy import stages_of_hooks
 from quorumshift.domain.errors import DeploymentRefused, MissingResource
@@ -86,7 +87,7 @@ class Moving:
         """Deploy it; the deployment's id."""
         starter = ServiceStarter(*self.which, lambda _: {}, SystemClock(), takeover=self._move)
         since, execution = datetime.now(UTC).isoformat(), uuid.uuid4().hex
-        return starter.start(revision, "blue-green", "why", execution, since).id
+        return starter.start(revision, "blue-green", "why", mark_for(execution, revision), since).id
 
     def end(self, deployment: str) -> None:
         """Wait for its good end."""

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from quorumshift.adapters.aws.client import Client
-from quorumshift.domain.deployment.hook_call import AT, FOR
 from quorumshift.engines.ecs.deployments import ServiceDeployments
+from quorumshift.engines.ecs.hook_call import AT, FOR
 from tests.adapters.aws.api import Api
 
 PREFIX = "arn:aws:ecs:us-east-1:123456789012:service-deployment/c/s/"

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.domain.deployment.hook_call import HookCall, HookReply, HookStatus
+from quorumshift.engines.ecs.hook_call import HookCall, HookReply, HookStatus
 
 TARGET = "arn:aws:ecs:us-east-1:123456789012:service-revision/c/s/2"
 SOURCE = "arn:aws:ecs:us-east-1:123456789012:service-revision/c/s/1"

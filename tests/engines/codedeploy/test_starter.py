@@ -15,8 +15,8 @@ from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Trans
 from quorumshift.engines.codedeploy.starter import CodeDeployStarter
 from quorumshift.ports.deployments import StartedDeployment
 from tests.adapters.aws.api import Api, refusal
-from tests.adapters.aws.codedeploy.deployment_group import ARN, EXECUTION, SINCE, Group
 from tests.adapters.aws.loopback import DROPPED, Reply, client, serving
+from tests.engines.codedeploy.deployment_group import ARN, EXECUTION, SINCE, Group
 
 
 def starter(codedeploy: Client, brought: list[str] | None = None) -> CodeDeployStarter:
@@ -34,8 +34,11 @@ def start(api: Api, **more: Any) -> StartedDeployment:
     return begin(starter(Client(lambda: api)), **more)
 
 
-def begin(ours: CodeDeployStarter, **more: Any) -> StartedDeployment:
-    return ours.start(ARN, "CodeDeployDefault.X", "new menu", EXECUTION, SINCE, **more)
+def begin(ours: CodeDeployStarter, ignore_alarms: bool = False, **more: Any) -> StartedDeployment:
+    mark = mark_for(EXECUTION, ARN, **more)
+    return ours.start(
+        ARN, "CodeDeployDefault.X", "new menu", mark, SINCE, ignore_alarms=ignore_alarms
+    )
 
 
 def test_a_deployment_carries_its_appspec_with_hooks_and_its_mark() -> None:

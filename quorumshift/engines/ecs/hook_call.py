@@ -1,4 +1,4 @@
-"""How ECS calls a lifecycle hook, and what the hook returns.
+"""Reads ECS's invocation of a lifecycle hook, and writes the hook's response.
 
 Amazon ECS Developer Guide, "Lifecycle hooks for Amazon ECS service deployments".
 """
@@ -14,13 +14,11 @@ from quorumshift.domain.deployment.strategy import TEST_SHIFT
 
 FOR, AT = "quorumshift", "at"
 """Keys of ``hookDetails``: what a deployment of ours is for, with our mark, and when it began."""
-ASKED = "asked"
-"""The key of the first hook's evidence that holds both: ECS may not show them again."""
 _WAITED, _SINCE = "waited", "since"
 
 
 class HookStatus(StrEnum):
-    """``IN_PROGRESS``: ask again later. ``FAILED``: the deployment, or the rollback, must end."""
+    """``IN_PROGRESS``: retry later. ``FAILED``: the deployment, or the rollback, must end."""
 
     SUCCEEDED = "succeeded"
     FAILED = "failed"
@@ -29,16 +27,16 @@ class HookStatus(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class HookCall:
-    """One call.
+    """One invocation.
 
     ``deployment``: id of the service deployment.
     ``stage``: in ECS's word.
     ``back``: the deployment is being rolled back, so the new revision gets no traffic any more.
     ``None``: the call does not say.
     ``green``: percent of the users that the new revision has.
-    ``waited``: seconds of AWS's time that earlier answers of this hook have asked for.
-    ``since``: when it first asked for some, in epoch seconds; 0: it has not.
-    ``asked``: what the deployment is for, as its starter told this hook.
+    ``waited``: seconds of AWS's time that earlier responses of this hook have requested.
+    ``since``: when it first requested some, in epoch seconds; 0: it has not.
+    ``asked``: what the deployment is for, as its starter wrote into ``hookDetails``.
     """
 
     deployment: str
@@ -70,7 +68,7 @@ class HookCall:
         )
 
     def again(self, seconds: int) -> HookReply:
-        """No answer yet: ECS is to ask again after so many seconds of its time."""
+        """Return that there is no result yet, and ECS is to retry after so many of its seconds."""
         return HookReply(HookStatus.IN_PROGRESS, seconds, self.waited, self.since)
 
 
@@ -78,8 +76,8 @@ class HookCall:
 class HookReply:
     """What a hook returns.
 
-    ``status``: the answer.
-    ``again``: after so many seconds of AWS's time ECS asks again.
+    ``status``: the result.
+    ``again``: after so many seconds of AWS's time ECS invokes it again.
     ``waited``, ``since``: see :class:`HookCall`.
     """
 
@@ -89,7 +87,7 @@ class HookReply:
     since: float = 0.0
 
     def document(self, asked: Mapping[str, Any] | None = None) -> dict[str, Any]:
-        """As ECS reads it. ``asked``: what the next call must be told again (``HookCall``), because
+        """As ECS reads it. ``asked``: what the next invocation needs again (``HookCall``), because
         the returned details may replace those that ECS had."""
         answer: dict[str, Any] = {"hookStatus": self.status.name}
         if self.status is HookStatus.IN_PROGRESS:

@@ -1,0 +1,3 @@
+from tests.adapters.aws.conftest import client
+
+__all__ = ["client"]
