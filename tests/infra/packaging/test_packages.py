@@ -85,6 +85,8 @@ def test_handlers_are_wired_from_the_zip_and_their_services_layer(zipped, settin
     handlers = "".join(file.read_text("utf-8") for file in (ROOT / "tasks").rglob("*.py"))
     parts = sorted(set(re.findall(r"\.([a-z]\w*)", handlers)) & vars(Wiring).keys())
     assert len(parts) > 10
+    if settings is SNAKETRON:
+        parts.remove("snapshots")  # this server kind takes none
     code = f"""
 from tasks.wiring import client, wiring
 for part in {parts}:
