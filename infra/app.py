@@ -25,7 +25,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         type=Path,
         action="append",
         metavar="FILE",
-        help="a service's description; several may be given (default quorumshift.toml)",
+        help="a service's configuration; several may be given (default quorumshift.toml)",
     )
     # The command ``cdk`` passes the output folder in this variable.
     parser.add_argument("--output", type=Path, default=os.environ.get("CDK_OUTDIR", "cdk.out"))
@@ -33,7 +33,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         "--overrides",
         type=json.loads,
         default={},
-        help='JSON, for every description: {"service.desired_count": 5}',
+        help='JSON, for every configuration: {"service.desired_count": 5}',
     )
     parser.add_argument(
         "--libraries",
@@ -43,8 +43,8 @@ def main(arguments: Sequence[str] | None = None) -> None:
     options = parser.parse_args(arguments)
     files = options.config or [bundle.root() / "quorumshift.toml"]
     try:
-        described = [(file, load(file, options.overrides)) for file in files]
-        refuse_conflicts(described)
+        loaded = [(file, load(file, options.overrides)) for file in files]
+        refuse_conflicts(loaded)
     except InvalidConfiguration as error:
         print(error, file=sys.stderr)
         raise SystemExit(2) from None
@@ -52,7 +52,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     from infra.stacks import synthesize  # takes seconds, so the arguments are checked first
 
     try:
-        configurations = [configuration for _, configuration in described]
+        configurations = [configuration for _, configuration in loaded]
         synthesize(configurations, Path(options.output), layer=options.libraries)
     except libraries.CannotBuild as error:
         print(error, file=sys.stderr)
@@ -66,13 +66,10 @@ def _folder(text: str) -> Path:
     return folder
 
 
-# Finds services of one account that would create, or use, the same AWS resource.
-
-
-def refuse_conflicts(described: Sequence[tuple[Path, Configuration]]) -> None:
+def refuse_conflicts(loaded: Sequence[tuple[Path, Configuration]]) -> None:
     """Raise ``InvalidConfiguration`` if two configurations name the same resource."""
     owners: dict[tuple[str, str], Path] = {}
-    for path, configuration in described:
+    for path, configuration in loaded:
         for key, name, remedy in _taken(configuration):
             other = owners.setdefault((key, name), path)
             if other is not path:

@@ -1,4 +1,4 @@
-"""The stack ``<name>-network``: the VPC, unless it is adopted, and the security groups."""
+"""Creates the stack ``<name>-network``: the VPC, unless it is adopted, and the security groups."""
 
 from __future__ import annotations
 
@@ -67,17 +67,16 @@ class Vpc(Construct):
         narrow(log.node.find_child("IAMRole"), "ec2")
 
 
-# The security groups and their rules.
-#
-# A rule is created if at least one of its two groups is created here. If both are adopted, the rule
-# may exist already. EC2 refuses to create a rule twice (InvalidPermission.Duplicate), and the whole
-# stack would fail. So the owner of the groups has to add that rule (docs/adopting.md lists what
-# must be open).
-
-
 class SecurityGroups(Construct):
-    """The groups of the load balancer, the tasks and the functions, created in ``vpc`` or adopted.
-    ``outgoing``: the public addresses of the NAT gateways. ``ranges``: the VPC's addresses."""
+    """The groups of the load balancer, the tasks and the functions, created in ``vpc`` or
+    adopted.
+
+    A rule is created if at least one of its two groups is. If both are adopted, the rule may
+    exist already, and EC2 would fail the whole stack (InvalidPermission.Duplicate). So their
+    owner adds that rule (docs/adopting.md lists what must be open).
+
+    ``outgoing``: the public addresses of the NAT gateways. ``ranges``: the VPC's addresses.
+    """
 
     def __init__(
         self,
@@ -176,9 +175,6 @@ class SecurityGroups(Construct):
     ) -> None:
         if self._is_made(source) or self._is_made(target):
             target.connections.allow_from(source, ec2.Port.tcp(port), what)
-
-
-# The stack `<name>-network`: the VPC, unless it is adopted, and the security groups.
 
 
 def is_needed(configuration: Configuration) -> bool:

@@ -2,7 +2,8 @@
 
 These are texts and no constructs. With a construct of another stack one could change that stack:
 a rule of a security group would then be defined where nobody looks for it. The CDK turns each
-value that another stack uses into a CloudFormation export.
+value that another stack uses into a CloudFormation export. Nothing is looked up in AWS, so
+synthesis needs no account.
 """
 
 from __future__ import annotations
@@ -133,12 +134,6 @@ class ServiceResources:
         )
 
 
-# Constructs for resources that another stack, or somebody else, owns.
-#
-# Nothing is looked up in AWS, so synthesis needs no account. These constructs cannot change the
-# resources.
-
-
 def vpc(scope: Construct, vpc_id: str) -> ec2.IVpc:
     """A VPC by its id. Its zones are never used, because the subnets are always given."""
     zones = [Fn.select(0, Fn.get_azs(Stack.of(scope).region))]
@@ -160,14 +155,11 @@ def security_group(scope: Construct, name: str, group_id: str) -> ec2.ISecurityG
     return ec2.SecurityGroup.from_security_group_id(scope, name, group_id, mutable=False)
 
 
-# The properties that all stacks of a service share.
-
-
 class StackProperties(TypedDict):
     """Arguments of ``aws_cdk.Stack``.
 
     ``stack_name``: in CloudFormation.
-    ``description``: for people.
+    ``description``: for the operator.
     ``tags``: on all resources of the stack.
     ``termination_protection``: whether CloudFormation refuses to delete the stack.
     """

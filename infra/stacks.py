@@ -1,6 +1,7 @@
-"""The stacks of one service, in their order: network, service, deployment.
+"""Synthesizes the stacks of each service, in their order: network, service, deployment.
 
-A stack is left out if everything in it is adopted.
+A stack is left out if everything in it is adopted. Importing this module imports the CDK, which
+takes seconds and starts Node. So ``infra/app.py`` checks the configurations first.
 """
 
 from __future__ import annotations
@@ -22,6 +23,9 @@ from infra.service.stack import ServiceStack
 from quorumshift import bundle
 from quorumshift.config import Configuration
 from quorumshift.domain.releases import VERSION
+
+ROOT = bundle.root()
+WORKFLOWS = ROOT / "workflows" / "golden"
 
 
 def add_stacks(scope: Construct, configuration: Configuration, artifacts: Artifacts) -> None:
@@ -61,16 +65,6 @@ def _after(stack: Stack, others: Iterable[Stack]) -> None:
     rules of the security groups, and finds the service by its name."""
     for other in others:
         stack.add_stack_dependency(other)
-
-
-# Turns the configurations of services into a cloud assembly.
-#
-# Importing this module imports the CDK, which takes seconds and starts Node. So `infra/app.py`
-# imports it only after the configurations were checked.
-
-
-ROOT = bundle.root()
-WORKFLOWS = ROOT / "workflows" / "golden"
 
 
 def synthesize(

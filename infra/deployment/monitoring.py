@@ -1,4 +1,4 @@
-"""The topic, the alarms and the dashboard of a service."""
+"""Creates the topic, the alarms and the dashboard of a service."""
 
 from __future__ import annotations
 
@@ -25,6 +25,23 @@ from quorumshift.domain.recovery.gaps import METRIC
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from quorumshift.names import KEEP, Names
 
+_USE = ("kms:Decrypt", "kms:GenerateDataKey*")
+_STOPS = (
+    "A running deployment is stopped and rolled back. What runs and what serves: "
+    "`quorumshift status`."
+)
+_ENDS = {"ExecutionsFailed": ("failed", "has failed"), "ExecutionsTimedOut": ("late", "timed out")}
+_DEPLOY = (
+    "What happened: `quorumshift watch`. What runs and what serves: `quorumshift status`. A "
+    "deployment that was rolled back also counts as failed. If no other message explains it, the "
+    "functions cannot run."
+)
+_HANDOVER = (
+    "Where the votes are: `quorumshift plan`. How far the deployment is: `quorumshift status`. If "
+    "the deployment is not finished, it is rolled back by itself. Do not stop a task that votes."
+)
+_PERIOD = Duration.minutes(1)
+
 
 def target_metric(
     traffic: TrafficResources,
@@ -46,14 +63,8 @@ def target_metric(
     )
 
 
-# The SNS topic for messages to people, and its subscriptions.
-
-
-_USE = ("kms:Decrypt", "kms:GenerateDataKey*")
-
-
 class NotificationTopic(Construct):
-    """``topic``: functions and alarms publish to it."""
+    """The SNS ``topic`` to which functions and alarms publish, with its subscriptions."""
 
     def __init__(
         self,
@@ -130,21 +141,12 @@ class NotificationTopic(Construct):
         return key
 
 
-# The alarms that stop a deployment.
-#
-# Each colour has its own alarms: the two target groups swap roles with every deployment, so alarms
-# for one group would watch an empty one half of the time. An empty group sends no data, and missing
-# data raises no alarm.
-
-
-_STOPS = (
-    "A running deployment is stopped and rolled back. What runs and what serves: "
-    "`quorumshift status`."
-)
-
-
 class DeploymentAlarms(Construct):
-    """For response time, failed requests and unhealthy hosts, of blue and of green.
+    """The alarms that stop a deployment: response time, failed requests and unhealthy hosts.
+
+    Each colour has its own. The two target groups swap roles with every deployment, so alarms
+    for one group would watch an empty one half of the time. An empty group sends no data, and
+    missing data fires no alarm.
 
     ``names``: theirs, and those of the team's own alarms.
     """
@@ -222,26 +224,10 @@ class DeploymentAlarms(Construct):
         )
 
 
-# The alarms for people: an execution has failed, an event was lost, or the guard has a gap.
-#
-# They work even if our functions cannot run, and always publish to the topic. None of them stops a
-# deployment.
-
-
-_ENDS = {"ExecutionsFailed": ("failed", "has failed"), "ExecutionsTimedOut": ("late", "timed out")}
-_DEPLOY = (
-    "What happened: `quorumshift watch`. What runs and what serves: `quorumshift status`. A "
-    "deployment that was rolled back also counts as failed. If no other message explains it, the "
-    "functions cannot run."
-)
-_HANDOVER = (
-    "Where the votes are: `quorumshift plan`. How far the deployment is: `quorumshift status`. If "
-    "the deployment is not finished, it is rolled back by itself. Do not stop a task that votes."
-)
-
-
 class OperatingAlarms(Construct):
-    """For failed and timed-out executions, undelivered events, and gaps in the guard."""
+    """The alarms for the operator: an execution has failed, an event was lost, or the guard has
+    a gap. They work even if our functions cannot run, and always publish to the topic. None of
+    them stops a deployment."""
 
     def __init__(
         self, scope: Construct, names: Names, arns: Arns, queue: sqs.IQueue, topic: sns.ITopic
@@ -317,15 +303,8 @@ class OperatingAlarms(Construct):
         return alarm
 
 
-# The dashboard of a service: executions, traffic, and the Raft cluster.
-
-
-_PERIOD = Duration.minutes(1)
-
-
 class Dashboard(Construct):
-    """It shows metrics of the load balancer, of Step Functions, and of the polls of a
-    deployment."""
+    """The service's dashboard: executions, traffic, and the Raft cluster during deployments."""
 
     def __init__(
         self, scope: Construct, names: Names, arns: Arns, traffic: TrafficResources

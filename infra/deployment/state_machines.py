@@ -1,4 +1,4 @@
-"""The two state machines, and the role with which GitHub Actions starts them."""
+"""Creates the two state machines, and the role with which GitHub Actions starts them."""
 
 from __future__ import annotations
 
@@ -21,6 +21,12 @@ from quorumshift.names import Names
 
 _PLACEHOLDER = re.compile(r"\$\{([A-Za-z0-9]+)\}")
 _SEND_TOKEN = f"arn:{Aws.PARTITION}:states:::sqs:sendMessage.waitForTaskToken"
+ISSUER = "token.actions.githubusercontent.com"
+AUDIENCE = "sts.amazonaws.com"
+"""The audience of the tokens that aws-actions/configure-aws-credentials requests."""
+_REGISTERS = ("ecs:RegisterTaskDefinition", "ecs:TagResource", "iam:PassRole")
+LONGEST_HOURS = 6
+"""The longest time of a GitHub job, so that a job can follow the longest deployment."""
 
 
 class StateMachines(Construct):
@@ -83,24 +89,14 @@ class StateMachines(Construct):
         )
 
 
-# The role with which GitHub Actions starts deployments, from one environment of one repository.
-#
-# An account has only one identity provider for GitHub, so the stack uses it and does not create it
-# (docs/github-actions.md).
-
-
-ISSUER = "token.actions.githubusercontent.com"
-AUDIENCE = "sts.amazonaws.com"
-"""The audience of the tokens that aws-actions/configure-aws-credentials requests."""
-_REGISTERS = ("ecs:RegisterTaskDefinition", "ecs:TagResource", "iam:PassRole")
-LONGEST_HOURS = 6
-"""The longest time of a GitHub job, so that a job can follow the longest deployment."""
-
-
 class GitHubRole(Construct):
-    """A role that may only start executions of ``deploy``, and read them and their handovers. It
-    may not stop a deployment: people do that with their own credentials. With ``github.register``
-    it may also register task definitions."""
+    """The role with which one environment of one GitHub repository starts deployments.
+
+    It may start executions of ``deploy``, and read them and their handovers. With
+    ``github.register`` it may also register task definitions. It may not stop a deployment:
+    operators do that with their own credentials. An account has only one identity provider for
+    GitHub, so the stack does not create it (docs/github-actions.md).
+    """
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""The table for the bootstrap's record, and the bucket for snapshots."""
+"""Creates the table for the bootstrap's record, and the bucket for snapshots."""
 
 from __future__ import annotations
 
@@ -32,12 +32,10 @@ class BootstrapTable(Construct):
         accept(table, "DDB3", "an older version of its one item must never come back")
 
 
-# The bucket for the snapshots that are saved before each deployment.
-
-
 class SnapshotBucket(Construct):
-    """It stays when its stack is deleted. So CloudFormation makes its name up, and the next stack
-    can have a new one. ``days``: how long a snapshot is kept."""
+    """The bucket for the snapshot before each deployment, which is kept for ``days``. It stays
+    when its stack is deleted. So CloudFormation generates its name, and the next stack can have
+    a new one."""
 
     def __init__(self, scope: Construct, days: int) -> None:
         super().__init__(scope, "SnapshotBucket")

@@ -16,6 +16,25 @@ from aws_cdk import Acknowledgment, Aws, Duration, Stack, Validations
 from aws_cdk import aws_iam as iam
 from constructs import Construct, IConstruct
 
+_PACK = "AwsSolutions"
+WITHOUT_RESOURCE_REASON = (
+    "AWS's service authorization reference lists no resource type for these actions, or the "
+    "statement has a condition instead (infra/permissions/grants.py cites each)"
+)
+_WILDCARDS = {
+    ":log-group:": "log streams of one log group get their names when they are created",
+    ":task-set/": "ECS makes the ids of a service's task sets",
+    ":task/": "ECS makes the ids of a cluster's tasks",
+    ":task-definition/": "every deployment registers a new revision of the one family",
+    ":execution:": "executions of one state machine get their names when they start",
+    ":deploymentconfig:*": "a request may name any CodeDeploy configuration",
+    ":scalable-target/*": "Application Auto Scaling makes the ids; a condition says which kind",
+    ":s3:::": "snapshots get their names when they are saved",
+    ":listener-rule/": "a listener that is adopted has rules of its own, whose ids AWS makes",
+    ":service-deployment/": "ECS makes the ids of a service's deployments",
+    ":repository/": "[images] allow names all repositories below a path",
+}
+
 
 def exact_role(
     scope: Construct,
@@ -82,33 +101,9 @@ def _for_us(source: str) -> dict[str, dict[str, str]]:
     return {**account, "ArnLike": {"aws:SourceArn": source}} if source else account
 
 
-# Findings of cdk-nag that we accept, each with its reason, at the construct that it is about.
-#
-# Only the tests run cdk-nag (`tests/infra/test_linters.py`), not the synthesis.
-
-
-_PACK = "AwsSolutions"
-WITHOUT_RESOURCE_REASON = (
-    "AWS's service authorization reference lists no resource type for these actions, or the "
-    "statement has a condition instead (infra/permissions/grants.py cites each)"
-)
-_WILDCARDS = {
-    ":log-group:": "log streams of one log group get their names when they are created",
-    ":task-set/": "ECS makes the ids of a service's task sets",
-    ":task/": "ECS makes the ids of a cluster's tasks",
-    ":task-definition/": "every deployment registers a new revision of the one family",
-    ":execution:": "executions of one state machine get their names when they start",
-    ":deploymentconfig:*": "a request may name any CodeDeploy configuration",
-    ":scalable-target/*": "Application Auto Scaling makes the ids; a condition says which kind",
-    ":s3:::": "snapshots get their names when they are saved",
-    ":listener-rule/": "a listener that is adopted has rules of its own, whose ids AWS makes",
-    ":service-deployment/": "ECS makes the ids of a service's deployments",
-    ":repository/": "[images] allow names all repositories below a path",
-}
-
-
 def accept(construct: IConstruct, rule: str, reason: str) -> None:
-    """Accept findings of ``rule`` (such as ``VPC7``) at ``construct`` and below it."""
+    """Accept cdk-nag's findings of ``rule`` (such as ``VPC7``) at ``construct`` and below it.
+    Only the tests run cdk-nag (``tests/infra/test_linters.py``)."""
     Validations.of(construct).acknowledge(Acknowledgment(id=f"{_PACK}-{rule}", reason=reason))
 
 

@@ -1,6 +1,6 @@
-"""The ECS service with its task definition, and its cluster unless that is adopted.
+"""Creates the ECS service with its task definition, and its cluster unless that is adopted.
 
-A service that is created for ECS's own deployments stands in the stack of deployments, together
+A service that is created for ECS's own deployments is in the deployment stack, together
 with the hooks (``quorumshift/engines/ecs/cdk.py``).
 
 All others are created with the CODE_DEPLOY controller. After the first deployment CodeDeploy
@@ -314,9 +314,6 @@ def rebalancing(configuration: Configuration) -> ecs.AvailabilityZoneRebalancing
     if configuration.raft.reconcile:
         return ecs.AvailabilityZoneRebalancing.ENABLED
     return ecs.AvailabilityZoneRebalancing.DISABLED
-
-
-# Automatic scaling by the use of processor and memory.
 
 
 def scale(service: ecs.FargateService, configuration: Configuration) -> None:

@@ -42,6 +42,11 @@ STICKY_SECONDS = 1
 refuses an action that is not ("You must enable group stickiness on a rule …"). More than a moment
 would keep clients on blue after the traffic has moved. This does not depend on the configuration,
 because a listener that changes gets its first weights again."""
+KEPT_DAYS = 90
+Route = elb.CfnListener | elb.CfnListenerRule
+_CODE = bundle.sources() / "quorumshift" / "adapters" / "aws" / "listener_guard.py"
+_READS = ("DescribeListeners", "DescribeRules", "DescribeTargetGroups")
+_SECONDS = 60
 
 
 class LoadBalancing(Construct):
@@ -84,7 +89,7 @@ class LoadBalancing(Construct):
             self._redirect(configuration.redirecting_port, ports.listener_port)
 
     def output(self) -> None:
-        """The URLs for people, and the values that another service needs to adopt the load
+        """The URLs for the operator, and the values that another service needs to adopt the load
         balancer."""
         configuration, resources = self._configuration, self.resources
         values = {
@@ -259,14 +264,9 @@ class LoadBalancing(Construct):
         )
 
 
-# The access logs of the load balancer, in a bucket of their own.
-
-
-KEPT_DAYS = 90
-
-
 class AccessLogs(Construct):
-    """The bucket stays when its stack is deleted. Logs are kept for ``KEPT_DAYS``."""
+    """The load balancer's access logs, kept for ``KEPT_DAYS`` in a bucket that outlives its
+    stack."""
 
     def __init__(self, scope: Construct) -> None:
         super().__init__(scope, "AccessLogs")
@@ -309,19 +309,13 @@ class AccessLogs(Construct):
         )
 
 
-# Keeps a stack update from resetting the listeners' weights. The function's code says how.
-
-
-Route = elb.CfnListener | elb.CfnListenerRule
-_CODE = bundle.sources() / "quorumshift" / "adapters" / "aws" / "listener_guard.py"
-_READS = ("DescribeListeners", "DescribeRules", "DescribeTargetGroups")
-_SECONDS = 60
-
-
 class ListenerGuard(Construct):
-    """``routes``: the listeners or rules whose weights deployments change → their names, as the
-    function's ``route_name`` makes them. ``green``: the ARN of the group that the template gives no
-    weight."""
+    """Keeps a stack update from resetting the listeners' weights; the function's code says how.
+
+    ``routes``: the listeners or rules whose weights deployments change → their names, as the
+    function's ``route_name`` makes them. ``green``: the ARN of the group that the template gives
+    no weight.
+    """
 
     def __init__(
         self, scope: Construct, names: Names, routes: Mapping[Route, str], green: str

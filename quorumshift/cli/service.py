@@ -1,4 +1,4 @@
-"""What all verbs about a deployed service share: options, clients, errors in one line."""
+"""What all commands for a deployed service share: options, wiring, and errors in one line."""
 
 from __future__ import annotations
 
@@ -37,17 +37,17 @@ if TYPE_CHECKING:
 
 
 CODES = (
-    "exit codes: 0 deployed; 1 the command broke, or a person must look how it ended; 2 bad usage; "
+    "exit codes: 0 deployed; 1 the command broke, or its outcome needs checking; 2 bad usage; "
     "3 rolled back; 4 refused before anything was touched; 130 interrupted."
 )
 
 
 class NotThere(QuorumshiftError):
-    """What a person named does not exist."""
+    """What the operator named does not exist."""
 
 
 def add_options(verb: Any) -> None:
-    """Add the options that every verb about a deployed service takes: which it is, where, the form
+    """Add the options that every command for a deployed service takes: which it is, where, the form
     of the answer, and of errors."""
     verb.add_argument(
         "--output",
@@ -66,7 +66,7 @@ def add_options(verb: Any) -> None:
 
 
 def default_configuration() -> Path:
-    """The description that a verb reads without ``--config``; it may not be there."""
+    """The configuration that a command reads without ``--config``; it may not be there."""
     return Path(os.environ.get("QUORUMSHIFT_CONFIG") or "quorumshift.toml")
 
 
@@ -77,7 +77,7 @@ def add_config(verb: Any) -> None:
         type=Path,
         default=default_configuration(),
         metavar="FILE",
-        help="the service's description (default: $QUORUMSHIFT_CONFIG, else ./quorumshift.toml)",
+        help="the service's configuration (default: $QUORUMSHIFT_CONFIG, else ./quorumshift.toml)",
     )
 
 
@@ -140,14 +140,14 @@ class Service(Wiring):
 
     @functools.cached_property
     def observe(self) -> ObserveFunction:
-        """The function that looks at the cluster. If it is inactive, a look waits for it."""
+        """The function that observes the cluster. It is waited for if it is inactive."""
         from quorumshift.adapters.aws.functions import ObserveFunction
 
         return ObserveFunction(self.client("lambda"), self.deployments, self.names, tell)
 
     @functools.cached_property
     def observe_at_once(self) -> ObserveFunction:
-        """The same for those who must not wait: if it is inactive, a look fails."""
+        """The same for those who must not wait: if it is inactive, an observation fails."""
         from quorumshift.adapters.aws.functions import ObserveFunction
 
         return ObserveFunction(self.client("lambda"), self.deployments, self.names)
@@ -178,7 +178,7 @@ class Service(Wiring):
         return self.stopper(request, lambda one: self.observe_at_once.look(one).cluster, tell)
 
     def execution(self, text: str) -> Execution:
-        """The one that a person named. Raises ``NotThere``."""
+        """Find the execution that the operator named. Raises ``NotThere``."""
         found = self.executions.find(text)
         if found is not None:
             return found
@@ -233,11 +233,8 @@ def put(form: str, document: Any, as_text: Callable[[], str]) -> None:
     put_out(as_json(document) if form == "json" else as_text())
 
 
-# The cluster of a deployed service, looked at through its function `Observe`.
-
-
 class Cluster:
-    """Looks, and judges by the policy and the Raft of the configuration file."""
+    """Observes a deployed service's cluster, and judges its health by the configuration."""
 
     def __init__(self, service: Service) -> None:
         """Raises ``ObservationFailed``."""
@@ -249,11 +246,11 @@ class Cluster:
         self.dialect = server_kind(raft.dialect).capabilities(raft.without)
 
     def look(self, deployment: str | None) -> ClusterState:
-        """One look. Raises ``ObservationFailed``."""
+        """Observe once. Raises ``ObservationFailed``."""
         return self._function.look(deployment)
 
     def verdict(self, observation: ClusterObservation) -> Verdict:
-        """What one look says of the cluster's health."""
+        """Judge the cluster's health from one observation."""
         from quorumshift.domain.cluster.health import assess
 
         return assess(observation, self.policy, self.dialect.limited_contract)

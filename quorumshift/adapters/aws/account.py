@@ -1,4 +1,4 @@
-"""The AWS account that a person's command talks to. Errors become one line."""
+"""Connects a command to the operator's AWS account, and turns each error into one line."""
 
 from __future__ import annotations
 
@@ -30,8 +30,7 @@ _MISSING = (
 
 
 class Account:
-    """The account, region and endpoint that a person's environment, AWS's files and options
-    name."""
+    """The account, region and endpoint that the environment, AWS's files and the options name."""
 
     def __init__(self, names: Names, region: str | None, profile: str | None) -> None:
         """``region``, ``profile``: ``None`` means what the environment and AWS's own files say.
@@ -83,7 +82,7 @@ class Account:
 @contextlib.contextmanager
 def readable_errors(names: Names) -> Iterator[None]:
     """Turn every error of AWS, of its client and of our adapters into an ``ObservationFailed`` of
-    one line. A person's own mistakes, ``InvalidRequest``, pass unchanged."""
+    one line. The operator's own mistakes, ``InvalidRequest``, pass unchanged."""
     try:
         yield
     except InvalidRequest:

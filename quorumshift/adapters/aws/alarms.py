@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from quorumshift.adapters.aws.client import every
+from quorumshift.adapters.aws.client import chunks, every
 from quorumshift.domain.deployment.progress import Alarm
 
 _AT_ONCE = 100
@@ -18,8 +18,7 @@ _KINDS = ("MetricAlarms", "CompositeAlarms")
 
 def described(cloudwatch: Any, names: Sequence[str]) -> Iterator[dict[str, Any]]:
     """The alarms with these names that exist, as DescribeAlarms returns them."""
-    for at in range(0, len(names), _AT_ONCE):
-        some = list(names[at : at + _AT_ONCE])
+    for some in chunks(names, _AT_ONCE):
         yield from every(functools.partial(_page, cloudwatch), "both", "NextToken", AlarmNames=some)
 
 

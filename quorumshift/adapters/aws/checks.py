@@ -16,6 +16,9 @@ from quorumshift.domain.deployment.analysis import Metric, Series
 from quorumshift.domain.deployment.checks import Answer, read_answer, shortened
 from quorumshift.domain.errors import Transient
 
+_READ = ("Complete", "PartialData")
+"""With ``PartialData`` the rest is on the next page (API reference, MetricDataResult)."""
+
 
 class LambdaCheckFunctions:
     """Implements ``ports.CheckFunctions`` with AWS Lambda."""
@@ -44,13 +47,6 @@ def _json(text: str) -> Any:
         return json.loads(text)
     except ValueError:
         return text
-
-
-# Reads metrics of CloudWatch by the minute (GetMetricData).
-
-
-_READ = ("Complete", "PartialData")
-"""With ``PartialData`` the rest is on the next page (API reference, MetricDataResult)."""
 
 
 class CloudWatchMetrics:

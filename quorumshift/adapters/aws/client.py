@@ -1,9 +1,9 @@
-"""AWS clients, made on first use. Failures that may pass are raised as ``Transient``.
+"""Wraps the AWS clients: each is created on first use, and raises ``Transient`` for a retry.
 
-botocore does not check this. It reads a page of HTML with status 200 as an empty response (JSON
-services), or raises a ``KeyError`` or ``ResponseParserError`` (query services). If the caller reads
-nothing from the response, nobody notices (``botocore/parsers.py``, ``_parse_body_as_json`` and
-``_find_result_wrapped_shape``). So we look at the body before it is parsed.
+That includes a response that is not from AWS. botocore reads a page of HTML with status 200 as an
+empty response (JSON services), or raises a ``KeyError`` or ``ResponseParserError`` (query
+services). If the caller reads nothing from the response, nobody notices (``botocore/parsers.py``,
+``_parse_body_as_json`` and ``_find_result_wrapped_shape``). So the body is checked first.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 import re
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 import botocore.exceptions
@@ -28,6 +28,43 @@ _QUOTED = 80
 """The most characters of a foreign response that are repeated."""
 _HTML = re.compile(rb"\s*<(!doctype\s+html|html)\b", re.IGNORECASE)
 _ROOT = re.compile(rb"\s*(?:<\?xml[^>]*\?>\s*)?<(?:\w+:)?(\w+)")
+_PASSING = frozenset(
+    {
+        "InternalError",
+        "InternalFailure",
+        "InternalServerError",
+        "ProvisionedThroughputExceededException",
+        "RequestLimitExceeded",
+        "RequestThrottled",
+        "ServerException",
+        "ServiceUnavailable",
+        "ServiceUnavailableException",
+        "Throttling",
+        "ThrottlingException",
+        "ThrottledException",
+        "TooManyRequestsException",
+    }
+)
+ONCE = frozenset({"CreateDeployment", "RegisterTaskDefinition"})
+"""Operations that the SDK does not repeat after a lost reply, because AWS would do them twice, or
+refuse the second one. Our own next try first searches for what the earlier one did."""
+_ONCE_WITH = {"UpdateService": b"forceNewDeployment", "Invoke": b'{"way":'}
+"""The same, if the request has this in it. A second deployment would stop the first. A second
+``Recover`` would run beside the first, and report that nothing was done."""
+_DENIED = frozenset(
+    {
+        *("AccessDenied", "AccessDeniedException", "AuthorizationError", "Forbidden"),
+        *("NotAuthorized", "UnauthorizedOperation", "AuthorizationErrorException"),
+    }
+)
+_IN_IAM = {
+    "lambda:Invoke": "lambda:InvokeFunction",
+    "s3:GetPublicAccessBlock": "s3:GetBucketPublicAccessBlock",
+}
+"""Operations whose action has another name."""
+_ACTION = "quorumshift.action"
+_BEGAN = "quorumshift.began"
+_MOST_PAGES = 1000
 
 
 class AwsResponse(dict[str, Any]):
@@ -95,48 +132,6 @@ def _quote(body: bytes) -> str:
     return repr(text[:_QUOTED]) if text else "nothing"
 
 
-# Clients of AWS: made on first use; failures that may pass are raised as `Transient`.
-
-
-_PASSING = frozenset(
-    {
-        "InternalError",
-        "InternalFailure",
-        "InternalServerError",
-        "ProvisionedThroughputExceededException",
-        "RequestLimitExceeded",
-        "RequestThrottled",
-        "ServerException",
-        "ServiceUnavailable",
-        "ServiceUnavailableException",
-        "Throttling",
-        "ThrottlingException",
-        "ThrottledException",
-        "TooManyRequestsException",
-    }
-)
-ONCE = frozenset({"CreateDeployment", "RegisterTaskDefinition"})
-"""Operations that the SDK does not repeat after a lost reply, because AWS would do them twice, or
-refuse the second one. Our own next try first looks for what the earlier one did."""
-_ONCE_WITH = {"UpdateService": b"forceNewDeployment", "Invoke": b'{"way":'}
-"""The same, if the request has this in it. A second deployment would stop the first. A second
-``Recover`` would run beside the first, and report that nothing was done."""
-_DENIED = frozenset(
-    {
-        *("AccessDenied", "AccessDeniedException", "AuthorizationError", "Forbidden"),
-        *("NotAuthorized", "UnauthorizedOperation", "AuthorizationErrorException"),
-    }
-)
-_IN_IAM = {
-    "lambda:Invoke": "lambda:InvokeFunction",
-    "s3:GetPublicAccessBlock": "s3:GetBucketPublicAccessBlock",
-}
-"""Operations whose action has another name."""
-_ACTION = "quorumshift.action"
-_BEGAN = "quorumshift.began"
-_MOST_PAGES = 1000
-
-
 class Client:
     """A botocore client that is built when its first operation is called.
 
@@ -180,7 +175,7 @@ class Client:
     def _judge_retry(
         self, response: Any, operation: Any, attempts: int, request_dict: dict[str, Any], **_: Any
     ) -> bool | None:
-        """``False`` ends the call; ``None`` leaves the question to botocore."""
+        """``False`` ends the call; ``None`` leaves the decision to botocore."""
         refused = response is not None and response[0].status_code < 500
         if _is_sent_once(operation, request_dict) and not refused:
             return False
@@ -273,3 +268,9 @@ def every(
 
 def _status(error: botocore.exceptions.ClientError) -> int:
     return int(error.response.get("ResponseMetadata", {}).get("HTTPStatusCode") or 0)
+
+
+def chunks(items: Sequence[str], size: int) -> Iterator[list[str]]:
+    """``items`` in lists of at most ``size``."""
+    for at in range(0, len(items), size):
+        yield list(items[at : at + size])

@@ -62,7 +62,7 @@ class CodeBuilds:
         return str(build["build"]["id"])
 
     def describe(self, build: str) -> BuildStatus:
-        """How the build stands. Raises ``BuildFailed`` if CodeBuild does not know it."""
+        """Read the status of a build. Raises ``BuildFailed`` if CodeBuild does not know it."""
         found = self._codebuild.batch_get_builds(ids=[build])["builds"]
         if not found:
             raise BuildFailed(f"CodeBuild knows no build {build}; start the deployment again")

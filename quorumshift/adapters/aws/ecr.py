@@ -31,7 +31,7 @@ _INDEXES = [
 class EcrImages:
     """Implements ``ports.ImageResolver``.
 
-    ``repository``: URI of the service's own repository, the only one that is asked.
+    ``repository``: URI of the service's own repository, the only one that is queried.
     ``allow``: other repositories whose images may be deployed (``[images] allow``).
     """
 
@@ -60,10 +60,10 @@ class EcrImages:
             self._digest(image, asked)
 
     def runs(self, image: str, digest: str) -> bool:
-        """Whether a task whose task definition names ``image`` may run ``digest`` (empty: ECS told
-        none).
+        """Whether a task whose task definition names ``image`` may run ``digest`` (empty: not
+        known).
 
-        For an image with several platforms, ECS may tell the digest of the platform that runs. If
+        For an image with several platforms, ECS may report the digest of the platform that runs. If
         the reference has a digest itself, nothing else can have been pulled, because the runtime
         checks it. So the answer is yes when the platforms cannot be looked up.
         """

@@ -24,18 +24,6 @@ from quorumshift.names import RECOVER, Names
 from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.states import OBSERVE, SAVE_SNAPSHOT
 
-
-def error(said: Any) -> tuple[str, str]:
-    """The name of the error and its text, without the traceback. ``said``: the answer, read as
-    JSON."""
-    about = said if isinstance(said, dict) else {}
-    return about.get("errorType") or "unknown error", about.get("errorMessage") or str(said)
-
-
-# Calls the deployed functions of a service from a person's machine, which cannot reach its
-# nodes.
-
-
 _INACTIVE = (
     "CodeArtifactUserPendingException",
     "ENINotReadyException",
@@ -47,38 +35,44 @@ _WAKES_SECONDS = 600.0
 _PAUSE_SECONDS = 5.0
 
 
-def call(lambdas: Any, names: Names, function: str, asked: str) -> Any:
-    """The answer of the function ``function``, such as ``Observe``, to the JSON ``asked``. Raises
-    ``ObservationFailed``."""
+def error(response: Any) -> tuple[str, str]:
+    """Return the name and the text of the error in a function's response, without the traceback."""
+    about = response if isinstance(response, dict) else {}
+    return about.get("errorType") or "unknown error", about.get("errorMessage") or str(response)
+
+
+def call(lambdas: Any, names: Names, function: str, request: str) -> Any:
+    """Invoke a function, such as ``Observe``, with a JSON request, and return its response.
+    Raises ``ObservationFailed``."""
     name = names.function(function)
     with readable_errors(names):
-        answer = lambdas.invoke(FunctionName=name, Payload=asked.encode())
+        answer = lambdas.invoke(FunctionName=name, Payload=request.encode())
         payload = answer["Payload"].read()
     try:
-        said = json.loads(payload)
+        response = json.loads(payload)
     except ValueError:
         raise ObservationFailed(f"{name} did not answer in JSON: {one_line(payload)}") from None
     if answer.get("FunctionError"):
-        raise ObservationFailed(_failed(name, said))
-    return said
+        raise ObservationFailed(_failed(name, response))
+    return response
 
 
-def call_patiently(
-    lambdas: Any, names: Names, function: str, asked: str, tell: Callable[[str], None]
+def call_and_wait(
+    lambdas: Any, names: Names, function: str, request: str, tell: Callable[[str], None]
 ) -> Any:
     """Like :func:`call`, but waits up to ten minutes for a function that Lambda has made inactive.
-    ``tell``: called with a line for people when they have to wait."""
+    ``tell``: notifies the operator of the wait."""
     time = clock.SystemClock()
-    deadline, told = time.now() + _WAKES_SECONDS, False
+    deadline, notified = time.now() + _WAKES_SECONDS, False
     while True:
         try:
-            return call(lambdas, names, function, asked)
+            return call(lambdas, names, function, request)
         except ObservationFailed as failure:
             if error_code(failure) not in _INACTIVE or time.now() >= deadline:
                 raise
-        if not told:
+        if not notified:
             tell(f"Lambda is waking the function {function}; this may take some minutes")
-        told = True
+        notified = True
         time.sleep(_PAUSE_SECONDS)
 
 
@@ -97,21 +91,17 @@ def other_version(function: str, error: ValueError) -> ObservationFailed:
     )
 
 
-def _failed(function: str, said: Any) -> str:
-    kind, text = error(said)
+def _failed(function: str, response: Any) -> str:
+    kind, text = error(response)
     return (
         f"the function {function} failed: {kind}: {one_line(text)}; "
         f"read the log group /aws/lambda/{function}"
     )
 
 
-# Asks the deployed function `Observe` how the cluster stands.
-#
-# The function runs in the service's network, which a person's machine cannot reach.
-
-
 class ObserveFunction:
-    """The function ``Observe`` of one deployed service."""
+    """Observes the cluster through the function ``Observe``, which runs in the service's
+    network."""
 
     def __init__(
         self,
@@ -120,8 +110,8 @@ class ObserveFunction:
         names: Names,
         tell: Callable[[str], None] | None = None,
     ) -> None:
-        """With ``tell``, a look waits for a function that Lambda has made inactive, and says so
-        there. Without, it fails at once."""
+        """With ``tell``, it waits for a function that Lambda has made inactive, and reports the
+        wait there. Without, it fails at once."""
         self._tell = tell
         self._names = names
         self._lambdas = lambdas
@@ -137,12 +127,12 @@ class ObserveFunction:
             return None if active is None else self._deployments.describe(active).undoes or active
 
     def look(self, deployment: str | None) -> ClusterState:
-        """One look at the cluster. Raises ``ObservationFailed``."""
-        asked = HandoverInput(deployment or "").text()
+        """Observe the cluster once. Raises ``ObservationFailed``."""
+        request = HandoverInput(deployment or "").text()
         if self._tell is None:
-            answer = call(self._lambdas, self._names, OBSERVE, asked)
+            answer = call(self._lambdas, self._names, OBSERVE, request)
         else:
-            answer = call_patiently(self._lambdas, self._names, OBSERVE, asked, self._tell)
+            answer = call_and_wait(self._lambdas, self._names, OBSERVE, request, self._tell)
         try:
             look = parse_cluster_state(answer)
         except ValueError as error:
@@ -151,43 +141,40 @@ class ObserveFunction:
         return replace(look, release=self.release)
 
 
-# Asks the deployed functions for the way back after a lost quorum.
-
-
 class RecoverFunction:
-    """The functions ``Recover`` and ``SaveSnapshot`` of one deployed service."""
+    """Recovers a lost quorum through the functions ``Recover`` and ``SaveSnapshot``."""
 
     def __init__(
         self, lambdas: Any, names: Names, tell: Callable[[str], None] = lambda _: None
     ) -> None:
-        """``lambdas``: a client that waits for as long as the function may run. ``tell``: called
-        with a line for people when they have to wait."""
+        """``lambdas``: a client that waits for as long as the function may run. ``tell``:
+        notifies the operator of a wait."""
         self._tell = tell
         self._lambdas = lambdas
         self._names = names
 
     def plan(self) -> Recovered:
-        """What can be done. Nothing changes. Raises ``ObservationFailed``."""
-        return self._ask({})
+        """Plan the recovery, and change nothing. Raises ``ObservationFailed``."""
+        return self._recover({})
 
     def save(self, address: str) -> str:
         """Save what the voter at ``address`` has (``RecoveryPlan.can_be_saved``); where it is.
         Raises ``ObservationFailed``."""
         now = datetime.now(UTC)
         name = snapshot_name(f"{now:%H%M%S}", address)
-        asked = {"execution": {"name": name, "startTime": now.isoformat()}, "address": address}
-        answer = self._call(SAVE_SNAPSHOT, json.dumps(asked))
+        request = {"execution": {"name": name, "startTime": now.isoformat()}, "address": address}
+        answer = self._call(SAVE_SNAPSHOT, json.dumps(request))
         return str(answer["location"])
 
     def recover(self, way: str) -> Recovered:
-        """Go this way (``RecoveryPlan.way``), if it is still the only one. Raises
+        """Run this recovery (``RecoveryPlan.way``), if it is still the only one. Raises
         ``ObservationFailed``."""
         # An older function knows only a member, under the second name.
-        return self._ask({"way": way, "raftId": way})
+        return self._recover({"way": way, "raftId": way})
 
-    def _ask(self, asked: dict[str, str]) -> Recovered:
+    def _recover(self, request: dict[str, str]) -> Recovered:
         try:
-            answer = self._call(RECOVER, json.dumps(asked))
+            answer = self._call(RECOVER, json.dumps(request))
         except ObservationFailed as failure:
             if error_code(failure) != "TooManyRequestsException":
                 raise
@@ -201,5 +188,5 @@ class RecoverFunction:
         except ValueError as error:
             raise other_version(RECOVER, error) from None
 
-    def _call(self, function: str, asked: str) -> Any:
-        return call_patiently(self._lambdas, self._names, function, asked, self._tell)
+    def _call(self, function: str, request: str) -> Any:
+        return call_and_wait(self._lambdas, self._names, function, request, self._tell)

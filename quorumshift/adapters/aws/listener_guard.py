@@ -7,7 +7,7 @@ listener or a rule, for whatever property, it sends the template's actions too (
 The listeners depend on this resource, and its properties change whenever theirs do. Its physical
 id is a hash of the properties that it last accepted, so a rollback to those always succeeds.
 
-This file is the function's whole code, and stands in the template. It imports nothing of ours.
+This file is the function's whole code, and is inline in the template. It imports nothing of ours.
 """
 
 from __future__ import annotations

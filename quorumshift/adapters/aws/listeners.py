@@ -46,7 +46,7 @@ class RuleRoute(_Listeners):
     """Implements ``ports.TrialRoute`` for a rule of the test listener."""
 
     def __init__(self, elbv2: Any, rule: Callable[[], str]) -> None:
-        """``rule``: tells its ARN."""
+        """``rule``: returns its ARN."""
         self._elbv2 = elbv2
         self._rule = rule
 
@@ -98,7 +98,7 @@ class ProductionListener(_Listeners):
     """Implements ``ports.ProductionRoute``."""
 
     def __init__(self, elbv2: Any, listener: Callable[[], str]) -> None:
-        """``listener``: tells the ARN of the production listener, or of its rule."""
+        """``listener``: returns the ARN of the production listener, or of its rule."""
         self._elbv2 = elbv2
         self._listener = listener
 

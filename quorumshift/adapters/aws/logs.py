@@ -1,4 +1,4 @@
-"""CloudWatch Logs: the hooks' evidence, the record of sent messages, and the tasks' logs."""
+"""Uses CloudWatch Logs for the hooks' evidence, sent notifications, and the tasks' logs."""
 
 from __future__ import annotations
 
@@ -17,6 +17,10 @@ from quorumshift.ports.system import Clock
 
 _MOST_PAGES = 100
 """A page holds 1 MB, which is more than anybody here reads."""
+_LONGEST = 200_000
+"""Bytes of one event; CloudWatch Logs takes up to 256 KiB."""
+LINES = 100
+"""How many of the last lines are read."""
 
 
 def pages(
@@ -42,22 +46,13 @@ def pages(
     )
 
 
-# Where the hooks keep what they saw.
-#
-# CodeDeploy only keeps a hook's yes or no, and a hook runs outside of the execution. So each answer
-# is written as one JSON line to the service's log group for evidence, in a stream with the
-# deployment's name. The function that polls the deployment copies it into the execution's history.
-
-
-_LONGEST = 200_000
-"""Bytes of one event; CloudWatch Logs takes up to 256 KiB."""
-
-
 class EvidenceLog:
     """Implements ``ports.Evidence`` with CloudWatch Logs.
 
-    An event can be read a few seconds after it was written. So the newest answer may be missing
-    now, and is there when you read again.
+    An engine only keeps whether a hook passed, and a hook runs outside of the execution. So each
+    result is one JSON line in a stream with the deployment's name. The function that polls the
+    deployment copies it into the execution's history. An event can be read a few seconds after
+    it was written, so the newest result may be missing until the next read.
     """
 
     def __init__(self, logs: Any, group: str, clock: Clock) -> None:
@@ -66,7 +61,7 @@ class EvidenceLog:
         self._clock = clock
 
     def write(self, deployment: str, check: HookResult) -> None:
-        """Append one answer."""
+        """Append one result."""
         try:
             self._logs.create_log_stream(logGroupName=self._group, logStreamName=deployment)
         except ClientError as error:
@@ -82,19 +77,18 @@ class EvidenceLog:
         )
 
     def read(self, deployment: str) -> tuple[HookResult, ...]:
-        """The answers so far, oldest first, one for each hook
-        (``domain/deployment/progress.py``)."""
+        """The results so far, oldest first, one for each hook."""
         checks: list[HookResult] = []
         for line in self._lines(deployment):
             try:
                 checks.append(from_json(HookResult, json.loads(line)))
             except ValueError:
-                continue  # not written by us: people can write to this group too
+                continue  # not written by us: operators can write to this group too
         return answers_that_count(checks)
 
     def _lines(self, deployment: str) -> list[str]:
         """In the order in which they arrived. The stream's own order is that of the writers'
-        clocks, and a person's may be behind."""
+        clocks, and an operator's may be behind."""
         events: list[dict[str, Any]] = []
         try:
             for page in pages(self._logs, deployment, oldest_first=True, logGroupName=self._group):
@@ -106,11 +100,9 @@ class EvidenceLog:
         return [event["message"] for event in events]
 
 
-# Remembers what people were told, as names of empty log streams in the log group for evidence.
-
-
 class SentMessageLog:
-    """Implements ``ports.SentMessages``. A log stream can be created once, so one caller wins."""
+    """Implements ``ports.SentMessages`` with empty log streams, one for each notification. A
+    stream can be created once, so one caller wins."""
 
     def __init__(self, logs: Any, group: str) -> None:
         self._logs = logs
@@ -140,17 +132,9 @@ class SentMessageLog:
         return {"logGroupName": self._group, "logStreamName": f"told-{cause}"}
 
 
-# What a task wrote before it stopped, from CloudWatch Logs. It is there long after ECS has
-# forgotten the task.
-
-
-LINES = 100
-"""How many of the last lines are read."""
-
-
 class TaskLogs:
-    """Of the tasks of one revision. ``contents``: of its task definition. ``container``: which
-    one."""
+    """Reads what the tasks of one revision logged, long after ECS has forgotten them.
+    ``contents``: of the task definition."""
 
     def __init__(self, logs: Any, contents: Mapping[str, Any], container: str) -> None:
         self._logs = logs

@@ -14,7 +14,7 @@ from quorumshift.domain.errors import MissingResource
 
 
 class JsonSecret:
-    """Raises ``MissingResource`` if the secret cannot be used."""
+    """A secret that holds a JSON object. Raises ``MissingResource`` if it cannot be used."""
 
     def __init__(
         self, secretsmanager: Any, name: str, *, whose: str, key: str, content: str
@@ -22,7 +22,7 @@ class JsonSecret:
         """``name``: of the secret, or its ARN.
         ``whose``: such as ``the database's secret``.
         ``key``: names the secret in ``quorumshift.toml``.
-        ``content``: what people should write into it.
+        ``content``: what the operator should write into it.
         """
         self._secretsmanager = secretsmanager
         self._called = f"{whose} {name}"
@@ -54,17 +54,14 @@ class JsonSecret:
             self.refuse(f"has a {key} that is not a string", "write it in quotes")
         return value
 
-    def refuse(self, seen: str, advice: str) -> NoReturn:
-        """Say what was seen and what to do."""
-        raise MissingResource(f"{self._called} {seen}; {advice}") from None
-
-
-# What the nodes want to know of their clients, as Secrets Manager has it: a JSON object with the
-# keys of :class:`~quorumshift.adapters.nodes.security.NodeCredentials`.
+    def refuse(self, problem: str, advice: str) -> NoReturn:
+        """Raise the problem, with what to do."""
+        raise MissingResource(f"{self._called} {problem}; {advice}") from None
 
 
 class NodeSecret:
-    """``name``: of the secret, or its ARN. Each call reads the secret again."""
+    """Reads the nodes' ``NodeCredentials`` from a JSON secret (its name or ARN), anew at each
+    call."""
 
     def __init__(self, secretsmanager: Any, name: str) -> None:
         self._secret = JsonSecret(
@@ -80,11 +77,9 @@ class NodeSecret:
         return read_credentials(self._secret.read(), self._secret.refuse)
 
 
-# The URL of a Slack webhook, which is the whole text of a secret.
-
-
 class WebhookSecret:
-    """``name``: of the secret, or its ARN. Each call reads the secret again."""
+    """Reads a Slack webhook's URL, the whole text of a secret (its name or ARN), anew at each
+    call."""
 
     def __init__(self, secretsmanager: Any, name: str) -> None:
         self._secretsmanager = secretsmanager
@@ -102,10 +97,10 @@ class WebhookSecret:
             self._refuse("holds no https:// URL")
         return text
 
-    def _refuse(self, seen: str) -> NoReturn:
+    def _refuse(self, problem: str) -> NoReturn:
         raise MissingResource(
-            f"the webhook's secret {self._name} (notifications.slack_secret) {seen}; put the URL "
-            "of an incoming webhook into it, as plain text and nothing else, and allow the "
+            f"the webhook's secret {self._name} (notifications.slack_secret) {problem}; put the "
+            "URL of an incoming webhook into it, as plain text and nothing else, and allow the "
             "function Slack to read it"
         ) from None
 

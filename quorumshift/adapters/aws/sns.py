@@ -1,4 +1,4 @@
-"""Messages to people, through an SNS topic."""
+"""Notifies the operator through an SNS topic."""
 
 from __future__ import annotations
 

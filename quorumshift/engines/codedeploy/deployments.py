@@ -8,7 +8,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.client import chunks, code, every
 from quorumshift.domain.deployment.marks import Mark, mark_for, read_mark
 from quorumshift.domain.deployment.progress import (
     Deployment,
@@ -79,8 +79,7 @@ class MarkedDeployments:
 
     def described(self, ids: Sequence[str]) -> Iterator[dict[str, Any]]:
         """These deployments."""
-        for at in range(0, len(ids), _AT_ONCE):
-            some = ids[at : at + _AT_ONCE]
+        for some in chunks(ids, _AT_ONCE):
             yield from self._codedeploy.batch_get_deployments(deploymentIds=some)["deploymentsInfo"]
 
     def _listed(self, **which: Any) -> Iterator[dict[str, Any]]:

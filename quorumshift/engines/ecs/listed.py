@@ -9,7 +9,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.client import chunks, code, every
 from quorumshift.adapters.aws.ecs import service as active_service
 from quorumshift.domain.deployment.existing_service import is_of_codedeploy
 from quorumshift.domain.deployment.marks import Mark, read_mark
@@ -69,8 +69,7 @@ class ListedDeployments:
 
     def described(self, arns: Sequence[str]) -> Iterator[dict[str, Any]]:
         """These deployments, in the same order."""
-        for at in range(0, len(arns), _AT_ONCE):
-            some = list(arns[at : at + _AT_ONCE])
+        for some in chunks(arns, _AT_ONCE):
             found = self._ecs.describe_service_deployments(serviceDeploymentArns=some)
             by_arn = {one["serviceDeploymentArn"]: one for one in found["serviceDeployments"]}
             yield from (by_arn[arn] for arn in some if arn in by_arn)

@@ -7,8 +7,8 @@ from typing import Any, NamedTuple
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import message
-from quorumshift.adapters.aws.ecs.service import TaskLocks, chunks, record_of
+from quorumshift.adapters.aws.client import chunks, message
+from quorumshift.adapters.aws.ecs.service import TaskLocks, record_of
 from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.data import key_at, tags_named
 from quorumshift.domain.errors import ChangeRefused
@@ -41,7 +41,7 @@ class EcsTaskProtection:
     """Implements ``ports.TaskProtection`` for the tasks of one cluster.
 
     The record is written before the task is locked, and removed after the lock was released. Both
-    operations look at the tasks first, because a plan may be minutes old, and others protect tasks
+    operations read the tasks first, because a plan may be minutes old, and others protect tasks
     too.
     """
 

@@ -39,7 +39,7 @@ class ServiceScaling:
             return False
         arn, now = self._arn(target), _now(target)
         known = self._records(arn)
-        if not known and now == _EVERYTHING:  # or a record was removed since the first look
+        if not known and now == _EVERYTHING:  # or a record was removed since the first read
             now = _now(self._target() or target)
         record = Suspension(deployment, next((one.before for one in known.values()), now))
         if record != known.pop(deployment, None):

@@ -1,4 +1,4 @@
-"""An ECS service and its tasks: colours, addresses, health, number, and vote locks."""
+"""Reads an ECS service and its tasks: colours, addresses, health, number, and vote locks."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, every, message
+from quorumshift.adapters.aws.client import chunks, code, every, message
 from quorumshift.adapters.aws.ecs import service as active_service
 from quorumshift.adapters.aws.newer_fields import RAW
 from quorumshift.domain.cluster.observation import Colour, Replacement, Task
@@ -22,11 +22,26 @@ from quorumshift.domain.handover.lock_record import TAG, LockRecord, foreign_unt
 from quorumshift.domain.handover.lock_record import TAG as LOCK_TAG
 from quorumshift.ports.tasks import GreenTask, Roster
 
+_AT_ONCE = 100
+"""The most tasks that one call of DescribeTasks or GetTaskProtection takes."""
+_PRIMARY = "PRIMARY"
+_DRAINING = "DRAINING"
+_STEADY = "STEADY_STATE"
+_STOPPED = "STOPPED"
+_MAY_ANSWER = ("RUNNING", "DEACTIVATING", "STOPPING")
+"""The states in which the containers of a stopping task may still run (ECS Developer
+Guide, "Task lifecycle")."""
+_WANTED = ("UserInitiated", "SpotInterruption", "TerminationNotice", "InfrastructureHealth")
+"""Stop codes that say nothing about the image."""
+_SCALED = "Scaling activity initiated"
+"""ECS's reason begins with this when the service does not need the task any more, as in a rollback.
+A failed health check has the same stop code."""
+
 
 def find(
     ecs: Any, cluster: str, service: str, *, whole: bool = False, **more: Any
 ) -> dict[str, Any] | None:
-    """As DescribeServices tells of it; ``None`` if there is no active one. ``whole``: as JSON, with
+    """Describe the service; ``None`` if there is no active one. ``whole``: as JSON, with
     the fields that the SDK does not know. ``more``: for the call."""
     answer = ecs.describe_services(cluster=cluster, services=[service], **more)
     found = (answer[RAW] if whole else answer)["services"]
@@ -44,11 +59,8 @@ def describe(ecs: Any, cluster: str, service: str, **more: Any) -> dict[str, Any
     return found
 
 
-# The capacity provider strategy of a service or a task set, as ECS describes it.
-
-
 def capacity_of(found: Mapping[str, Any]) -> tuple[Capacity, ...]:
-    """The strategy; empty: it has a launch type instead."""
+    """The capacity provider strategy of a service or task set; empty: it has a launch type."""
     return tuple(
         Capacity(
             str(one["capacityProvider"]), int(one.get("weight") or 0), int(one.get("base") or 0)
@@ -62,11 +74,8 @@ def on_demand_base(capacity: Iterable[Capacity]) -> int:
     return sum(one.base for one in capacity if one.provider == ON_DEMAND)
 
 
-# How many tasks an ECS service wants, and the record of a node that a person replaces.
-
-
 class EcsServiceSize:
-    """Implements ``ports.ServiceSize``."""
+    """Implements ``ports.ServiceSize``: the desired count, and the record of a replacement."""
 
     def __init__(self, ecs: Any, cluster: str, service: str) -> None:
         self._ecs = ecs
@@ -97,7 +106,7 @@ class EcsServiceSize:
             )
 
     def stop(self, task: str, reason: str) -> None:
-        """End one task."""
+        """Stop one task."""
         try:
             self._ecs.stop_task(cluster=self._cluster, task=task, reason=reason)
         except ClientError as error:
@@ -110,7 +119,7 @@ class EcsServiceSize:
 
 
 def record_of_replacement(service: Mapping[str, Any]) -> Replacement | None:
-    """The newest record in the tags of a service, as DescribeServices tells it."""
+    """The newest record in the tags of a service, as DescribeServices returns it."""
     records = map(read_record, tags_named(REPLACEMENT_TAG, service.get("tags")).values())
     return max(filter(None, records), key=lambda record: record.since, default=None)
 
@@ -120,15 +129,8 @@ def _keys(replacement: Replacement) -> list[str]:
     return [key_at(REPLACEMENT_TAG, math.floor(replacement.since)), REPLACEMENT_TAG]
 
 
-# How the tasks of a cluster are protected, and which of these protections are ours.
-
-
-_AT_ONCE = 100
-"""The most tasks that one call of DescribeTasks or GetTaskProtection takes."""
-
-
 class TaskLocks:
-    """The tasks of one cluster.
+    """Reads how the tasks of one cluster are protected, and which protections are our locks.
 
     Call ``protected_until`` before ``described`` to compare a protection with our record: if the
     lock is renewed in between, the protection seems to end earlier than the record says, never
@@ -167,29 +169,6 @@ def record_of(task: dict[str, Any]) -> LockRecord | None:
     return max(filter(None, records), key=lambda record: record.until, default=None)
 
 
-def chunks(items: Sequence[str], size: int) -> Iterator[list[str]]:
-    """``items`` in lists of at most ``size``."""
-    for at in range(0, len(items), size):
-        yield list(items[at : at + size])
-
-
-# Which tasks a service has, from ECS: their colour, address, health and locks.
-
-
-_PRIMARY = "PRIMARY"
-_DRAINING = "DRAINING"
-_STEADY = "STEADY_STATE"
-_STOPPED = "STOPPED"
-_MAY_ANSWER = ("RUNNING", "DEACTIVATING", "STOPPING")
-"""The states in which the containers of a task that was told to stop may still run (ECS Developer
-Guide, "Task lifecycle")."""
-_WANTED = ("UserInitiated", "SpotInterruption", "TerminationNotice", "InfrastructureHealth")
-"""Stop codes that say nothing about the image."""
-_SCALED = "Scaling activity initiated"
-"""ECS's reason begins with this when the service does not need the task any more, as in a rollback.
-A failed health check has the same stop code."""
-
-
 def _listed_task_sets(service: dict[str, Any]) -> list[dict[str, Any]]:
     """DescribeTaskSets would need their ids: without any it is refused, though its model calls them
     optional (aws-cli's issue 5380)."""
@@ -224,7 +203,7 @@ class EcsService:
         colours = _colours(sets, deployment)
         arns = self._listed("RUNNING")
         locks = self._locks.protected_until(arns)
-        # Listed last, so that a task that is told to stop meanwhile is in at least one list.
+        # Listed last, so that a task that begins to stop meanwhile is in at least one list.
         every = dict.fromkeys([*arns, *self._listed(_STOPPED)])
         found = list(self._locks.described(list(every)))
         ended = {_address(task) for task in found if task.get("lastStatus") == _STOPPED}

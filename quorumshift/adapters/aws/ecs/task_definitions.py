@@ -29,7 +29,7 @@ class EcsTaskDefinitions:
     """Implements ``ports.TaskDefinitions`` for one family and its one container.
 
     ``live``: returns the ARN of the revision that serves now.
-    ``deployed``: returns the successful deployments, newest first; only called for a way back.
+    ``deployed``: returns the successful deployments, newest first; only called for a rollback.
     ``needed``: the variables without which new nodes vote by themselves.
     ``digest``: returns the digest that the tasks of a revision (ARN) run.
 

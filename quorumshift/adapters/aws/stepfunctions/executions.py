@@ -141,25 +141,22 @@ class StepFunctionsExecutions:
 
 
 def _what(request: dict[str, Any]) -> dict[str, Any]:
-    """The request without the person who asks."""
+    """The request without its initiator."""
     return {key: value for key, value in request.items() if key != "initiator"}
 
 
-# What the handovers of a deployment did, from their histories.
-
-
 class HandoverHistories:
-    """Tells each event once. ``machine``: the ARN of the state machine ``handover``."""
+    """Reads the events of a deployment's handovers, each once."""
 
     def __init__(self, stepfunctions: Any, machine: str) -> None:
         self._executions = StepFunctionsExecutions(stepfunctions, machine)
         self._seen: dict[str, int] = {}
-        """The number of the last event that was told, by the execution's ARN."""
+        """The number of the last event that was returned, by the execution's ARN."""
 
     def news(self, deployment: str) -> list[Event]:
         """The events of all handovers of this deployment since the last call, oldest first. Empty
-        for who may not read them: the deployment's own history tells the most of it. After an
-        error the next call tells them all."""
+        for who may not read them: the deployment's own history has most of it. After an
+        error the next call returns them all."""
         found: list[Event] = []
         seen: dict[str, int] = {}
         try:
@@ -167,7 +164,7 @@ class HandoverHistories:
                 arn = self._executions.arn(name)
                 events = self._after(arn, self._seen.get(arn, 0))
                 if events is None and number > 0:
-                    break  # no attempt to hand back is started before the one before it
+                    break  # reverse handovers are started in order
                 if events:
                     seen[arn] = events[-1].number
                     found += events

@@ -1,4 +1,4 @@
-"""Starts and resumes executions of the state machine ``handover``, and tells how they stand."""
+"""Starts and resumes executions of the state machine ``handover``, and reads their state."""
 
 from __future__ import annotations
 
@@ -25,17 +25,25 @@ _TRIES = 30
 minutes, and ECS waits for a day."""
 _RECENT = 100
 """How many executions are searched for one of the same cause. A day has fewer."""
+_RUNS = ("RUNNING", "PENDING_REDRIVE")
+_MOST = 1000
+NEXT_WAIT_SECONDS = 4
+"""How long to wait for the next token. An execution has none while it polls, and that poll may have
+begun before the event. It is shorter than a client's read timeout."""
+_AT_ONCE = 10
+"""The most messages that one call of ReceiveMessage returns."""
+_OVER = ("TaskTimedOut", "TaskDoesNotExist", "InvalidToken")
 
 
 @dataclass(frozen=True, slots=True)
 class HandoverExecution:
-    """How one execution stands.
+    """The state of one execution.
 
     ``name``: the execution's.
     ``running``: it has not ended.
     ``redriven``: it was resumed once.
     ``resumable``: somebody stopped it, and it can still be resumed.
-    ``hook``: the question that it was started to answer.
+    ``hook``: the hook invocation that it was started for.
     ``why``: why it ended.
     ``ended``: epoch seconds; 0 while it runs.
     """
@@ -65,11 +73,11 @@ class StepFunctionsHandovers:
         self._machine = machine
 
     def start(self, deployment: str, hook: str, goal: Colour) -> bool:
-        """Move the votes to ``goal``, and answer the question ``hook`` at the end (empty: none).
+        """Move the votes to ``goal``, and then complete the invocation ``hook`` (empty: none).
 
-        The same question twice starts one execution. Returns ``False`` if an execution for another
-        question already has the name. One to blue has more tries: nothing goes on before the votes
-        are there.
+        The same invocation twice starts one execution. Returns ``False`` if an execution for
+        another invocation has the name. One to blue has more attempts: nothing goes on before the
+        votes are there.
         """
         name = f"{deployment}-{goal.value}"
         again = range(2, _TRIES + 1) if goal is Colour.BLUE else ()
@@ -84,7 +92,7 @@ class StepFunctionsHandovers:
         return True
 
     def resume(self, deployment: str, execution: str) -> bool:
-        """Let an execution (its ARN) that somebody stopped continue where it stood. Returns whether
+        """Let an execution (its ARN) that somebody stopped continue from there. Returns whether
         it runs now.
 
         This works once, and not if another execution works on the deployment or came later. The
@@ -105,7 +113,7 @@ class StepFunctionsHandovers:
     def hand_back(self, deployment: str) -> None:
         """Move the votes back to blue, unless an execution already does.
 
-        A handover that still runs turns back by itself when it sees that the deployment was
+        A handover that still runs reverses by itself when it sees that the deployment was
         stopped. So does one that is resumed here.
         """
         known = self._started(deployment)
@@ -118,7 +126,7 @@ class StepFunctionsHandovers:
                 return
 
     def state(self, deployment: str) -> ReverseHandovers:
-        """How the handover and the attempts to move the votes back stand. An execution that can be
+        """Read the state of the handover and of the reverse handovers. An execution that can be
         resumed does not count as ended."""
         known = self._started(deployment)
         ended = [one for one in known if one.name != names_of_handovers(deployment)[0]]
@@ -135,8 +143,8 @@ class StepFunctionsHandovers:
         return known.why == _SUCCEEDED
 
     def unanswered(self, deployment: str, by: float) -> str:
-        """The question of the deployment's handover. Empty if the handover succeeded, because it
-        has answered, or if it ended after ``by``, because it may still be resumed."""
+        """The hook invocation of the deployment's handover. Empty if the handover succeeded, and so
+        completed it, or if it ended after ``by``, because it may still be resumed."""
         known = self._describe(names_of_handovers(deployment)[0])
         if known is None or known.running or known.why == _SUCCEEDED or known.ended > by:
             return ""
@@ -146,7 +154,7 @@ class StepFunctionsHandovers:
         """Start one that belongs to no deployment, and is named after its cause.
 
         The same cause starts a new execution only after the last one has ended well. While that one
-        runs, or after it failed and people were told, it is not repeated. Two may run at once if
+        runs, or after it failed and was reported, it is not repeated. Two may run at once if
         :meth:`running` was out of date. That does no harm: each plans from what it sees, and every
         step may be done twice.
         """
@@ -197,7 +205,7 @@ class StepFunctionsHandovers:
             if code(error) != "ExecutionNotRedrivable":
                 raise
             now = self._describe(name)
-            return now is not None and now.running  # a person has resumed it already
+            return now is not None and now.running  # the operator has resumed it already
         return True
 
     def _arn(self, name: str) -> str:
@@ -223,15 +231,9 @@ class StepFunctionsHandovers:
         )
 
 
-# Tells whether the execution that started a deployment still follows it.
-
-
-_RUNS = ("RUNNING", "PENDING_REDRIVE")
-_MOST = 1000
-
-
 class StepFunctionsFollowers:
-    """Implements ``ports.Followers`` for one state machine (its ARN)."""
+    """Implements ``ports.Followers``: finds out whether the execution that started a deployment
+    still follows it. ``machine``: the ARN of ``deploy``."""
 
     def __init__(self, stepfunctions: Any, machine: str, clock: Clock) -> None:
         self._stepfunctions = stepfunctions
@@ -239,7 +241,7 @@ class StepFunctionsFollowers:
         self._clock = clock
 
     def seconds_since_end(self, mark: str) -> float | None:
-        """Searches the last thousand executions, newest first. How it stands is then read with
+        """Searches the last thousand executions, newest first. Its status is then read with
         DescribeExecution, because the list may be out of date."""
         listed = every(
             self._stepfunctions.list_executions,
@@ -260,22 +262,12 @@ class StepFunctionsFollowers:
         return self._clock.now() - ended.timestamp() if ended else 0.0
 
 
-# Ends a wait of `deploy` before its time.
-#
-# Each wait puts `{"token", "since"}` into a queue. A token that was received stays hidden until SQS
-# deletes it, so nobody else has to.
-
-
-NEXT_WAIT_SECONDS = 4
-"""How long to wait for the next token. An execution has none while it looks, and that look may have
-begun before the event. It is shorter than the time for which a client waits for an answer."""
-_AT_ONCE = 10
-"""The most messages that one call of ReceiveMessage returns."""
-_OVER = ("TaskTimedOut", "TaskDoesNotExist", "InvalidToken")
-
-
 class Waits:
-    """The waits of one service's executions. ``queue``: its URL."""
+    """Ends a wait of ``deploy`` early.
+
+    Each wait puts ``{"token", "since"}`` into a queue (its URL). A token that was received stays
+    hidden until SQS deletes it, so nobody else has to.
+    """
 
     def __init__(self, sqs: Any, stepfunctions: Any, queue: str, clock: Clock) -> None:
         self._sqs = sqs

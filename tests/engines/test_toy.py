@@ -1,0 +1,67 @@
+"""A new engine is one folder, ``toy/``, and one line in the registry."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from quorumshift import registry
+from quorumshift.config import load
+from quorumshift.config.settings import Settings
+from quorumshift.domain.deployment.progress import Progress
+from quorumshift.domain.errors import InvalidConfiguration
+from quorumshift.function_specs import specs_for
+from quorumshift.wiring import Wiring
+from tests.infra.template import Template, merged
+from tests.synthesized import SMALLEST
+
+TOY = {"deployment.engine": "toy"}
+REQUIRED = ("deploy", "handover", "topic", "repository", "listener", "test_url")
+
+
+@pytest.fixture
+def configuration(monkeypatch):
+    monkeypatch.setitem(registry.ENGINES, "toy", "tests.engines.toy")
+    return load(SMALLEST, TOY)
+
+
+def test_without_its_line_it_is_unknown():
+    with pytest.raises(InvalidConfiguration, match=r"deployment\.engine"):
+        load(SMALLEST, TOY)
+
+
+def test_a_use_case_runs_on_its_adapters(configuration):
+    store = {"d-1": Progress.RUNNING.value}
+    ssm = Mock(
+        get_parameter=lambda Name: store[Name],
+        put_parameter=lambda Name, Value: store.update({Name: Value}),
+    )
+    written = Settings.of(configuration, **dict.fromkeys(REQUIRED, "arn")).environment()
+    wiring = Wiring(Settings.read(written), {"ssm": ssm}.get)
+
+    was_running, deployment = wiring.monitor.stop("d-1", None)
+
+    assert (was_running, deployment.progress) == (True, Progress.STOPPED)
+
+
+def test_functions_get_its_actions_and_no_other_engines(configuration):
+    specs = specs_for(registry.engine(configuration.deployment.engine))
+    assert specs["StopDeployment"].actions == ("ssm:GetParameter", "ssm:PutParameter")
+    assert not [one for spec in specs.values() for one in spec.actions if "Deployment" in one]
+
+
+@pytest.mark.slow
+def test_its_stacks_have_its_resources_and_grants(configuration, tmp_path):
+    from infra.bundled_node import use_bundled_node
+
+    use_bundled_node()
+    from infra.stacks import synthesize
+
+    template = Template(merged(synthesize([configuration], tmp_path)))
+    assert template.one("AWS::SSM::Parameter")["Name"] == "toy"
+    assert not template.of("AWS::CodeDeploy::DeploymentGroup")
+    granted = {
+        one["Action"]: template.text(one["Resource"])
+        for role, one in template.statements()
+        if "StopDeploymentRole" in role
+    }
+    assert granted["ssm:PutParameter"] == "arn:aws:ssm:us-east-1:123456789012:parameter/toy"

@@ -1,0 +1,15 @@
+"""The toy engine's part of the deployment stack."""
+
+from aws_cdk import aws_ssm as ssm
+
+from infra.deployment.engine import EngineResources
+from infra.permissions.grants import allow
+
+
+class Resources(EngineResources):
+    def create(self):
+        return [ssm.StringParameter(self.stack, "Toy", parameter_name="toy", string_value="idle")]
+
+    def statements(self):
+        parameter = self.arns.of("ssm", "parameter", "toy")
+        return {one: allow(one, parameter) for one in ("ssm:GetParameter", "ssm:PutParameter")}
