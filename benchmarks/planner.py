@@ -15,7 +15,8 @@ from multiprocessing.pool import Pool
 from benchmarks import page
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole, Report
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.planner import goal_for, plan
+from quorumshift.domain.handover.goal import goal_for
+from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import Plan, PlanDecision, Step, StepKind
 from quorumshift.registry import server_kind
 from quorumshift_rehearsal.faults.matrix import before_the_handover

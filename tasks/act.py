@@ -7,8 +7,8 @@ from typing import Any
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import to_json
 from quorumshift.domain.execution_state import HandoverState
-from quorumshift.domain.handover.execution_input import HandoverInput
-from quorumshift.domain.handover.planned import Iteration
+from quorumshift.domain.handover.memory import Iteration
+from quorumshift.domain.handover.steps import HandoverInput
 from tasks.wiring import answers_ping, wiring
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.deployment.progress import UNSENT
-from quorumshift.domain.handover.execution_input import RETURNED, HandoverInput
+from quorumshift.domain.handover.steps import RETURNED, HandoverInput
 from quorumshift.usecases.hooks import HookInvocation, log
 from tasks.wiring import answers_ping, evidence, hook_answers, patience, wiring
 

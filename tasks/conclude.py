@@ -10,7 +10,7 @@ from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult
 from quorumshift.domain.execution_state import HandoverState
-from quorumshift.domain.handover.execution_input import HandoverInput, awaits_answer
+from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
 from quorumshift.domain.text import one_line
 from quorumshift.usecases.hooks import HookInvocation, answer
 from tasks.wiring import answers_ping, evidence, hook_answers, patience, wiring

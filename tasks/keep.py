@@ -29,10 +29,10 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         w.alerter.report_gaps([cannot_observe(str(error))], w.clock.now())
         raise
     _count(len(found.gaps))
-    if found.news:
-        notice = kept(w.settings.service, found.news)
+    if found.messages:
+        notice = kept(w.settings.service, found.messages)
         w.notifier.publish(notice.subject, notice.message)
-    print(page("\n".join((*found.deeds, *found.failed))))
+    print(page("\n".join((*found.actions, *found.failed))))
     return dict(to_json(found))
 
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.data import to_json
-from quorumshift.domain.handover.execution_input import HandoverInput
+from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.recovery.gaps import needs_hooks
 from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.domain.request.request import KEYS

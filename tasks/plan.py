@@ -9,7 +9,7 @@ from typing import Any
 from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.execution_state import HandoverState
-from quorumshift.domain.handover.execution_input import HandoverInput
+from quorumshift.domain.handover.steps import HandoverInput
 from tasks.wiring import answers_ping, wiring
 
 
@@ -20,8 +20,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     step was done."""
     # The planner takes most of the time that this function needs to load.
     from quorumshift.domain.cluster.state import ClusterState
-    from quorumshift.domain.handover.planned import Iteration, StepResult
-    from quorumshift.domain.handover.turns import next_iteration
+    from quorumshift.domain.handover.iteration import next_iteration
+    from quorumshift.domain.handover.memory import Iteration, StepResult
 
     w = wiring()
     asked, state = HandoverInput.read(event), HandoverState.read(event)
@@ -33,9 +33,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         w.dialect,
         w.policy,
         between_deployments=not asked.deployment,
-        called_home=bool(asked.deployment) and not asked.hook,
+        rolling_back=bool(asked.deployment) and not asked.hook,
     )
-    if planned.tell:
+    if planned.notify:
         _tell(asked.deployment, planned.reason)
     return dict(to_json(planned))
 

@@ -14,7 +14,8 @@ from benchmarks.handover.stage import Stage, Stuck
 from quorumshift.adapters.nodes.calls import NoReply, NotSent
 from quorumshift.adapters.nodes.http import post
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.handover.planner import goal_for, plan
+from quorumshift.domain.handover.goal import goal_for
+from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import PlanDecision, Step, StepKind
 from quorumshift.registry import server_kind
 

@@ -11,7 +11,7 @@ from typing import Any
 from awsstage.core.world import ACCOUNT, REGION
 from benchmarks.handover.stage import Stage
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.handover.execution_input import RETURNED, HandoverInput
+from quorumshift.domain.handover.steps import RETURNED, HandoverInput
 from quorumshift.states import ACT
 
 LONGEST_SECONDS = 180.0

@@ -14,7 +14,7 @@ from quorumshift.adopt.running_service import RunningService
 from quorumshift.config.deployment import LONGEST_DEADLINE, OWN_ALARMS, Deployment
 from quorumshift.config.service import looks_secret
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
-from quorumshift.domain.handover.ending_voters import DEPARTURE_SECONDS
+from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 from quorumshift.domain.releases import FORMAT
 from quorumshift.servers.etcd.config import ETCD_PEER_PORT, ETCD_PORT
 

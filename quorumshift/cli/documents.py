@@ -27,12 +27,12 @@ from quorumshift.doctor.checks import Check, CheckState
 from quorumshift.domain.cluster.health import Verdict
 from quorumshift.domain.data import aliases, key_of, to_json
 from quorumshift.domain.deployment.progress import Deployment, HookResult, Traffic
-from quorumshift.domain.handover.prospect import PlanPreview
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.lone_restart import Recovered
 from quorumshift.domain.request.preview import Preview
 from quorumshift.probe.questions import Finding, Left, Question
+from quorumshift.report.forecast import PlanPreview
 from quorumshift.report.nodes import NodeRow
 from quorumshift.report.timeline import TimelineEntry
 from quorumshift.usecases.stopping import StopResult

@@ -15,12 +15,12 @@ from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.handover.prospect import PlanPreview, preview_handover
 from quorumshift.domain.releases import ALWAYS_KNOWN
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.images import with_digest
 from quorumshift.domain.request.preview import Change, Preview, changes
 from quorumshift.domain.request.request import CURRENT, REPLACE, Request, parse_request
+from quorumshift.report.forecast import PlanPreview, preview_handover
 from quorumshift.usecases.revisions import Choice, Revisions
 
 _LOOKS_BACK = 5

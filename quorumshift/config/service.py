@@ -20,7 +20,7 @@ from quorumshift.config.keys import (
     one_of,
 )
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT, Capacity
-from quorumshift.domain.handover.ending_voters import DEPARTURE_SECONDS
+from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration

@@ -25,10 +25,9 @@ from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.appspec import SPOT
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.domain.handover.forecast import Objective
-from quorumshift.domain.handover.prospect import imagine_green
 from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, find_gaps
+from quorumshift.report.forecast import Objective, imagine_green
 from quorumshift.servers.base import ServerKind
 
 _ANSWERS, _LIST, _HEALTH, _HANDOVER = "every node answers", "member list", "health", "handover"

@@ -25,7 +25,7 @@ from quorumshift.doctor.checks import (
 )
 from quorumshift.doctor.expected import SECOND_SERVICE, Expected
 from quorumshift.doctor.queries import Aws, Facts, query
-from quorumshift.domain.handover.ending_voters import DEPARTURE_SECONDS
+from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 from quorumshift.domain.request.revisions import lacking
 
 NO_SERVICE = ("ClusterNotFoundException", "ServiceNotFoundException")

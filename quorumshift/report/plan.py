@@ -11,9 +11,8 @@ from quorumshift.domain.cluster.observation import Colour, RaftRole
 from quorumshift.domain.cluster.policy import limited_nodes
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.strategy import risk_of_baking
-from quorumshift.domain.handover.forecast import PredictedOutcome, TaskLoss, TaskLosses
-from quorumshift.domain.handover.prospect import PlanPreview
 from quorumshift.domain.handover.steps import LockCover, PathRow, PlanDecision, Step, StepKind
+from quorumshift.report.forecast import PlanPreview, PredictedOutcome, TaskLoss, TaskLosses
 from quorumshift.report.nodes import NodeRow, Nodes, count_line, lock_remarks, node_rows, node_table
 
 NEEDS_GREEN = "from here the quorum needs green; a rollback moves votes back first"
@@ -42,8 +41,8 @@ def path_table(rows: Sequence[PathRow], nodes: Nodes, width: int) -> list[str]:
         if whole <= width:
             break
     for at in reversed(range(1, len(rows))):
-        if rows[at].green_may_vanish != rows[at - 1].green_may_vanish:
-            mark = BLUE_AGAIN if rows[at].green_may_vanish else NEEDS_GREEN
+        if rows[at].quorum_without_green != rows[at - 1].quorum_without_green:
+            mark = BLUE_AGAIN if rows[at].quorum_without_green else NEEDS_GREEN
             lines.insert(len(head) + at, f"── {mark} ".ljust(whole, "─"))
     marks = [f"{mark} {says}" for mark, says in LEGEND.items() if any(mark in t for t in lines)]
     return lines + ["   ".join(marks)] * bool(marks)
@@ -85,8 +84,8 @@ def _cells(at: int, row: PathRow, nodes: Nodes) -> tuple[str, ...]:
         nodes[row.leader],
         f"{row.quorum} of {len(row.voters)}",
         str(row.tolerance),
-        "yes" if row.green_may_vanish else "no",
-        "yes" if row.blue_may_vanish else "no",
+        "yes" if row.quorum_without_green else "no",
+        "yes" if row.quorum_without_blue else "no",
     )
 
 
@@ -231,7 +230,7 @@ def _head(prospect: PlanPreview, nodes: Nodes) -> list[str]:
     lines.append(f"{_HEADS[found.decision]}: {what}{found.sentence}")
     if not prospect.safe:
         lines.append(_unsafe(prospect))
-    if found.crossed and found.decision is not PlanDecision.DONE:
+    if found.needs_green and found.decision is not PlanDecision.DONE:
         lines.append("The quorum needs green now, so a rollback moves votes back to blue first.")
     if prospect.irreversible and prospect.goal is Colour.GREEN:
         lines.append(_no_way_back(prospect))

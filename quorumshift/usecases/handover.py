@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from quorumshift.domain.cluster.health import Decision
+from quorumshift.domain.cluster.health import Decision, termination_guard
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
@@ -13,8 +13,7 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult, Progress
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.domain.handover.guard import termination_guard
-from quorumshift.domain.handover.planned import Iteration, StepResult
+from quorumshift.domain.handover.memory import Iteration, StepResult
 from quorumshift.domain.handover.steps import OF_ECS, Step, StepKind
 from quorumshift.domain.text import comma_list
 from quorumshift.ports.deployments import DeploymentReader
@@ -24,7 +23,7 @@ from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.retries import why_superseded
 from quorumshift.usecases.vote_locks import VoteLocks
 
-PATIENCE_SECONDS = 10.0
+RETRY_SECONDS = 10.0
 """How long a step is tried again while Raft says *not yet*: its connections are too young, or a
 learner is about to catch up. Real seconds, as the cluster counts them."""
 TRY_EVERY_SECONDS = 0.1
@@ -83,30 +82,32 @@ class Handover:
         rollout = self._deployments.brief(deployment)
         over = why_superseded(self._deployments, rollout)
         stopped = rollout.progress is not Progress.RUNNING
-        return ClusterState(self._observer.observe(deployment), stopped, overtaken=over)
+        return ClusterState(self._observer.observe(deployment), stopped, superseded=over)
 
     def busy(self) -> str:
         """The deployment that is under way; empty: none is."""
         return self._deployments.active() or ""
 
-    def act(self, planned: Iteration, look: ClusterState, deployment: str | None) -> StepResult:
+    def act(self, planned: Iteration, state: ClusterState, deployment: str | None) -> StepResult:
         """Do the planned step, unless the deployment or a voter has changed since the look: no
         function may have been able to run for minutes.
 
         If Raft refuses the step or does not reply, the result says so, and the next look shows
         whether it was done. Raises ``Transient`` if AWS does not answer.
         """
-        step, seen = planned.plan.step, look.cluster
+        step, seen = planned.plan.step, state.cluster
         if step is None:
             return StepResult("")
-        if (changed := self._changed(look, deployment)) is not None:
+        if (changed := self._changed(state, deployment)) is not None:
             return StepResult(changed)
         if back := self._back(step, seen):
             return StepResult(f"{comma_list(back)} was silent before, and answers now")
-        deadline = self._clock.now() + (PATIENCE_SECONDS if step.kind in _MAY_BE_EARLY else 0)
+        deadline = self._clock.now() + (RETRY_SECONDS if step.kind in _MAY_BE_EARLY else 0)
         while True:
-            if silent := self._silent(step, seen, admits_voter=planned.plan.admits_voter):
-                return StepResult(f"{comma_list(silent)} answered before, and does not answer now")
+            if unreachable := self._unreachable(step, seen, admits_voter=planned.plan.admits_voter):
+                return StepResult(
+                    f"{comma_list(unreachable)} answered before, and does not answer now"
+                )
             try:
                 self._do(step, _via(seen, planned.asked_before))
             except ChangeRefused as error:
@@ -130,18 +131,18 @@ class Handover:
         while address not in self._raft.observe(asked).reports and self._clock.now() < deadline:
             self._clock.sleep(TRY_EVERY_SECONDS)
 
-    def _changed(self, look: ClusterState, deployment: str | None) -> str | None:
+    def _changed(self, state: ClusterState, deployment: str | None) -> str | None:
         """What has changed about the deployment since the look; ``None``: nothing."""
         if deployment is None:
             busy = self.busy()
-            if busy == look.busy:
+            if busy == state.busy:
                 return None
-            return f"{busy or look.busy} has {'begun' if busy else 'ended'} since the look"
+            return f"{busy or state.busy} has {'begun' if busy else 'ended'} since the look"
         rollout = self._deployments.brief(deployment)
         over = why_superseded(self._deployments, rollout)
-        if over != look.overtaken:
+        if over != state.superseded:
             return over or f"{deployment} has the votes again"
-        if (rollout.progress is not Progress.RUNNING) != look.stopped:
+        if (rollout.progress is not Progress.RUNNING) != state.stopped:
             return f"since the look {deployment} has ended: {rollout.progress.value}"
         return None
 
@@ -150,16 +151,18 @@ class Handover:
         no healthy vote. A green task that loses its lock may end at once."""
         removed = step.address if step.kind is StepKind.REMOVE else None
         released = step.tasks if step.kind is StepKind.RELEASE else ()
-        silent = [
+        unreachable = [
             node.address
             for node in seen.voters
             if node.task and node.report is None
             if node.address == removed or (node.task in released and node.colour is Colour.GREEN)
         ]
-        answer = self._raft.observe(silent).reports if silent else {}
-        return [address for address in silent if address in answer]
+        answer = self._raft.observe(unreachable).reports if unreachable else {}
+        return [address for address in unreachable if address in answer]
 
-    def _silent(self, step: Step, seen: ClusterObservation, *, admits_voter: bool) -> list[str]:
+    def _unreachable(
+        self, step: Step, seen: ClusterObservation, *, admits_voter: bool
+    ) -> list[str]:
         """If the step gives up a vote or a lock, or adds a vote that does not count yet: the voters
         that answered when it was planned, and do not answer now. Without them it might be one vote
         too many."""
@@ -182,15 +185,15 @@ class Handover:
 
     def final_check(self, deployment: str) -> FinalCheck:
         """Whether every blue task may end now."""
-        look = self.observe(deployment)
-        guard = termination_guard(look.cluster, Colour.BLUE, self._policy)
+        state = self.observe(deployment)
+        guard = termination_guard(state.cluster, Colour.BLUE, self._policy)
         found = HookResult(
             HANDOVER_STAGE,
-            guard.decision is Decision.PROCEED and not look.stopped,
-            WAS_STOPPED if look.stopped else guard.sentence,
+            guard.decision is Decision.PROCEED and not state.stopped,
+            WAS_STOPPED if state.stopped else guard.sentence,
             dict(to_json(guard.evidence)),
         )
-        return FinalCheck(found, look.cluster, self._clock.now())
+        return FinalCheck(found, state.cluster, self._clock.now())
 
     def _do(self, step: Step, via: list[str]) -> None:
         if step.kind in (StepKind.LOCK, StepKind.RELEASE):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 
 from quorumshift.domain.cluster.observation import ClusterObservation
@@ -12,6 +12,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import LONGEST_SECONDS as LONGEST_REPLACEMENT
 from quorumshift.domain.cluster.replacement import ReplacementProgress
 from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS, find_lost_quorum, fingerprint
+from quorumshift.domain.data import stored_as
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import HookResult, Progress
 from quorumshift.domain.errors import ChangeRefused, Transient
@@ -49,11 +50,11 @@ _LONGEST_PAUSE = 30.0
 class PeriodicResult:
     """What one look of the keeper led to."""
 
-    deeds: tuple[str, ...]
+    actions: tuple[str, ...] = field(metadata=stored_as("deeds"))
     """What was done."""
     failed: tuple[str, ...] = ()
     """What was not done, and why, a sentence each."""
-    news: tuple[str, ...] = ()
+    messages: tuple[str, ...] = field(default=(), metadata=stored_as("news"))
     """What people must be told, a sentence each; only what they have not been told today."""
     gaps: tuple[Gap, ...] = ()
     """Why the quorum is not guarded."""
@@ -104,7 +105,7 @@ class PeriodicReconciler:
         # The bootstrap reports a cluster without members, and a handover a lost quorum.
         told = (QUORUM_LOST, MEMBERSHIP_UNKNOWN) if why else (QUORUM_LOST,)
         self.alerter.report_gaps((g for g in kept.gaps if g.code not in told), self.clock.now())
-        handed_on = why or facts.moving or PeriodicAction.RECONCILE in kept.deeds
+        handed_on = why or facts.moving or PeriodicAction.RECONCILE in kept.actions
         if not handed_on and any(gap.code == QUORUM_LOST for gap in kept.gaps):
             self.alerter.report_unreconciled(facts.cluster, "")
         return replace(kept, failed=(*kept.failed, f"bootstrap: {why}")) if why else kept
@@ -192,7 +193,7 @@ class PeriodicReconciler:
         again = [one for one in decide(facts, self.policy) if failure_code(one) in codes]
         second = self._act(again, facts)
         lasting = tuple(gap for gap in second.gaps if gap.code in codes)
-        done, news = first.deeds + second.deeds, first.news + second.news
+        done, news = first.actions + second.actions, first.messages + second.messages
         return PeriodicResult(done, first.failed + second.failed, news, lasting), facts
 
     def _is_new(self, cause: str) -> bool:

@@ -23,9 +23,8 @@ from quorumshift.domain.cluster.state import (
     fingerprint,
 )
 from quorumshift.domain.handover.between_deployments import votes_belong_to
-from quorumshift.domain.handover.planned import IterationDecision
-from quorumshift.domain.handover.steps import PlanDecision
-from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_iteration
+from quorumshift.domain.handover.memory import IterationDecision
+from quorumshift.domain.handover.steps import LONGEST_SECONDS, PlanDecision
 from quorumshift.domain.recovery.rollback import EndedHandover, Recovery, recovery_of
 from quorumshift.domain.text import one_line
 from quorumshift.ports.deployments import DeploymentReader, Handovers
@@ -74,6 +73,9 @@ class Reconciler:
         look = self.handover.observe(None)
         if self.bootstrapper and (lost := self.bootstrapper.report_loss(look.cluster)):
             return Reconciled("", lost)
+        # Imported late: the watchdog and most periodic runs never plan.
+        from quorumshift.domain.handover.iteration import next_iteration
+
         found = next_iteration(
             look, Colour.BLUE, None, None, self.dialect, self.policy, between_deployments=True
         )
@@ -84,7 +86,7 @@ class Reconciler:
             return Reconciled("", found.reason, alarming=alarming, blocked=True)
         if self.handovers.running():
             return Reconciled("", "an execution that moves votes is running, and takes care of it")
-        troubled = found.troubled_since is not None
+        troubled = found.problem_since is not None
         cause = fingerprint(look.cluster, SAME_PROBLEM_SECONDS if troubled else SAME_CAUSE_SECONDS)
         return Reconciled(self.handovers.reconcile(cause), found.reason)
 

@@ -17,7 +17,7 @@ from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import HookResult, Progress
 from quorumshift.domain.errors import InvalidRequest, Transient, without_retry_hint
 from quorumshift.domain.execution_state import CaughtError, DeploymentRef, DeployState, ExecutionRef
-from quorumshift.domain.handover.execution_input import HandoverInput, awaits_answer
+from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
 from quorumshift.domain.messages.notice import Notification, cleaned_up, resumed
 from quorumshift.domain.messages.outcome import failed
 from quorumshift.domain.recovery.rollback import EndedHandover, Recovery

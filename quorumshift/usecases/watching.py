@@ -215,7 +215,7 @@ class DeploymentMonitor:
             cluster=self.observer.observe(deployment),
             hand_back=self.handovers.state(deployment),
             minimum_voters=self.policy.minimum_voters,
-            overtaken=over,
+            superseded=over,
         )
         meaning: RollbackAssessment = assess_rollback(seen)
         if meaning.decision is RollbackDecision.REVERSE_HANDOVER:

@@ -9,8 +9,7 @@ from typing import Any
 
 from quorumshift.domain import data
 from quorumshift.domain.handover.locks import is_pinned
-from quorumshift.domain.handover.path import Rows, find_path
-from quorumshift.domain.handover.situation import Situation
+from quorumshift.domain.handover.path import Rows, Situation, find_path
 from quorumshift.domain.handover.steps import LockCover
 
 _MOST_PATHS = 20_000
@@ -23,20 +22,21 @@ def _known_path(situation: Situation, cover: LockCover) -> Rows | None:
     key = (
         cover,
         situation.goal.voters,
-        situation.keepers,
+        situation.extra_voters,
         situation.refused,
         situation.assume_admission,
-        situation.dialect,
+        situation.unlocked_green,
+        situation.capabilities,
         situation.policy,
         situation.observation.desired,
-        situation.leader.address,
-        situation.locked,
+        situation.facts.leader.address,
+        situation.facts.locked,
         situation.healthy,
         situation.fully_capable,
-        *situation.reading.complaints.items(),
+        *situation.facts.health.complaints.items(),
         *(
             (n.address, n.task, n.raft_id, n.colour, n.role, n.ready, n.zone, is_pinned(n, at))
-            for n in situation.nodes.values()
+            for n in situation.facts.nodes.values()
         ),
     )
     try:

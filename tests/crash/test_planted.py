@@ -16,9 +16,9 @@ import pytest
 import quorumshift.adapters.aws.client
 import quorumshift.adapters.aws.logs
 import quorumshift.domain.cluster.matching
+import quorumshift.domain.handover.iteration
 import quorumshift.domain.handover.locks
-import quorumshift.domain.handover.search.search
-import quorumshift.domain.handover.turns
+import quorumshift.domain.handover.search.space
 import quorumshift.domain.recovery.rollback
 import quorumshift.engines.codedeploy.groups
 import quorumshift.usecases.handover
@@ -61,7 +61,7 @@ def paths_are_found_anew() -> Iterator[None]:
 
 def forget() -> None:
     """The paths that are known."""
-    quorumshift.domain.handover.search.search._space.cache_clear()
+    quorumshift.domain.handover.search.space._space.cache_clear()
 
 
 def _calls(kind: str, by: str = "", operation: str = "") -> Iterable[Schedule]:
@@ -182,7 +182,7 @@ def green_votes_unlocked(patch: Patch) -> None:
 
 def the_way_back_shrinks(patch: Patch) -> None:
     """2.3: with less than the minimum of voters it is content."""
-    rule: Any = quorumshift.domain.handover.turns.next_iteration
+    rule: Any = quorumshift.domain.handover.iteration.next_iteration
 
     def turns(look: Any, *given: Any, **more: Any) -> Any:
         *known, policy = given
@@ -190,11 +190,11 @@ def the_way_back_shrinks(patch: Patch) -> None:
             policy = replace(policy, minimum_voters=1, tolerance=0)
         return rule(look, *known, policy, **more)
 
-    patch.setattr("quorumshift.domain.handover.turns.next_iteration", turns)
+    patch.setattr("quorumshift.domain.handover.iteration.next_iteration", turns)
     patch.setattr(
         "quorumshift.domain.handover.planner.missing_voters", lambda scene: 0, raising=False
     )
-    patch.setattr("quorumshift.domain.handover.situation.missing_voters", lambda scene: 0)
+    patch.setattr("quorumshift.domain.handover.path.missing_voters", lambda scene: 0)
 
 
 def the_watchdog_looks_once(patch: Patch) -> None:
@@ -348,8 +348,8 @@ def votes_are_locked_for_deployments_alone(patch: Patch) -> None:
             self.release(ours)
 
     patch.setattr(VoteLocks, "keep_needed", release)
-    turns = quorumshift.domain.handover.turns
-    patch.setattr(turns, "with_votes_locked", lambda found, seen, policy: found)
+    turns = quorumshift.domain.handover.iteration
+    patch.setattr(turns, "with_votes_locked", lambda facts, found: found)
 
 
 def locks_go_where_nobody_tells_who_votes(patch: Patch) -> None:

@@ -30,7 +30,7 @@ from quorumshift.cli.action.aws_cli import History
 from quorumshift.cli.live_page import WebView
 from quorumshift.cli.main import main, parser
 from quorumshift.cli.service import Service
-from quorumshift.domain.handover.calls import NEW_IMAGE
+from quorumshift.report.forecast import NEW_IMAGE
 from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.used_actions import FILE
 from tests.pages.blocks import blocks, commands

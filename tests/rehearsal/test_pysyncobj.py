@@ -15,8 +15,8 @@ from quorumshift.adapters.clock import SystemClock
 from quorumshift.config import load
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.planned import IterationDecision
-from quorumshift.domain.handover.turns import next_iteration
+from quorumshift.domain.handover.iteration import next_iteration
+from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.registry import server_kind
 from quorumshift.servers.http.control import HttpRaft
 from quorumshift.usecases.handover import Handover

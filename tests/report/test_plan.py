@@ -12,10 +12,9 @@ import pytest
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.data import from_json
-from quorumshift.domain.handover.forecast import PredictedOutcome, TaskLoss
-from quorumshift.domain.handover.prospect import PlanPreview, preview_handover
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.registry import server_kind
+from quorumshift.report.forecast import PlanPreview, PredictedOutcome, TaskLoss, preview_handover
 from quorumshift.report.nodes import Nodes
 from quorumshift.report.plan import MEANINGS, WORDS, as_json, as_text, cell
 from tests.domain import cases

@@ -14,10 +14,10 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour, T
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import Transient
+from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.locks import quorum_lock_step
-from quorumshift.domain.handover.planned import Iteration, IterationDecision
+from quorumshift.domain.handover.memory import Iteration, IterationDecision
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.handover.turns import next_iteration
 from tests.servers.bench import RaftBench
 
 SIZE = 3

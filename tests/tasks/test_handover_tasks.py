@@ -13,7 +13,7 @@ from quorumshift.domain.cluster.state import parse_cluster_state
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.progress import WAS_STOPPED
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.handover.execution_input import HandoverInput
+from quorumshift.domain.handover.steps import HandoverInput
 from tasks.wiring import evidence
 from tests.crash.scripted import B1, B2, BLUE, DEPLOYMENT, DOWN, GREEN
 from tests.tasks.conftest import BY_ECS, ENGINES

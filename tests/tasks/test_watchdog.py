@@ -10,7 +10,7 @@ import json
 import pytest
 
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.handover.turns import LONGEST_SECONDS
+from quorumshift.domain.handover.steps import LONGEST_SECONDS
 from quorumshift.usecases.retries import IN_FLIGHT_SECONDS
 from tasks.wiring import evidence
 from tests.crash.scripted import B1, BLUE, DENIED, DEPLOYMENT, DOWN, G1

@@ -13,9 +13,9 @@ from quorumshift.domain.cluster.observation import Colour, RaftRole, Task, quoru
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.progress import Progress
-from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
+from quorumshift.domain.handover.iteration import next_iteration
+from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.domain.handover.turns import next_iteration
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
 from tests.servers.memory_cluster import MemoryNode

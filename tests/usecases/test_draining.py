@@ -19,9 +19,9 @@ from quorumshift.domain.handover.draining import (
     drain_wait,
     users_of_blue,
 )
-from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
-from quorumshift.domain.handover.steps import StepKind
-from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_iteration
+from quorumshift.domain.handover.iteration import next_iteration
+from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
+from quorumshift.domain.handover.steps import LONGEST_SECONDS, StepKind
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
@@ -170,7 +170,7 @@ def test_after_a_stop_the_reason_names_the_wait() -> None:
     seen = with_users(HANDED_OVER, b1=99)
     back = turn(seen, turn(seen), stopped=True)
     assert (back.decision, back.goal) == (IterationDecision.STEP, Colour.BLUE)
-    assert back.turned.startswith(
+    assert back.rollback_reason.startswith(
         "the rollout was stopped while the handover waited: 99 users are still connected to blue"
     )
 

@@ -8,8 +8,8 @@ from dataclasses import replace
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.handover.planned import Iteration, IterationDecision
-from quorumshift.domain.handover.turns import next_iteration
+from quorumshift.domain.handover.iteration import next_iteration
+from quorumshift.domain.handover.memory import Iteration, IterationDecision
 from quorumshift.servers.etcd import KIND
 from tests.domain.cluster_builder import cluster
 
@@ -53,7 +53,7 @@ def test_too_few_others_are_waited_for_and_then_it_turns_back() -> None:
     early, late = after(1.0, seen), after(POLICY.settle_deadline_seconds + 1.0, seen)
     assert (early.goal, early.plan.decision, early.plan.reason) == (Colour.GREEN, "wait", said)
     assert late.goal is Colour.BLUE
-    assert late.turned.endswith(said)
+    assert late.rollback_reason.endswith(said)
 
 
 def test_so_it_does_if_every_green_node_founded_a_cluster() -> None:
@@ -61,10 +61,10 @@ def test_so_it_does_if_every_green_node_founded_a_cluster() -> None:
     seen = with_founders(cluster(green=founders), *founders)
     late = after(POLICY.settle_deadline_seconds + 1.0, seen)
     assert late.goal is Colour.BLUE
-    assert "No task can vote: g1 started a cluster of its own, " in late.turned
+    assert "No task can vote: g1 started a cluster of its own, " in late.rollback_reason
 
 
 def test_so_it_does_if_green_has_no_task() -> None:
     late = after(POLICY.settle_deadline_seconds + 1.0, cluster())
     assert late.goal is Colour.BLUE
-    assert "No task exists yet" in late.turned
+    assert "No task exists yet" in late.rollback_reason

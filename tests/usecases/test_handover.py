@@ -10,10 +10,10 @@ from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.domain.handover.planned import Iteration
+from quorumshift.domain.handover.iteration import next_iteration
+from quorumshift.domain.handover.memory import Iteration
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.handover.turns import next_iteration
-from quorumshift.usecases.handover import FRESH_SECONDS, PATIENCE_SECONDS, STARTS_SECONDS, Handover
+from quorumshift.usecases.handover import FRESH_SECONDS, RETRY_SECONDS, STARTS_SECONDS, Handover
 from tests.usecases.service import DEPLOYMENT, MemoryService
 from tests.usecases.test_turns import POLICY, machine
 
@@ -55,21 +55,21 @@ def test_a_look_tells_whether_the_deployment_has_stopped(progress: Progress) -> 
 
 def test_a_look_tells_whether_the_votes_belong_to_another_deployment() -> None:
     service = Service()
-    assert machine(service).observe(DEPLOYMENT).overtaken == ""
+    assert machine(service).observe(DEPLOYMENT).superseded == ""
     service.ends(Progress.STOPPED)
-    assert machine(service).observe(DEPLOYMENT).overtaken == ""
+    assert machine(service).observe(DEPLOYMENT).superseded == ""
     service.runs = "d-9"
-    assert "d-9 is under way" in machine(service).observe(DEPLOYMENT).overtaken
+    assert "d-9 is under way" in machine(service).observe(DEPLOYMENT).superseded
 
 
 def test_a_look_between_deployments_tells_which_one_is_under_way() -> None:
     service = Service()
     service.ends(Progress.SUCCEEDED)
     look = machine(service).observe(None)
-    assert (look.stopped, look.busy, look.overtaken) == (False, "", "")
+    assert (look.stopped, look.busy, look.superseded) == (False, "", "")
     service.runs = "d-9"
     look = machine(service).observe(None)
-    assert (look.stopped, look.busy, look.overtaken) == (False, "d-9", "")
+    assert (look.stopped, look.busy, look.superseded) == (False, "d-9", "")
 
 
 class Refusing:
@@ -96,9 +96,9 @@ def over(service: MemoryService, raft: object) -> Handover:
 @pytest.mark.parametrize(
     ("kind", "error", "patience"),
     [
-        (StepKind.ADMIT, Transient("not yet"), PATIENCE_SECONDS),
-        (StepKind.PROMOTE, Transient("not yet"), PATIENCE_SECONDS),
-        (StepKind.REMOVE, Transient("not yet"), PATIENCE_SECONDS),
+        (StepKind.ADMIT, Transient("not yet"), RETRY_SECONDS),
+        (StepKind.PROMOTE, Transient("not yet"), RETRY_SECONDS),
+        (StepKind.REMOVE, Transient("not yet"), RETRY_SECONDS),
         (StepKind.TRANSFER, Transient("not yet"), 0),
         (StepKind.ADMIT, ChangeRefused("never"), 0),
     ],

@@ -9,9 +9,9 @@ import pytest
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.progress import Deployment, Progress
-from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
+from quorumshift.domain.handover.iteration import next_iteration
+from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.handover.turns import next_iteration
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import DEPLOYMENT, MemoryService
 from tests.usecases.test_turns import POLICY, machine
@@ -92,7 +92,7 @@ def test_another_deployment_that_began_refuses_the_step() -> None:
     step, look = planned(service, DEPLOYMENT)
     service.other = OTHER
     assert "d-2 is under way" in act(service, step, look, DEPLOYMENT).refused
-    overtaken = replace(look, overtaken="d-2 is under way: votes and locks are its own.")
+    overtaken = replace(look, superseded="d-2 is under way: votes and locks are its own.")
     service.other = None
     assert act(service, step, overtaken, DEPLOYMENT).refused == f"{DEPLOYMENT} has the votes again"
 

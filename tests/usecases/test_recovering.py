@@ -15,7 +15,7 @@ from quorumshift.domain.errors import (
     ChangeRefused,
     Transient,
 )
-from quorumshift.domain.handover.planned import IterationDecision
+from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.domain.recovery.lone_restart import RecoveryDecision, SavedSnapshot
 from quorumshift.ports.tasks import Roster
 from quorumshift.usecases.observer import Observer
@@ -268,7 +268,7 @@ def test_the_function_only_plans_unless_it_is_given_a_way(
 ) -> None:
     tasks = MemoryRestart(lost)
     monkeypatch.setattr(
-        recover, "wiring", lambda: SimpleNamespace(recovering=recovering(lost, tasks))
+        recover, "wiring", lambda: SimpleNamespace(recovery=recovering(lost, tasks))
     )
     told = recover.handler(event, CONTEXT)
     assert (told["plan"]["address"], told["done"], tasks.asked) == ("b2", bool(asked), asked)
@@ -327,6 +327,6 @@ def test_a_restore_gets_the_time_that_the_function_has_left(
     monkeypatch.setattr("quorumshift.adapters.nodes.launcher.post", post)
     monkeypatch.setattr(tasks, "restore", RecoveryPort(2381).restore)
     way = recovering(lost, tasks, snapshots=MemorySnapshots({"s3://kept/one.db": b"data"}))
-    monkeypatch.setattr(recover, "wiring", lambda: SimpleNamespace(recovering=way))
+    monkeypatch.setattr(recover, "wiring", lambda: SimpleNamespace(recovery=way))
     assert recover.handler({"way": "s3://kept/one.db"}, CONTEXT)["done"]
     assert given == [pytest.approx(900 - POLICY.stabilisation_seconds - 30)]

@@ -10,7 +10,7 @@ from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 from quorumshift.domain.cluster.observation import Replacement, quorum
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.replacement import LONGEST_SECONDS, ReplacementProgress
-from quorumshift.domain.handover.planned import IterationDecision
+from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconciling import NodeReplacer
 from tests.adapters.aws.ecs.one_target import OneTarget

@@ -12,8 +12,8 @@ from quorumshift.domain.cluster.observation import Colour, quorum
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
-from quorumshift.domain.handover.turns import next_iteration
+from quorumshift.domain.handover.iteration import next_iteration
+from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks

@@ -14,9 +14,9 @@ from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.budgets import BRISK_TURNS, least_pause
 from quorumshift.domain.deployment.progress import Progress
-from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
-from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_iteration
+from quorumshift.domain.handover.iteration import next_iteration
+from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
+from quorumshift.domain.handover.steps import LONGEST_SECONDS, Step, StepKind
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
@@ -122,7 +122,7 @@ def test_a_task_that_others_protect_takes_a_place_and_stays_protected(
     room = len(theirs) == 1 and min(theirs).startswith("g")
     assert (planned.goal is Colour.GREEN) is (room and not stopped)
     if not room:
-        assert f"somebody else protects {', '.join(sorted(theirs))}" in planned.turned
+        assert f"somebody else protects {', '.join(sorted(theirs))}" in planned.rollback_reason
     policy = replace(POLICY, reconcile=False)
     observer = Observer(service, service.raft, service.clock, policy)
     VoteLocks(observer, service, policy).keep_needed(observer.observe(None))
@@ -188,7 +188,7 @@ def test_a_green_task_that_vanishes_before_the_point_of_no_return_turns_it_back(
 
     planned = run(service, meddle=kill)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
-    assert planned.turned
+    assert planned.rollback_reason
     assert service.voters() == {"b1", "b2", "b3"}
 
 
@@ -201,7 +201,7 @@ def test_votes_go_back_only_after_the_deployment_has_stopped() -> None:
     for turn in range(60):
         look = handover.observe(DEPLOYMENT)
         planned = next_iteration(
-            look, Colour.BLUE, planned, None, service.raft.dialect, POLICY, called_home=True
+            look, Colour.BLUE, planned, None, service.raft.dialect, POLICY, rolling_back=True
         )
         if turn < 20:
             assert service.voters() == before
@@ -223,7 +223,7 @@ def test_locks_are_renewed_during_the_wait_for_the_stop() -> None:
             service.tasks[address] = replace(task, locked_until=service.clock.now() + 60)
     look = machine(service).observe(DEPLOYMENT)
     dialect = service.raft.dialect
-    found = next_iteration(look, Colour.BLUE, None, None, dialect, POLICY, called_home=True)
+    found = next_iteration(look, Colour.BLUE, None, None, dialect, POLICY, rolling_back=True)
     assert found.decision is IterationDecision.STEP
     assert found.plan.step is not None
     assert found.plan.step.kind is StepKind.LOCK
@@ -234,7 +234,7 @@ def test_a_step_that_is_refused_for_too_long_turns_it_back() -> None:
     service.cluster.nodes["3"].since = 1e9  # never connected for long enough: etcd refuses
     planned = run(service)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
-    assert "too young" in planned.turned
+    assert "too young" in planned.rollback_reason
 
 
 def test_a_way_back_that_is_blocked_waits_before_its_last_resort() -> None:
@@ -295,7 +295,7 @@ def test_it_rests_if_the_policy_requires_it_and_then_goes_on() -> None:
     policy = replace(POLICY, bake_before_majority=True, stabilisation_seconds=4)
     planned = run(service, policy=policy)
     assert planned.goal is Colour.GREEN
-    assert planned.rested
+    assert planned.baked
 
 
 def test_a_cluster_that_never_settles_is_given_up_in_time() -> None:
@@ -315,11 +315,11 @@ def test_after_many_turns_it_slows_down_to_save_its_history() -> None:
     service = MemoryService()
     look = machine(service).observe(DEPLOYMENT)
     first = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
-    assert (first.turns, first.settle_seconds) == (1, 0)
+    assert (first.number, first.settle_seconds) == (1, 0)
     for turns in (BRISK_TURNS - 1, BRISK_TURNS):
-        last = replace(first, turns=turns)
+        last = replace(first, number=turns)
         planned = next_iteration(look, Colour.GREEN, last, None, service.raft.dialect, POLICY)
-        assert planned.turns == turns + 1
+        assert planned.number == turns + 1
         assert planned.settle_seconds == least_pause(turns + 1)
     assert planned.settle_seconds > 0
 

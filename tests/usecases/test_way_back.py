@@ -10,9 +10,15 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.handover.memory import Memory, UnhealthyMember
-from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
-from quorumshift.domain.handover.turns import LONGEST_SECONDS, next_iteration
+from quorumshift.domain.handover.iteration import next_iteration
+from quorumshift.domain.handover.memory import (
+    Iteration,
+    IterationDecision,
+    Memory,
+    StepResult,
+    UnhealthyMember,
+)
+from quorumshift.domain.handover.steps import LONGEST_SECONDS
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import DEPLOYMENT, MemoryService
 from tests.usecases.test_turns import POLICY, machine
@@ -64,7 +70,7 @@ class Back:
         look = handover.observe(DEPLOYMENT)
         planned = next_iteration(look, goal, self.planned, self.act, service.raft.dialect, POLICY)
         self.planned = planned = from_json(Iteration, to_json(planned))
-        self.told += planned.tell
+        self.told += planned.notify
         if planned.decision is IterationDecision.STEP:
             self.act = handover.act(planned, look, DEPLOYMENT)
         service.clock.sleep(planned.settle_seconds)
@@ -216,7 +222,7 @@ def test_on_the_way_forward_a_step_that_is_never_done_turns_back() -> None:
     ):
         pass
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
-    assert "does not show it" in planned.turned
+    assert "does not show it" in planned.rollback_reason
 
 
 def test_a_voter_that_is_silent_for_a_moment_keeps_its_vote_in_the_last_resort() -> None:
@@ -252,6 +258,6 @@ def test_a_voter_is_silent_only_after_the_settle_deadline() -> None:
         UnhealthyMember("b2", "t2", votes=True, since=5.0),
     )
     memory = Memory(at=POLICY.settle_deadline_seconds + 5, unhealthy=unhealthy)
-    assert memory.silent(POLICY) == {"b1"}
-    assert memory.doubtful(POLICY) == []
-    assert replace(memory, at=6.0).doubtful(POLICY) == ["b2"]
+    assert memory.unreachable(POLICY) == {"b1"}
+    assert memory.unconfirmed(POLICY) == []
+    assert replace(memory, at=6.0).unconfirmed(POLICY) == ["b2"]

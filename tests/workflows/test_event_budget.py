@@ -24,7 +24,7 @@ from quorumshift.domain.deployment.budgets import (
     pace,
 )
 from quorumshift.domain.deployment.marks import ROOM_SECONDS
-from quorumshift.domain.handover.turns import LONGEST_SECONDS
+from quorumshift.domain.handover.steps import LONGEST_SECONDS
 from quorumshift.domain.recovery.rollback import ATTEMPTS
 from quorumshift.domain.request.request import BUILD_DEADLINE_SECONDS
 from tests.workflows.event_costs import BOTH_ENDS, cost, dearest_round, following, worst

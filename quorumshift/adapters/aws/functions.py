@@ -17,7 +17,7 @@ from quorumshift.adapters.aws.client import code
 from quorumshift.domain.cluster.state import ClusterState, parse_cluster_state
 from quorumshift.domain.data import from_json
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.domain.handover.execution_input import HandoverInput
+from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.recovery.lone_restart import Recovered, snapshot_name
 from quorumshift.domain.releases import StackRelease, unnumbered
 from quorumshift.names import RECOVER, Names

@@ -14,8 +14,7 @@ from quorumshift.report.terminal import width
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.state import ClusterState
-    from quorumshift.domain.handover.calls import Change
-    from quorumshift.domain.handover.prospect import PlanPreview
+    from quorumshift.report.forecast import Change, PlanPreview
 
 SAFE = 0
 """There is something safe to do, or nothing left to do. Other exit codes: ``ExitCode``."""
@@ -80,8 +79,8 @@ class BadObservation(Exception):
 
 def _prospect(options: argparse.Namespace, service: Service) -> PlanPreview:
     from quorumshift.domain.cluster.observation import Colour
-    from quorumshift.domain.handover.prospect import preview_handover
     from quorumshift.registry import server_kind
+    from quorumshift.report.forecast import preview_handover
 
     raft = service.configuration.raft
     irreversible = service.configuration.deployment.irreversible
@@ -108,7 +107,7 @@ def _prospect(options: argparse.Namespace, service: Service) -> PlanPreview:
 
 
 def _changes(prospect: PlanPreview, service: Service) -> tuple[Change, ...]:
-    from quorumshift.domain.handover.calls import changes
+    from quorumshift.report.forecast import changes
 
     described = service.configuration
     return changes(

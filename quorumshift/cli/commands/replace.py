@@ -135,9 +135,10 @@ def _find(seen: ClusterObservation, options: argparse.Namespace) -> Node:
 def _refusal(look: ClusterState, node: Node, cluster: Cluster) -> str:
     """Why the node cannot be replaced now; empty: it can."""
     from quorumshift.domain.cluster.observation import Colour
-    from quorumshift.domain.handover.planner import goal_for, plan
-    from quorumshift.domain.handover.prospect import imagine_replacement
+    from quorumshift.domain.handover.goal import goal_for
+    from quorumshift.domain.handover.planner import plan
     from quorumshift.domain.handover.steps import PlanDecision
+    from quorumshift.report.forecast import imagine_replacement
 
     seen, policy = look.cluster, cluster.policy
     if look.busy:

@@ -12,11 +12,12 @@ behind the leader (dissertation, sections 3.4 and 3.10).
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
+    Colour,
     Membership,
     Node,
     RaftRole,
@@ -41,7 +42,7 @@ class ClusterHealth:
     """The highest term seen; ``None``: no member answers."""
     leader: Node | None
     """The node that a majority of the voters follow."""
-    doubt: str
+    why_leaderless: str
     """Why there is no leader, as a sentence; empty: there is one."""
     healthy: tuple[Node, ...]
     """The healthy voters; empty without a leader."""
@@ -63,25 +64,29 @@ def health_of(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
     claims = [node for node in members if _follows(node, node, term)]
     if len(claims) > 1:
         who = comma_list(node.address for node in claims)
-        doubt = (
+        why_leaderless = (
             f"{len(claims)} nodes say that they lead in term {term} ({who}). During an election "
             "this passes at once. If it stays, one of them belongs to another cluster: find out "
             "which."
         )
-        return ClusterHealth(term, None, doubt, (), {})
+        return ClusterHealth(term, None, why_leaderless, (), {})
     if not claims:
         return ClusterHealth(term, None, _no_leader(members, term), (), {})
     leader = claims[0]
     voters = observation.voters
     followers = [node for node in voters if _follows(node, leader, term)]
     if leader.role is not RaftRole.VOTER or len(followers) < quorum(len(voters)):
-        silent = [node.address for node in voters if node.report is None]
-        why = f"no answer from {comma_list(silent)}" if silent else "an election may be in progress"
-        doubt = (
+        unreachable = [node.address for node in voters if node.report is None]
+        why = (
+            f"no answer from {comma_list(unreachable)}"
+            if unreachable
+            else "an election may be in progress"
+        )
+        why_leaderless = (
             f"{leader.address} leads in term {term}, but only {len(followers)} of {len(voters)} "
             f"voters follow it: {why}."
         )
-        return ClusterHealth(term, None, doubt, (), {})
+        return ClusterHealth(term, None, why_leaderless, (), {})
     complaints = {
         node.address: text for node in voters if (text := complaint(node, leader, voters, policy))
     }
@@ -150,26 +155,26 @@ def membership_problems(
 
 def alarms(observation: ClusterObservation) -> tuple[str, ...]:
     """Why the cluster refuses writes though it answers, as its voters say; empty: it takes them."""
-    told: dict[str, list[str]] = {}
+    reported: dict[str, list[str]] = {}
     for node in observation.voters:
         for alarm in node.report.alarms if node.report else ():
-            told.setdefault(alarm, []).append(node.address)
+            reported.setdefault(alarm, []).append(node.address)
     return tuple(
         f"The cluster does not take every write: {alarm} (reported by {comma_list(who)})."
-        for alarm, who in told.items()
+        for alarm, who in reported.items()
     )
 
 
 def never_confirmable(
-    observation: ClusterObservation, reading: ClusterHealth, policy: Policy
+    observation: ClusterObservation, health: ClusterHealth, policy: Policy
 ) -> bool:
     """Whether the member list cannot be trusted, however long one waits: the leader cannot tell it,
     and the policy does not allow a list that is pieced together."""
     return (
         observation.membership is Membership.INFERRED
         and not policy.allow_inferred
-        and reading.leader is not None
-        and is_limited(reading.leader)
+        and health.leader is not None
+        and is_limited(health.leader)
     )
 
 
@@ -267,9 +272,9 @@ def assess(
 
     ``contract``: how to tell people about nodes with limited capabilities.
     """
-    reading = health_of(observation, policy)
-    evidence = evidence_of(observation, reading)
-    decision, reasons = _judge(observation, reading, policy, contract)
+    health = health_of(observation, policy)
+    evidence = evidence_of(observation, health)
+    decision, reasons = _judge(observation, health, policy, contract)
     return Verdict(decision, reasons, evidence)
 
 
@@ -313,20 +318,20 @@ def steady(
     return later
 
 
-def evidence_of(observation: ClusterObservation, reading: ClusterHealth) -> HealthEvidence:
+def evidence_of(observation: ClusterObservation, health: ClusterHealth) -> HealthEvidence:
     """The evidence in one observation and its reading."""
     voters = observation.voters
-    leader = reading.leader
+    leader = health.leader
     return HealthEvidence(
-        term=reading.term,
+        term=health.term,
         leader=leader.address if leader else None,
         voters=tuple(sorted(node.address for node in voters)),
         learners=tuple(sorted(n.address for n in observation.nodes if n.role is RaftRole.LEARNER)),
         quorum=quorum(len(voters)),
-        healthy=tuple(sorted(node.address for node in reading.healthy)),
-        unhealthy=tuple(sorted(reading.complaints)),
-        tolerance=reading.tolerance(len(voters)) if leader else None,
-        lag=max((lag_of(node, leader) for node in reading.healthy), default=None)
+        healthy=tuple(sorted(node.address for node in health.healthy)),
+        unhealthy=tuple(sorted(health.complaints)),
+        tolerance=health.tolerance(len(voters)) if leader else None,
+        lag=max((lag_of(node, leader) for node in health.healthy), default=None)
         if leader
         else None,
         membership=observation.membership,
@@ -336,7 +341,7 @@ def evidence_of(observation: ClusterObservation, reading: ClusterHealth) -> Heal
 
 def _judge(
     observation: ClusterObservation,
-    reading: ClusterHealth,
+    health: ClusterHealth,
     policy: Policy,
     contract: LimitedContract,
 ) -> tuple[Decision, tuple[str, ...]]:
@@ -345,25 +350,25 @@ def _judge(
         return Decision.ABORT, (text,)
     if stops := (*observation.unsupported, *alarms(observation)):
         return Decision.ABORT, stops
-    decision, reasons = _judge_voters(observation, reading, policy)
-    doubts = membership_problems(observation, policy, contract)
-    if not doubts:
+    decision, reasons = _judge_voters(observation, health, policy)
+    problems = membership_problems(observation, policy, contract)
+    if not problems:
         return decision, reasons
     if decision is Decision.ABORT and observation.membership is Membership.CONFIRMED:
-        return decision, (*reasons, *doubts)  # this much is known, whatever else is in doubt
-    waiting_helps = not never_confirmable(observation, reading, policy)
-    return Decision.WAIT if waiting_helps else Decision.ABORT, doubts
+        return decision, (*reasons, *problems)  # this much is known, whatever else is in doubt
+    waiting_helps = not never_confirmable(observation, health, policy)
+    return Decision.WAIT if waiting_helps else Decision.ABORT, problems
 
 
 def _judge_voters(
-    observation: ClusterObservation, reading: ClusterHealth, policy: Policy
+    observation: ClusterObservation, health: ClusterHealth, policy: Policy
 ) -> tuple[Decision, tuple[str, ...]]:
     """What follows from the number of healthy voters if the member list is right."""
     voters = observation.voters
     if not voters:
         return Decision.ABORT, ("The member list holds no voter. Restore the cluster first.",)
-    if reading.leader is None:
-        return _judge_without_leader(voters, reading)
+    if health.leader is None:
+        return _judge_without_leader(voters, health)
     reasons = []
     if len(voters) < policy.minimum_voters:
         count = "1 voter" if len(voters) == 1 else f"{len(voters)} voters"
@@ -371,13 +376,13 @@ def _judge_voters(
             f"The cluster has {count} ({comma_list(n.address for n in voters)}), the "
             f"policy requires at least {policy.minimum_voters}. Add voters, then start again."
         )
-    tolerance = reading.tolerance(len(voters))
+    tolerance = health.tolerance(len(voters))
     if tolerance >= policy.tolerance and not reasons:
-        healthy = _healthy_text(voters, reading, tolerance, policy)
+        healthy = _healthy_text(voters, health, tolerance, policy)
         inferred = observation.membership is Membership.INFERRED
         return Decision.PROCEED, (healthy, _PIECED_TOGETHER) if inferred else (healthy,)
-    if tolerance < policy.tolerance and (reading.complaints or not reasons):
-        shortage = _shortage_text(voters, reading, tolerance, policy)
+    if tolerance < policy.tolerance and (health.complaints or not reasons):
+        shortage = _shortage_text(voters, health, tolerance, policy)
         if not reasons and _may_recover(voters, policy):
             return Decision.WAIT, (shortage,)
         reasons.append(shortage)
@@ -391,14 +396,14 @@ _PIECED_TOGETHER = (
 
 
 def _judge_without_leader(
-    voters: Sequence[Node], reading: ClusterHealth
+    voters: Sequence[Node], health: ClusterHealth
 ) -> tuple[Decision, tuple[str, ...]]:
-    silent = [node.address for node in voters if node.report is None]
-    if len(voters) - len(silent) >= quorum(len(voters)):
-        return Decision.WAIT, (reading.doubt,)
+    unreachable = [node.address for node in voters if node.report is None]
+    if len(voters) - len(unreachable) >= quorum(len(voters)):
+        return Decision.WAIT, (health.why_leaderless,)
     text = (
-        f"{_count(len(silent), len(voters))} not answer ({comma_list(silent)}): there is no quorum "
-        f"of {quorum(len(voters))}. Bring them back, then start again."
+        f"{_count(len(unreachable), len(voters))} not answer ({comma_list(unreachable)}): "
+        f"there is no quorum of {quorum(len(voters))}. Bring them back, then start again."
     )
     return Decision.ABORT, (text,)
 
@@ -410,33 +415,33 @@ def _may_recover(voters: Sequence[Node], policy: Policy) -> bool:
 
 
 def _shortage_text(
-    voters: Sequence[Node], reading: ClusterHealth, tolerance: int, policy: Policy
+    voters: Sequence[Node], health: ClusterHealth, tolerance: int, policy: Policy
 ) -> str:
     total = len(voters)
     required = f"the policy requires {policy.tolerance}"
     seen = f"tolerance is {tolerance}" if tolerance >= 0 else "the quorum is lost"
-    if not reading.complaints:
+    if not health.complaints:
         return f"All {total} voters are healthy: {seen}, {required}. Add voters, then start again."
-    silent = [node.address for node in voters if node.report is None]
-    if len(silent) == len(reading.complaints):
-        them = "it" if len(silent) == 1 else "them"
+    unreachable = [node.address for node in voters if node.report is None]
+    if len(unreachable) == len(health.complaints):
+        them = "it" if len(unreachable) == 1 else "them"
         return (
-            f"{_count(len(silent), total)} not answer ({comma_list(silent)}): {seen}, {required}. "
-            f"Bring {them} back, then start again."
+            f"{_count(len(unreachable), total)} not answer ({comma_list(unreachable)}): "
+            f"{seen}, {required}. Bring {them} back, then start again."
         )
-    complaints = "; ".join(f"{address} {text}" for address, text in reading.complaints.items())
-    unhealthy = len(reading.complaints)
+    complaints = "; ".join(f"{address} {text}" for address, text in health.complaints.items())
+    unhealthy = len(health.complaints)
     be = "is" if unhealthy == 1 else "are"
     return f"{unhealthy} of {total} voters {be} not healthy ({complaints}): {seen}, {required}."
 
 
 def _healthy_text(
-    voters: Sequence[Node], reading: ClusterHealth, tolerance: int, policy: Policy
+    voters: Sequence[Node], health: ClusterHealth, tolerance: int, policy: Policy
 ) -> str:
-    leader = reading.leader.address if reading.leader else "nobody"
+    leader = health.leader.address if health.leader else "nobody"
     return (
-        f"{len(reading.healthy)} of {len(voters)} voters are healthy under {leader} in term "
-        f"{reading.term}: tolerance is {tolerance}, the policy requires {policy.tolerance}."
+        f"{len(health.healthy)} of {len(voters)} voters are healthy under {leader} in term "
+        f"{health.term}: tolerance is {tolerance}, the policy requires {policy.tolerance}."
     )
 
 
@@ -446,3 +451,53 @@ def _count(some: int, total: int) -> str:
 
 def _seconds(first: ClusterObservation, second: ClusterObservation) -> str:
     return f"{second.at - first.at:.1f} s"
+
+
+# May every task of one colour end at this instant?
+
+
+def termination_guard(observation: ClusterObservation, ending: Colour, policy: Policy) -> Verdict:
+    """*Proceed* only if the cluster keeps its quorum and the required tolerance when every task of
+    ``ending`` ends now. *Wait*: not known yet.
+
+    The member of an ended task stays in the cluster, so the quorum is counted from all voters of
+    today. In the evidence only the voters that stay are healthy.
+    """
+    health = health_of(observation, policy)
+    evidence = evidence_of(observation, health)
+    problems = membership_problems(observation, policy)
+    if not observation.nodes:
+        return Verdict(Decision.ABORT, ("No node of the service was found.",), evidence)
+    if stops := (*observation.unsupported, *alarms(observation)):
+        return Verdict(Decision.ABORT, stops, evidence)
+    if problems or health.leader is None:
+        return Verdict(Decision.WAIT, problems or (health.why_leaderless,), evidence)
+    voters = observation.voters
+    going = (ending, Colour.NONE)  # nodes of neither colour may end at any time
+    staying = [node for node in health.healthy if node.colour not in going and node.task]
+    tolerance = len(staying) - quorum(len(voters))
+    evidence = replace(
+        evidence, healthy=tuple(node.address for node in staying), tolerance=tolerance
+    )
+    where = (
+        f"Without {ending}, {len(staying)} of {len(voters)} voters stay healthy "
+        f"({comma_list(evidence.healthy)}); the quorum is {evidence.quorum}"
+    )
+    reasons = []
+    if tolerance < 0:
+        reasons.append(f"{where}: it would be lost. Keep {ending} until its votes are handed over.")
+    elif tolerance < policy.tolerance:
+        reasons.append(
+            f"{where}: tolerance would be {tolerance}, the policy requires {policy.tolerance}."
+        )
+    if len(staying) < policy.minimum_voters:
+        reasons.append(
+            f"Without {ending}, {len(staying)} healthy voters are left, the policy requires "
+            f"at least {policy.minimum_voters}."
+        )
+    if health.leader.colour is ending:
+        reasons.append(f"{health.leader.address} leads and is {ending}: move leadership first.")
+    if reasons:
+        return Verdict(Decision.ABORT, tuple(reasons), evidence)
+    well = f"{where}, {health.leader.address} leads, tolerance is {tolerance}: {ending} may end."
+    return Verdict(Decision.PROCEED, (well,), evidence)

@@ -145,17 +145,17 @@ def _places(
 ) -> dict[str, str]:
     """Raft id → the address of the member's node. All addresses are different. ``successors``:
     addresses whose silent voters are gone."""
-    told = {address: report.raft_id for address, report in sorted(reports)}
+    reported = {address: report.raft_id for address, report in sorted(reports)}
     places = {}
     for raft_id, member in members.items():
-        claims = [address for address, said in told.items() if said == raft_id]
+        claims = [address for address, said in reported.items() if said == raft_id]
         if claims:
             places[raft_id] = member.address if member.address in claims else claims[0]
-    silent = [member for member in members.values() if member.raft_id not in places]
-    for member in silent:
-        alone = sum(other.address == member.address for other in silent) == 1
+    unreachable = [member for member in members.values() if member.raft_id not in places]
+    for member in unreachable:
+        alone = sum(other.address == member.address for other in unreachable) == 1
         gone = member.role is RaftRole.VOTER and member.address in successors
-        free = alone and not gone and member.address not in told
+        free = alone and not gone and member.address not in reported
         label = f"{member.address} (member {member.raft_id})"
         places[member.raft_id] = member.address if free else label
     return places
@@ -178,7 +178,9 @@ def _members_elsewhere(view: RaftView) -> list[str]:
     """Members that answer at several addresses, or at another one than the list has."""
     found = []
     for member in view.members:
-        claims = sorted(at for at, told in view.reports.items() if told.raft_id == member.raft_id)
+        claims = sorted(
+            at for at, reported in view.reports.items() if reported.raft_id == member.raft_id
+        )
         if len(claims) > 1:
             found.append(
                 f"{and_list(claims)} each say that they are member {member.raft_id}. Find out "
@@ -238,7 +240,7 @@ def wait_after_scale_in(
     if scaled_in is None or seen.at - scaled_in >= CALM_SECONDS or seen.replacement:
         return seen
     required = max(policy.minimum_voters, 2 * policy.tolerance + 1)
-    seats = max(len(seen.voters), required)
-    if seats >= seen.desired_voters:
+    voters = max(len(seen.voters), required)
+    if voters >= seen.desired_voters:
         return seen
-    return replace(seen, wanted_voters=seats, more_votes_at=scaled_in + CALM_SECONDS)
+    return replace(seen, wanted_voters=voters, more_votes_at=scaled_in + CALM_SECONDS)

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from quorumshift.domain.cluster.observation import (
@@ -20,7 +20,7 @@ from quorumshift.domain.cluster.observation import (
     Node,
     quorum,
 )
-from quorumshift.domain.data import from_json
+from quorumshift.domain.data import from_json, stored_as
 from quorumshift.domain.releases import StackRelease
 
 
@@ -32,7 +32,7 @@ class LostQuorum:
     """How many voters must agree."""
     answering: tuple[Node, ...]
     """The voters that answer, the one with the longest log first: by term, then by index."""
-    silent: tuple[Node, ...]
+    unreachable: tuple[Node, ...] = field(metadata=stored_as("silent"))
     """The voters that do not answer, though their task runs or is about to start."""
     gone: tuple[Node, ...]
     """The voters whose task has ended."""
@@ -40,12 +40,12 @@ class LostQuorum:
     @property
     def voters(self) -> int:
         """How many voters the cluster has."""
-        return len(self.answering) + len(self.silent) + len(self.gone)
+        return len(self.answering) + len(self.unreachable) + len(self.gone)
 
     @property
     def may_come_back(self) -> bool:
         """Whether the voters that have a task would be a quorum if all of them answered."""
-        return len(self.answering) + len(self.silent) >= self.quorum
+        return len(self.answering) + len(self.unreachable) >= self.quorum
 
 
 def find_lost_quorum(seen: ClusterObservation) -> LostQuorum | None:
@@ -60,7 +60,7 @@ def find_lost_quorum(seen: ClusterObservation) -> LostQuorum | None:
     return LostQuorum(
         quorum=quorum(len(voters)),
         answering=tuple(sorted(answering, key=_shortness)),
-        silent=tuple(node for node in others if node.task or node.stopping),
+        unreachable=tuple(node for node in others if node.task or node.stopping),
         gone=tuple(node for node in others if not node.task and not node.stopping),
     )
 
@@ -97,7 +97,7 @@ class ClusterState:
     """Whether the deployment has stopped, so that green is about to end."""
     busy: str = ""
     """If the look was for no deployment: the one that is under way."""
-    overtaken: str = ""
+    superseded: str = field(default="", metadata=stored_as("overtaken"))
     """Why the votes no longer belong to this deployment (``rollout.overtaken``); empty: they do."""
     unguarded: str = ""
     """If only a look was wanted: the deployment's id if it runs without our hooks."""
@@ -118,15 +118,15 @@ def parse_cluster_state(value: Any) -> ClusterState:
     ``ValueError`` that names the place.
     """
     if isinstance(value, dict) and "cluster" in value:
-        look = from_json(ClusterState, value)
+        state = from_json(ClusterState, value)
     else:
-        look = ClusterState(from_json(ClusterObservation, value), stopped=False)
-    nodes = look.cluster.nodes
+        state = ClusterState(from_json(ClusterObservation, value), stopped=False)
+    nodes = state.cluster.nodes
     _check_unique("address", (node.address for node in nodes))
     _check_unique("raftId", (node.raft_id for node in nodes if node.raft_id is not None))
-    if len(nodes) > MOST_NODES or not 0 <= look.cluster.desired <= MOST_NODES:
+    if len(nodes) > MOST_NODES or not 0 <= state.cluster.desired <= MOST_NODES:
         raise ValueError(f"a service has at most {MOST_NODES} tasks here")
-    return look
+    return state
 
 
 def _check_unique(key: str, values: Iterable[str]) -> None:
@@ -165,6 +165,6 @@ def _of_nodes(cluster: ClusterObservation) -> object:
 def _of_loss(lost: LostQuorum) -> object:
     """The voters and the longest log. ECS replaces tasks that cannot join again and again, so other
     nodes do not count. A quorum that came back and is lost again has a longer log."""
-    voters = sorted(node.raft_id or "" for node in (*lost.answering, *lost.silent, *lost.gone))
+    voters = sorted(node.raft_id or "" for node in (*lost.answering, *lost.unreachable, *lost.gone))
     longest = next((node.report.last_index for node in lost.answering if node.report), 0)
     return voters, sorted(node.raft_id or "" for node in lost.gone), longest

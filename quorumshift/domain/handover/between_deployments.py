@@ -10,33 +10,32 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.health import Decision, assess, health_of
+from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.cluster.state import ClusterState, find_lost_quorum
-from quorumshift.domain.handover.locks import is_locked, lock_all_step, lock_step, locked
-from quorumshift.domain.handover.planner import goal_for
+from quorumshift.domain.cluster.state import find_lost_quorum
+from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.goal import goal_for
+from quorumshift.domain.handover.locks import is_locked, lock_all_step, lock_step
 from quorumshift.domain.handover.steps import Plan, PlanDecision, StepKind
 from quorumshift.domain.text import comma_list
 
 
 def decide_without_deployment(
-    look: ClusterState, found: Plan, policy: Policy, troubled_since: float | None
+    facts: Facts, found: Plan, problem_since: float | None
 ) -> tuple[PlanDecision, str] | None:
     """What to do and why, if there is nothing to move; ``None``: do what the plan ``found`` says.
 
-    ``troubled_since``: when the problem was first seen, in epoch seconds. *Wait* while it may still
+    ``problem_since``: when the problem was first seen, in epoch seconds. *Wait* while it may still
     go away, *blocked* when people must know of it.
     """
-    if look.busy:
-        return PlanDecision.DONE, votes_belong_to(look.busy)
-    seen = look.cluster
-    problem = trouble_text(look, found, policy)
+    seen, policy = facts.observation, facts.policy
+    problem = trouble_text(facts, found)
     if not problem:
         if not votes_in_place(seen) or found.decision is PlanDecision.STEP:
             return None
         return PlanDecision.DONE, _in_place_text(seen)
-    late = troubled_since is not None and seen.at - troubled_since >= _deadline(seen, policy)
+    late = problem_since is not None and seen.at - problem_since >= _deadline(seen, policy)
     return (PlanDecision.BLOCKED, problem) if late else (PlanDecision.WAIT, problem)
 
 
@@ -54,25 +53,22 @@ def _deadline(seen: ClusterObservation, policy: Policy) -> float:
     return policy.settle_deadline_seconds
 
 
-def trouble_text(look: ClusterState, found: Plan, policy: Policy) -> str:
+def trouble_text(facts: Facts, found: Plan) -> str:
     """The problem that no step of the plan ``found`` solves; empty: there is none, or a deployment
     is under way and takes care of the votes."""
-    seen = look.cluster
-    if look.busy:
-        return ""
-    verdict = assess(seen, policy)
+    seen, verdict = facts.observation, facts.verdict
     if votes_in_place(seen):
         if verdict.decision is not Decision.PROCEED:
             return verdict.sentence
-        complaints = health_of(seen, policy).complaints
+        complaints = facts.health.complaints
         return "; ".join(f"{address} {text}" for address, text in complaints.items())
-    doubted = bool(seen.unknown or seen.unsupported) or health_of(seen, policy).leader is None
-    if found.decision is PlanDecision.WAIT and doubted:
+    inconsistent = bool(seen.unknown or seen.unsupported) or facts.health.leader is None
+    if found.decision is PlanDecision.WAIT and inconsistent:
         return verdict.sentence if verdict.decision is Decision.ABORT else found.sentence
     return found.sentence if found.decision is PlanDecision.BLOCKED else ""
 
 
-def with_votes_locked(found: Plan, seen: ClusterObservation, policy: Policy) -> Plan:
+def with_votes_locked(facts: Facts, found: Plan) -> Plan:
     """The plan ``found``, with a lock before it where a vote has none, or is about to get none.
 
     Between deployments every vote is locked, so that scaling, the rebalancing of zones and a person
@@ -80,11 +76,12 @@ def with_votes_locked(found: Plan, seen: ClusterObservation, policy: Policy) -> 
     """
     if found.decision is PlanDecision.BLOCKED:
         return found
+    seen = facts.observation
     promoted = seen.node(found.step.address) if _promotes(found) and found.step else None
-    if promoted and not is_locked(promoted, seen.at) and len(locked(seen)) < seen.desired:
+    if promoted and not is_locked(promoted, seen.at) and len(facts.locked) < seen.desired:
         lock = lock_step(StepKind.LOCK, [promoted], "Its task is locked before it votes.")
     elif found.step is None:
-        lock = lock_all_step(seen, policy)
+        lock = lock_all_step(seen, facts.policy, facts.health)
     else:
         return found
     if lock is None:

@@ -46,9 +46,9 @@ def drain_wait(seen: ClusterObservation, policy: Policy, waited: int, lasted: fl
 
 def users_of_blue(seen: ClusterObservation) -> int | None:
     """How many users are connected to blue tasks that tell it; ``None``: no task tells it."""
-    told = [
+    reported = [
         node.connections
         for node in seen.nodes
         if node.colour is Colour.BLUE and node.connections is not None
     ]
-    return sum(told) if told else None
+    return sum(reported) if reported else None

@@ -87,7 +87,9 @@ def renewal_step(
     return lock_step(StepKind.LOCK, short, text)
 
 
-def quorum_lock_step(observation: ClusterObservation, policy: Policy) -> Step | None:
+def quorum_lock_step(
+    observation: ClusterObservation, policy: Policy, health: ClusterHealth | None = None
+) -> Step | None:
     """The next step towards a locked quorum of the voters; ``None``: it is locked.
 
     Hooks use this too: it keeps the votes and changes no membership. ECS protects at most as many
@@ -97,8 +99,8 @@ def quorum_lock_step(observation: ClusterObservation, policy: Policy) -> Step | 
     too few places for a quorum, the locks go where the end of one colour would do harm.
     """
     voters = observation.voters
-    reading = health_of(observation, policy)
-    useful = [node for node in _voters_to_lock(observation, reading) if node.task is not None]
+    health = health or health_of(observation, policy)
+    useful = [node for node in _voters_to_lock(observation, health) if node.task is not None]
     held = [node for node in useful if is_locked(node, observation.at)]
     missing = quorum(len(voters)) - len(held)
     if missing > 0:
@@ -116,14 +118,16 @@ def quorum_lock_step(observation: ClusterObservation, policy: Policy) -> Step | 
     return renewal_step(observation, frozenset(), policy)
 
 
-def lock_all_step(observation: ClusterObservation, policy: Policy) -> Step | None:
+def lock_all_step(
+    observation: ClusterObservation, policy: Policy, health: ClusterHealth | None = None
+) -> Step | None:
     """The step that locks every healthy voter that is not locked yet, as many as ECS lets us;
     ``None``: there is no such voter, or no place.
 
     If a quorum is locked, it outlives the end of all other tasks. If all voters are locked, the
     tolerance does too.
     """
-    useful = _voters_to_lock(observation, health_of(observation, policy))
+    useful = _voters_to_lock(observation, health or health_of(observation, policy))
     unlocked = [n for n in useful if n.task is not None and not is_locked(n, observation.at)]
     free = max(0, observation.desired - len(locked(observation)))
     if not unlocked[:free]:
@@ -211,8 +215,8 @@ def _locks_in_the_way(
         if node not in useful and not is_pinned(node, observation.at)
     ]
     no_voters = [node for node in others if node.role is not RaftRole.VOTER]
-    silent = [n for n in others if n.role is RaftRole.VOTER and n.colour is not Colour.GREEN]
-    return no_voters + silent[: max(0, places - len(no_voters))]
+    unreachable = [n for n in others if n.role is RaftRole.VOTER and n.colour is not Colour.GREEN]
+    return no_voters + unreachable[: max(0, places - len(no_voters))]
 
 
 def _most_needed_first(useful: list[Node], held: list[Node], needed: int) -> list[Node]:
@@ -227,8 +231,8 @@ def _most_needed_first(useful: list[Node], held: list[Node], needed: int) -> lis
     return first + [node for node in useful if node not in held and node not in first]
 
 
-def _voters_to_lock(observation: ClusterObservation, reading: ClusterHealth) -> list[Node]:
+def _voters_to_lock(observation: ClusterObservation, health: ClusterHealth) -> list[Node]:
     """The healthy voters, the leader first; if nobody is known to lead, all voters that answer."""
-    if reading.leader is None:
+    if health.leader is None:
         return [node for node in observation.voters if node.report is not None]
-    return sorted(reading.healthy, key=lambda node: (node != reading.leader, node.address))
+    return sorted(health.healthy, key=lambda node: (node != health.leader, node.address))

@@ -7,14 +7,15 @@ A step is done when a look shows it, whatever the answer was. A step that is not
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
 
-from quorumshift.domain.cluster.health import ClusterHealth, health_of, membership_problems
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.locks import RENEW_BELOW, is_locked, locked, our_locks
-from quorumshift.domain.handover.situation import why_unfit
-from quorumshift.domain.handover.steps import RefusedSteps, Step, StepKind
+from quorumshift.domain.data import stored_as
+from quorumshift.domain.handover.facts import Facts, why_unfit
+from quorumshift.domain.handover.locks import RENEW_BELOW, locked, our_locks
+from quorumshift.domain.handover.steps import Plan, RefusedSteps, Step, StepKind
 
 _LONGEST_WHY = 300
 """The most characters of a refusal's reason: it is part of the state of every later turn."""
@@ -43,7 +44,7 @@ class Refusal:
         return self.until - self.since
 
     def text(self) -> str:
-        """One sentence for people."""
+        """Return it as a sentence."""
         tries = "once" if self.times == 1 else f"{self.times} times in {self.lasted:.0f} s"
         return f"Tried {tries} and not done: {self.kind} {self.address} ({self.why})."
 
@@ -97,7 +98,7 @@ class Memory:
         long = policy.stabilisation_seconds
         return frozenset((r.kind, r.address) for r in self.refusals if r.lasted >= long)
 
-    def silent(self, policy: Policy) -> frozenset[str]:
+    def unreachable(self, policy: Policy) -> frozenset[str]:
         """The voters that have been unhealthy for longer than the settle deadline."""
         return frozenset(
             one.address
@@ -105,7 +106,7 @@ class Memory:
             if one.votes and self.at - one.since > policy.settle_deadline_seconds
         )
 
-    def doubtful(self, policy: Policy) -> list[str]:
+    def unconfirmed(self, policy: Policy) -> list[str]:
         """The voters that have looked unhealthy only for a moment. No step relies on that yet,
         because one late reply looks the same."""
         long = policy.stabilisation_seconds
@@ -125,11 +126,10 @@ class Memory:
 
 
 def updated_memory(
-    seen: ClusterObservation,
+    facts: Facts,
     last: Memory | None,
     step: Step | None,
     answer: str,
-    policy: Policy,
     *,
     between_deployments: bool = False,
 ) -> Memory:
@@ -140,24 +140,20 @@ def updated_memory(
     dead, because ECS's list of tasks may be a moment old.
     """
     before = last or Memory()
-    reading = health_of(seen, policy)
-    now = _configuration(seen, reading)
-    known = not membership_problems(seen, policy)
-    refusals = before.refusals if not known or _voters(before.configuration) == _voters(now) else ()
+    seen = facts.observation
+    now = _configuration(facts)
+    voters_changed = not facts.problems and _voters(before.configuration) != _voters(now)
+    refusals = () if voters_changed else before.refusals
     if step is not None:
-        refusals = _with_result(refusals, step, answer, seen, before, policy)
+        refusals = _with_result(refusals, step, answer, facts, before)
     unhealthy = before.unhealthy
-    if known and reading.leader is not None:
-        unhealthy = tuple(
-            _unhealthy(
-                seen, reading, reading.leader, before, policy, gone_tasks=between_deployments
-            )
-        )
+    if facts.known:
+        unhealthy = tuple(_unhealthy(facts, before, gone_tasks=between_deployments))
     memory = replace(before, at=seen.at, configuration=now, refusals=refusals, unhealthy=unhealthy)
     return replace(
         memory,
         removed=before.removed | _removed(seen, before, step),
-        passed_over=before.passed_over | _late_learners(memory, policy),
+        passed_over=before.passed_over | _late_learners(memory, facts.policy),
         learners=_learners(seen, before.learners, step),
     )
 
@@ -190,15 +186,16 @@ def excluded_nodes(seen: ClusterObservation, memory: Memory, colour: Colour) -> 
     return frozenset(gone | slow if others else gone)
 
 
-def is_done(step: Step, seen: ClusterObservation, policy: Policy) -> bool | None:
+def is_done(step: Step, facts: Facts) -> bool | None:
     """Whether the look shows that the step is done; ``None``: it cannot tell."""
+    seen = facts.observation
     if step.kind is StepKind.RELEASE:
         return {node.task for node in our_locks(seen)}.isdisjoint(step.tasks)
     if step.kind is StepKind.LOCK:
-        return _are_locked(step.tasks, seen, policy)
+        return _are_locked(step.tasks, seen, facts.policy)
     if step.kind is StepKind.END:
         return all(node.task != step.task for node in seen.nodes)
-    if membership_problems(seen, policy):
+    if facts.problems:
         return None
     node = seen.node(step.address)
     role = node.role if node else RaftRole.NON_MEMBER
@@ -208,7 +205,7 @@ def is_done(step: Step, seen: ClusterObservation, policy: Policy) -> bool | None
         return node is None or role is RaftRole.VOTER
     if step.kind is StepKind.REMOVE:
         return node is None or role is RaftRole.NON_MEMBER or node.raft_id != step.raft_id
-    leader = health_of(seen, policy).leader
+    leader = facts.health.leader
     return None if leader is None else leader.address == step.address
 
 
@@ -221,53 +218,39 @@ def _are_locked(tasks: tuple[str, ...], seen: ClusterObservation, policy: Policy
 
 
 def _with_result(
-    refusals: tuple[Refusal, ...],
-    step: Step,
-    answer: str,
-    seen: ClusterObservation,
-    before: Memory,
-    policy: Policy,
+    refusals: tuple[Refusal, ...], step: Step, answer: str, facts: Facts, before: Memory
 ) -> tuple[Refusal, ...]:
     """The refusals, with this step among them if it is not done, and without it if it is."""
     same = [r for r in refusals if (r.kind, r.address) == (step.kind, step.address)]
     others = tuple(r for r in refusals if r not in same)
-    done = is_done(step, seen, policy)
+    done = is_done(step, facts)
     if done or (done is None and not answer):
         return others
+    why = answer or "it was acknowledged, but the cluster does not show it"
     refusal = Refusal(
         kind=step.kind,
         address=step.address,
         since=same[0].since if same else before.at,
-        until=seen.at,
+        until=facts.observation.at,
         times=same[0].times + 1 if same else 1,
-        why=(answer or "the answer was that it is done, but a look does not show it")[
-            :_LONGEST_WHY
-        ],
+        why=why[:_LONGEST_WHY],
     )
     return (*others, refusal)
 
 
-def _unhealthy(
-    seen: ClusterObservation,
-    reading: ClusterHealth,
-    leader: Node,
-    before: Memory,
-    policy: Policy,
-    *,
-    gone_tasks: bool,
-) -> list[UnhealthyMember]:
+def _unhealthy(facts: Facts, before: Memory, *, gone_tasks: bool) -> list[UnhealthyMember]:
     """The members that are not healthy now. ``gone_tasks``: also voters without a task, unless AWS
     has told the task to stop, which leaves no doubt."""
     since = {(one.address, one.votes): one.since for one in before.unhealthy}
-    found = []
+    seen, found = facts.observation, []
     for node in seen.nodes:
         votes = node.role is RaftRole.VOTER
         if votes:
-            unhealthy = node.address in reading.complaints or node.task is None
+            unhealthy = node.address in facts.health.complaints or node.task is None
             counts = node.task is not None or (gone_tasks and not node.stopping)
         else:
             learns = node.role is RaftRole.LEARNER
-            unhealthy = learns and bool(why_unfit(node, leader, policy))
+            unhealthy = learns and bool(why_unfit(node, facts.leader, facts.policy))
             counts = node.task is not None
         if unhealthy and counts:
             began = since.get((node.address, votes), seen.at)
@@ -313,13 +296,78 @@ def _answers(node: Node) -> bool:
     return node.report is not None or node.connections is not None
 
 
-def _configuration(seen: ClusterObservation, reading: ClusterHealth) -> tuple[str, ...]:
+def _configuration(facts: Facts) -> tuple[str, ...]:
     """Who votes, learns, leads and is locked, as words that are only compared."""
+    seen, leader = facts.observation, facts.health.leader
     words = [f"{n.role.value} {n.address}" for n in seen.nodes if n.role is not RaftRole.NON_MEMBER]
-    words += [f"locked {n.address}" for n in seen.nodes if is_locked(n, seen.at)]
-    words += [f"leader {reading.leader.address}"] if reading.leader else []
+    words += [f"locked {address}" for address in facts.locked]
+    words += [f"leader {leader.address}"] if leader else []
     return tuple(sorted(words))
 
 
 def _voters(configuration: tuple[str, ...]) -> list[str]:
     return [word for word in configuration if word.startswith(RaftRole.VOTER.value)]
+
+
+@dataclass(frozen=True, slots=True)
+class StepResult:
+    """What came of a step. ``refused``: why it was not done, if anybody said so; empty: it was."""
+
+    refused: str
+
+
+class IterationDecision(StrEnum):
+    """What the state machine does next.
+
+    ``STEP``: the planned step. ``WAIT``: look again after a pause. ``DONE``: the goal is reached.
+    ``BLOCKED``: give up. ``SUPERSEDED``: end unchanged, because the votes no longer belong to
+    this deployment.
+    """
+
+    STEP = "step"
+    WAIT = "wait"
+    DONE = "done"
+    BLOCKED = "blocked"
+    SUPERSEDED = "overtaken"
+
+
+@dataclass(frozen=True, slots=True)
+class Iteration:
+    """One turn's decision, and what later turns need of it."""
+
+    decision: IterationDecision
+    """What to do next."""
+    goal: Colour
+    """The colour that should vote in the end, as of now."""
+    plan: Plan
+    """The planner's answer for this goal."""
+    reason: str
+    """Why this was decided."""
+    began: float
+    """When the first turn looked, in epoch seconds."""
+    rollback_reason: str = field(default="", metadata=stored_as("turned"))
+    """Why the goal is no longer the one that was asked for; empty: it still is."""
+    stuck_since: float | None = None
+    """Since when nothing has moved, in epoch seconds; ``None``: the last turn got on."""
+    baked: bool = field(default=False, metadata=stored_as("rested"))
+    """Whether it has paused before the quorum needs green, as the policy may require."""
+    last_resort: bool = False
+    """Whether the way back was stuck for so long that it needs no locks any more, and replaces
+    voters that stay silent."""
+    memory: Memory = field(default_factory=Memory)
+    """Which steps were refused, and which nodes are not healthy."""
+    asked_before: int = 0
+    """How often this step was refused, if there is no other way: then the next member is asked."""
+    settle_seconds: int = 0
+    """The pause before the next look."""
+    drained_seconds: int = 0
+    """For how long it has waited for blue's users, in all its pauses."""
+    notified: bool = field(default=False, metadata=stored_as("told"))
+    """Whether people have been told that the way back is stuck."""
+    notify: bool = field(default=False, metadata=stored_as("tell"))
+    """Whether to tell them now."""
+    problem_since: float | None = field(default=None, metadata=stored_as("troubledSince"))
+    """Between deployments: since when there has been a problem that no step solves, in epoch
+    seconds."""
+    number: int = field(default=1, metadata=stored_as("turns"))
+    """How many turns there have been, with this one."""

@@ -6,26 +6,27 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from quorumshift.domain.cluster.health import (
-    ClusterHealth,
     alarms,
     foreign_nodes_text,
     never_confirmable,
 )
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, quorum
+from quorumshift.domain.cluster.observation import Colour, quorum
 from quorumshift.domain.cluster.policy import (
-    Capabilities,
     Policy,
     explain_missing_list,
     limited_nodes,
 )
-from quorumshift.domain.handover.locks import protected_by_others, quorum_lock_step
-from quorumshift.domain.handover.path import Rows, find_path, present_row
-from quorumshift.domain.handover.situation import (
+from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.goal import awaits_tasks
+from quorumshift.domain.handover.locks import protected_by_others
+from quorumshift.domain.handover.path import (
+    Rows,
     Situation,
     awaits_election,
-    awaits_tasks,
+    find_path,
     is_forward,
     missing_voters,
+    present_row,
 )
 from quorumshift.domain.handover.steps import Goal, LockCover, Plan, PlanDecision
 from quorumshift.domain.text import and_list, comma_list
@@ -34,14 +35,9 @@ Obstacle = tuple[str, str]
 """Why it cannot go on, and what a person can do."""
 
 
-def goal_obstacle(
-    observation: ClusterObservation,
-    reading: ClusterHealth,
-    goal: Goal,
-    dialect: Capabilities,
-    policy: Policy,
-) -> Obstacle | None:
+def goal_obstacle(facts: Facts, goal: Goal, policy: Policy) -> Obstacle | None:
     """What makes the goal impossible or unsafe, whatever the path; ``None``: nothing does."""
+    observation, capabilities = facts.observation, facts.capabilities
     lost = sorted(
         address
         for address in goal.voters
@@ -49,20 +45,21 @@ def goal_obstacle(
     )
     if lost:
         return f"The tasks of {comma_list(lost)} have ended.", "Plan for the tasks that exist."
-    if not dialect.membership_list:
+    if not capabilities.membership_list:
         return (
-            f"The Raft of {dialect.name} does not tell its members, so no change can be checked.",
-            "Deploy a version of the service that tells them first.",
+            f"The Raft of {capabilities.name} does not list its members, so no change can be "
+            "checked.",
+            "Deploy a version of the service that lists them first.",
         )
     if observation.unsupported:
         return " ".join(observation.unsupported), "Then start again."
-    ringing = alarms(observation)
-    if ringing and any(
+    reported = alarms(observation)
+    if reported and any(
         n.colour is Colour.GREEN for n in observation.nodes if n.address in goal.voters
     ):
-        return " ".join(ringing), "Clear it, then start again."
-    if never_confirmable(observation, reading, policy):
-        return explain_missing_list(observation, dialect.limited_contract)
+        return " ".join(reported), "Clear it, then start again."
+    if never_confirmable(observation, facts.health, policy):
+        return explain_missing_list(observation, capabilities.limited_contract)
     if not goal.voters:
         return "No node would vote.", "Check that the service wants tasks at all."
     return None if awaits_tasks(observation, goal) else _too_few_voters(len(goal.voters), policy)
@@ -114,11 +111,13 @@ def search_variants(situation: Situation) -> Iterator[tuple[Situation, LockCover
     same if there is no other path: a voter that does not answer us may be connected to the others,
     as a frozen node is to etcd. On the way forward it is better to turn back.
     """
-    silent = any(node.address not in situation.healthy for node in situation.observation.voters)
-    strict = situation.dialect.joins_need_every_voter
+    unreachable = any(
+        node.address not in situation.healthy for node in situation.observation.voters
+    )
+    strict = situation.capabilities.joins_need_every_voter
     for variant, cover in _lock_variants(situation):
         yield variant, cover
-        if silent and strict and not is_forward(situation):
+        if unreachable and strict and not is_forward(situation):
             yield replace(variant, assume_admission=True), cover
 
 
@@ -129,52 +128,54 @@ def plan_without_path(situation: Situation) -> Plan:
     is better to turn back, and the way back takes the locks that it needs.
     """
     here = present_row(situation)
-    crossed = not here.green_may_vanish
+    needs_green = not here.quorum_without_green
     wait = _what_may_come(situation)
     if wait or not is_forward(situation):
-        lock = quorum_lock_step(situation.observation, situation.policy)
+        lock = situation.quorum_lock_step()
         if lock:
-            return Plan(PlanDecision.STEP, lock, lock.reason, "", (here,), crossed)
+            return Plan(PlanDecision.STEP, lock, lock.reason, "", (here,), needs_green)
     if wait:
-        return Plan(PlanDecision.WAIT, None, wait, "", (here,), crossed)
+        return Plan(PlanDecision.WAIT, None, wait, "", (here,), needs_green)
     # A single look may mistake our lock for somebody else's: ECS may tell the record of a lock
     # earlier or later than the lock. So it waits for another look.
     theirs = protected_by_others(situation.observation)
     decision = PlanDecision.WAIT if theirs else PlanDecision.BLOCKED
-    return Plan(decision, None, *_blocked(situation), path=(here,), crossed=crossed)
+    return Plan(decision, None, *_blocked(situation), path=(here,), needs_green=needs_green)
 
 
 def plan_beside_goal(situation: Situation, path: Rows) -> Plan:
     """What to do at the end of a way back on which other voters stay besides the goal."""
     lock = None
     if not situation.no_locks:
-        lock = quorum_lock_step(situation.observation, situation.policy)
-    crossed = not path[0].green_may_vanish
+        lock = situation.quorum_lock_step()
+    needs_green = not path[0].quorum_without_green
     if lock:
-        return Plan(PlanDecision.STEP, lock, lock.reason, "", path, crossed)
-    keepers = comma_list(sorted(situation.keepers))
+        return Plan(PlanDecision.STEP, lock, lock.reason, "", path, needs_green)
+    extra_voters = comma_list(sorted(situation.extra_voters))
     goal = comma_list(sorted(situation.goal.voters))
     if missing_voters(situation):
-        verb = "keeps its vote" if len(situation.keepers) == 1 else "keep their votes"
-        reason = f"{missing_tasks_text(situation)} Until then {keepers} {verb} besides {goal}."
-        return Plan(PlanDecision.WAIT, None, reason, "", path, crossed)
+        verb = "keeps its vote" if len(situation.extra_voters) == 1 else "keep their votes"
+        reason = f"{missing_tasks_text(situation)} Until then {extra_voters} {verb} besides {goal}."
+        return Plan(PlanDecision.WAIT, None, reason, "", path, needs_green)
     reason = (
-        f"{keepers} keeps its vote besides {goal}: a leader cannot remove itself, and "
+        f"{extra_voters} keeps its vote besides {goal}: a leader cannot remove itself, and "
         f"{_missing_calls(situation)}."
     )
-    held = situation.keepers <= situation.locked
-    when = f"Before the lock of {keepers} ends" if held else f"While {keepers} runs"
+    held = situation.extra_voters <= situation.facts.locked
+    when = f"Before the lock of {extra_voters} ends" if held else f"While {extra_voters} runs"
     advice = (
         f"{when}, deploy the version that can remove members once more. That handover goes on "
-        f"from here. If {keepers} ends before, its vote stays and counts as a failed voter."
+        f"from here. If {extra_voters} ends before, its vote stays and counts as a failed voter."
     )
-    return Plan(PlanDecision.BLOCKED, None, reason, advice, path, crossed)
+    return Plan(PlanDecision.BLOCKED, None, reason, advice, path, needs_green)
 
 
 def _what_may_come(situation: Situation) -> str:
     """What could open a path without our help; empty: nothing."""
     if awaits_election(situation):
-        return f"{situation.leader.address} leads until its task has ended. An election follows."
+        return (
+            f"{situation.facts.leader.address} leads until its task has ended. An election follows."
+        )
     if _has_path(replace(situation, assume_recovery=True)):
         return f"No path keeps what the policy requires{voter_complaints(situation)}."
     if awaits_tasks(situation.observation, situation.goal):
@@ -184,17 +185,17 @@ def _what_may_come(situation: Situation) -> str:
 
 def _blocked(situation: Situation) -> Obstacle:
     """What is missing for a path, found by asking for one without it."""
-    learners = situation.dialect.learners_at_a_time or 1
+    learners = situation.capabilities.learners_at_a_time or 1
     able = replace(
-        situation.dialect, removal=True, leadership_transfer=True, learners_at_a_time=learners
+        situation.capabilities, removal=True, leadership_transfer=True, learners_at_a_time=learners
     )
     if limited_nodes(situation.observation) and _only_capabilities_lack(situation):
         return (
             f"{_missing_calls(situation)}, and every path needs that.",
             "Deploy a version of the service that can remove a member and move leadership.",
         )
-    with_all_calls = replace(situation, dialect=able, unlocked_green=True)
-    if situation.dialect != able and _has_path(with_all_calls):
+    with_all_calls = replace(situation, capabilities=able, unlocked_green=True)
+    if situation.capabilities != able and _has_path(with_all_calls):
         return _what_the_raft_lacks(situation)
     if find_path(situation, LockCover.NONE) is not None:
         others = protected_by_others(situation.observation)
@@ -213,18 +214,18 @@ def _blocked(situation: Situation) -> Obstacle:
 
 def _what_the_raft_lacks(situation: Situation) -> Obstacle:
     """Why there is no path, though a Raft with all calls would have one."""
-    dialect, policy = situation.dialect, situation.policy
-    if not dialect.removal:
+    capabilities, policy = situation.capabilities, situation.policy
+    if not capabilities.removal:
         return (
-            f"The Raft of {dialect.name} cannot remove a member, and every path needs that.",
+            f"The Raft of {capabilities.name} cannot remove a member, and every path needs that.",
             "Deploy a version of the service that can.",
         )
     lacks = []
-    if not dialect.learners_at_a_time:
+    if not capabilities.learners_at_a_time:
         lacks.append("has no learners (a new voter counts as failed until it has caught up)")
-    if not dialect.leadership_transfer:
+    if not capabilities.leadership_transfer:
         lacks.append("cannot move leadership (the leader's task has to end while it votes)")
-    why = f"The Raft of {dialect.name} {and_list(lacks)}"
+    why = f"The Raft of {capabilities.name} {and_list(lacks)}"
     if others := protected_by_others(situation.observation):
         return f"{why}{others}.", "End that protection, or wait until it expires."
     # With one vote that does not count; and fewer than four tasks leave no lock to spare.
@@ -241,7 +242,7 @@ def _missing_calls(situation: Situation) -> str:
     """Which nodes lack which calls."""
     limited = limited_nodes(situation.observation)
     lack = "lacks" if len(limited) == 1 else "lack"
-    return f"{and_list(limited)} {lack} {and_list(situation.dialect.limited_contract.lacks)}"
+    return f"{and_list(limited)} {lack} {and_list(situation.capabilities.limited_contract.lacks)}"
 
 
 def _only_capabilities_lack(situation: Situation) -> bool:
@@ -275,6 +276,6 @@ def missing_tasks_text(situation: Situation) -> str:
 
 def voter_complaints(situation: Situation) -> str:
     """What is wrong with the unhealthy voters, in brackets; empty: nothing."""
-    complaints = situation.reading.complaints
+    complaints = situation.facts.health.complaints
     texts = "; ".join(f"{address} {text}" for address, text in complaints.items())
     return f" ({texts})" if texts else ""

@@ -3,18 +3,227 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
 from itertools import groupby
 
-from quorumshift.domain.cluster.observation import Colour, Node, RaftRole, quorum
-from quorumshift.domain.handover.locks import lock_step
-from quorumshift.domain.handover.search.problem import Move, Operation
-from quorumshift.domain.handover.search.search import search
-from quorumshift.domain.handover.situation import Situation
-from quorumshift.domain.handover.steps import LockCover, PathRow, Step, StepKind
+from quorumshift.domain.cluster.observation import (
+    ClusterObservation,
+    Colour,
+    Node,
+    RaftRole,
+    quorum,
+)
+from quorumshift.domain.cluster.policy import Capabilities, Policy
+from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.goal import last_removal_impossible
+from quorumshift.domain.handover.locks import is_pinned, lock_step, quorum_lock_step
+from quorumshift.domain.handover.search.problem import Counts, Move, NodeGroup, Operation, Problem
+from quorumshift.domain.handover.search.space import search
+from quorumshift.domain.handover.steps import Goal, LockCover, PathRow, RefusedSteps, Step, StepKind
+
+# All that the planner decides from, and the search's view of it: nodes in groups.
+
+
+Key = tuple[bool, Colour, bool, bool, bool, bool, tuple[StepKind, ...], bool]
+"""What tells the groups of the search apart: the fields of a ``Group``, but for its size."""
+
 
 Rows = tuple[PathRow, ...]
+
+_WHY_LOCK = {
+    LockCover.QUORUM: "A quorum of the voters must be locked, now and after the next change.",
+    LockCover.EITHER: "A quorum must be left, whichever colour's unlocked tasks end.",
+    LockCover.NONE: "As many votes as possible are locked.",
+}
+_WHY_LOCK_GREEN = "A green task is locked before it votes, so that a rollback ends no voter."
+_WHY_RELEASE = {
+    LockCover.QUORUM: "A quorum of the voters stays locked without it.",
+    LockCover.EITHER: "A quorum is left without it, whichever colour's unlocked tasks end.",
+    LockCover.NONE: "Another vote needs the lock, or this one no longer does.",
+}
+_WHY_END = (
+    "It leads, and this Raft cannot move leadership. Ending its task costs one election, during "
+    "which writes wait; any of the other voters may win."
+)
+_CHANGES = (StepKind.PROMOTE, StepKind.REMOVE, StepKind.TRANSFER, StepKind.END)
+"""Steps after which others vote or lead."""
+
+
+@dataclass(frozen=True)
+class Situation:
+    """All that a path depends on. What is assumed answers questions like: would there be a path if
+    the unhealthy voters recovered?"""
+
+    facts: Facts
+    goal: Goal
+    capabilities: Capabilities
+    """Those of the facts, or assumed ones."""
+    policy: Policy
+    """That of the facts, or a relaxed one."""
+    extra_voters: frozenset[str] = frozenset()
+    """Addresses of voters that keep their vote besides the goal."""
+    refused: RefusedSteps = frozenset()
+    """The steps to avoid."""
+    assume_recovery: bool = False
+    """Count unhealthy voters as healthy if they have a task."""
+    assume_fully_capable: bool = False
+    """Take every node for fully capable."""
+    assume_admission: bool = False
+    """Expect that the Raft admits a node while a voter is unhealthy, even if the dialect says that
+    it does not."""
+    unlocked_green: bool = False
+    """Let a green node vote without a lock."""
+
+    @property
+    def observation(self) -> ClusterObservation:
+        """The observation that the facts come from."""
+        return self.facts.observation
+
+    @cached_property
+    def wanted(self) -> frozenset[str]:
+        """The addresses that should vote in the end."""
+        return self.goal.voters | self.extra_voters
+
+    @property
+    def fully_capable(self) -> frozenset[str]:
+        """See ``Facts.fully_capable``; with ``assume_fully_capable``, every node."""
+        facts = self.facts
+        return frozenset(facts.nodes) if self.assume_fully_capable else facts.fully_capable
+
+    @property
+    def healthy(self) -> frozenset[str]:
+        """See ``Facts.healthy``; with ``assume_recovery``, every node that has a task."""
+        return self.facts.running if self.assume_recovery else self.facts.healthy
+
+    @cached_property
+    def groups(self) -> tuple[tuple[Key, tuple[Node, ...]], ...]:
+        """The nodes that matter. Nodes that are alike in everything the search asks for are in one
+        group."""
+        groups: dict[Key, list[Node]] = {}
+        for node in self.facts.nodes.values():
+            wanted = node.address in self.wanted
+            if node.role is RaftRole.VOTER or node.address in self.facts.locked or wanted:
+                groups.setdefault(self._key(node), []).append(node)
+        return tuple((key, tuple(groups[key])) for key in sorted(groups))
+
+    def problem(self, cover: LockCover) -> Problem:
+        """What the search has to know, except where it starts."""
+        refused = any(key[-2] for key, _ in self.groups)
+        return Problem(
+            groups=tuple(NodeGroup(*key, size=len(nodes)) for key, nodes in self.groups),
+            budget=self._budget,
+            tolerance=self.policy.tolerance,
+            minimum_voters=self.policy.minimum_voters,
+            learners=self.capabilities.learners_at_a_time,
+            leftover=sum(
+                node.role is RaftRole.LEARNER and node.address not in self.wanted
+                for node in self.observation.nodes
+            ),
+            transfer=self.capabilities.leadership_transfer,
+            removal=self.capabilities.removal,
+            strict=self.capabilities.joins_need_every_voter and not self.assume_admission,
+            cover=cover,
+            here=tuple(counts.voters for counts in self.start()) if refused else (),
+            ending=not is_forward(self),
+            locks_green=cover is not LockCover.NONE and not self.unlocked_green,
+        )
+
+    @property
+    def no_locks(self) -> bool:
+        """Whether ECS has refused locks for so long that the planner counts on no further one."""
+        return any(kind is StepKind.LOCK for kind, _ in self.refused)
+
+    @property
+    def _budget(self) -> int:
+        desired = self.observation.desired
+        return min(desired, len(self.facts.locked)) if self.no_locks else desired
+
+    def start(self) -> list[Counts]:
+        """Where the search starts: for each group, how many of it vote and are locked."""
+        return [
+            Counts(
+                voters=len(voting := [n for n in nodes if n.role is RaftRole.VOTER]),
+                locked=self._count_locked(voting),
+                others=self._count_locked(n for n in nodes if n.role is not RaftRole.VOTER),
+            )
+            for _, nodes in self.groups
+        ]
+
+    def quorum_lock_step(self) -> Step | None:
+        """Return the next step towards a locked quorum; ``None``: it is locked."""
+        return quorum_lock_step(self.observation, self.policy, self.facts.health)
+
+    def _count_locked(self, nodes: Iterable[Node]) -> int:
+        return sum(node.address in self.facts.locked for node in nodes)
+
+    def _key(self, node: Node) -> Key:
+        wanted = node.address in self.wanted
+        return (
+            wanted,
+            node.colour,
+            node.address in self.healthy,
+            # Any other learner is removed first, so it is never in the way.
+            wanted and node.role is RaftRole.LEARNER,
+            node.address == self.facts.leader.address,
+            node.address in self.fully_capable,
+            self._refused_for(node),
+            is_pinned(node, self.observation.at),
+        )
+
+    def _refused_for(self, node: Node) -> tuple[StepKind, ...]:
+        """The steps on this node to avoid. If two admissions were refused, all would be."""
+        kinds = {kind for kind, address in self.refused if address == node.address}
+        if sum(kind is StepKind.ADMIT for kind, _ in self.refused) > 1:
+            kinds.add(StepKind.ADMIT)
+        return tuple(sorted(kinds - {StepKind.LOCK, StepKind.RELEASE}))
+
+
+def is_forward(situation: Situation) -> bool:
+    """Whether green should vote. Else it is a way back, or a change within blue."""
+    return any(situation.facts.nodes[at].colour is Colour.GREEN for at in situation.goal.voters)
+
+
+def awaits_election(situation: Situation) -> bool:
+    """Whether the leader's task is ending, and leadership cannot be moved before."""
+    return situation.facts.leader.task is None and not situation.capabilities.leadership_transfer
+
+
+def missing_voters(situation: Situation) -> int:
+    """How many voters the goal is short of what the policy requires, because ECS has not started
+    all of its tasks yet."""
+    policy = situation.policy
+    required = max(policy.minimum_voters, 2 * policy.tolerance + 1)
+    return max(0, min(situation.observation.desired_voters, required) - len(situation.goal.voters))
+
+
+def extra_voter_choices(situation: Situation) -> list[frozenset[str]]:
+    """Which voters could keep their vote besides the goal, on the way back; the best choice first.
+
+    If the goal is short of voters, others stand in for the missing ones. If nobody in the goal can
+    remove the last of the others, one stays that can.
+    """
+    others = healthy_others(situation)
+    if is_forward(situation) or not others:
+        return []
+    if missing := missing_voters(situation):
+        return [frozenset(others[:missing])]
+    if not last_removal_impossible(situation.observation, situation.goal):
+        return []
+    return [frozenset({address}) for address in others if address in situation.fully_capable]
+
+
+def healthy_others(situation: Situation) -> list[str]:
+    """The healthy voters outside the goal, the best to keep first: those that can remove members,
+    then the leader, then those whose tasks are locked."""
+    leader = situation.facts.leader.address
+    voters = {node.address for node in situation.observation.voters}
+    order = [
+        (at not in situation.fully_capable, at != leader, at not in situation.facts.locked, at)
+        for at in (situation.healthy & voters) - situation.goal.voters
+    ]
+    return [address for *_, address in sorted(order)]
 
 
 def find_path(situation: Situation, cover: LockCover = LockCover.QUORUM) -> Rows | None:
@@ -37,8 +246,8 @@ class _PathWriter:
         nodes = situation.observation.nodes
         self.voters = {node.address for node in nodes if node.role is RaftRole.VOTER}
         self.learners = {node.address for node in nodes if node.role is RaftRole.LEARNER}
-        self.locked = set(situation.locked)
-        self.leader = situation.leader.address
+        self.locked = set(situation.facts.locked)
+        self.leader = situation.facts.leader.address
         self.healthy = situation.healthy
         self.rows: list[PathRow] = []
         self._emptied: set[str] = set()
@@ -124,8 +333,8 @@ class _PathWriter:
     def _admit(self, first: str) -> None:
         """Admit ``first`` if it is no member yet, then others while the Raft takes learners: they
         catch up meanwhile."""
-        slots = self.situation.dialect.learners_at_a_time - len(self.learners)
-        others = (at for at in self.situation.nodes if at in self.situation.wanted)
+        slots = self.situation.capabilities.learners_at_a_time - len(self.learners)
+        others = (at for at in self.situation.facts.nodes if at in self.situation.wanted)
         wanted = [
             first,
             *(at for at in others if (StepKind.ADMIT, at) not in self.situation.refused),
@@ -140,7 +349,7 @@ class _PathWriter:
         """A node of the group with this role. Members come first, then those that are ready,
         and among them the one that leaves the voters spread best over the zones: the loss of a zone
         in the middle of a handover should cost as few votes as possible."""
-        zones = Counter(self.situation.nodes[address].zone for address in self.voters)
+        zones = Counter(self.situation.facts.nodes[address].zone for address in self.voters)
         sign = -1 if voting else 1
         return min(
             self._fitting(group, voting=voting, locked=locked),
@@ -177,7 +386,9 @@ class _PathWriter:
         if node.task is None:
             return "Its task is gone."
         if node.address not in self.situation.healthy:
-            return f"It {self.situation.reading.complaints.get(node.address, 'is not healthy')}."
+            return (
+                f"It {self.situation.facts.health.complaints.get(node.address, 'is not healthy')}."
+            )
         return "Its vote is no longer needed."
 
     def _arithmetic(self) -> str:
@@ -186,7 +397,7 @@ class _PathWriter:
         return f"Then {quorum(total)} of {total} voters are the quorum, and {spare} may fail."
 
     def _step(self, kind: StepKind, address: str, reason: str) -> None:
-        node = self.situation.nodes[address]
+        node = self.situation.facts.nodes[address]
         self._add(Step(kind, address, node.raft_id, node.task, reason))
 
     def _add(self, step: Step) -> None:
@@ -196,13 +407,15 @@ class _PathWriter:
         """How the cluster stands after ``step``."""
         locked = tuple(sorted(self.locked))
         learners = tuple(sorted(self.learners))
-        learns = self.situation.dialect.learners_at_a_time  # else new voters catch up between rows
+        learns = (
+            self.situation.capabilities.learners_at_a_time
+        )  # else new voters catch up between rows
         if step is not None and step.kind not in _CHANGES and learns:
             last = self.rows[-1]
             return replace(
                 last, step=step, learners=learners, locked=locked, point_of_no_return=False
             )
-        nodes = self.situation.nodes
+        nodes = self.situation.facts.nodes
         voting = [nodes[address].colour for address in self.voters]
         healthy = self.voters & self.healthy
         fit = [nodes[address].colour for address in healthy]
@@ -219,26 +432,7 @@ class _PathWriter:
             green=voting.count(Colour.GREEN),
             quorum=needed,
             tolerance=len(healthy) - needed,
-            green_may_vanish=green,
-            blue_may_vanish=len(fit) - fit.count(Colour.BLUE) >= needed,
-            point_of_no_return=bool(self.rows) and self.rows[-1].green_may_vanish and not green,
+            quorum_without_green=green,
+            quorum_without_blue=len(fit) - fit.count(Colour.BLUE) >= needed,
+            point_of_no_return=bool(self.rows) and self.rows[-1].quorum_without_green and not green,
         )
-
-
-_WHY_LOCK = {
-    LockCover.QUORUM: "A quorum of the voters must be locked, now and after the next change.",
-    LockCover.EITHER: "A quorum must be left, whichever colour's unlocked tasks end.",
-    LockCover.NONE: "As many votes as possible are locked.",
-}
-_WHY_LOCK_GREEN = "A green task is locked before it votes, so that a rollback ends no voter."
-_WHY_RELEASE = {
-    LockCover.QUORUM: "A quorum of the voters stays locked without it.",
-    LockCover.EITHER: "A quorum is left without it, whichever colour's unlocked tasks end.",
-    LockCover.NONE: "Another vote needs the lock, or this one no longer does.",
-}
-_WHY_END = (
-    "It leads, and this Raft cannot move leadership. Ending its task costs one election, during "
-    "which writes wait; any of the other voters may win."
-)
-_CHANGES = (StepKind.PROMOTE, StepKind.REMOVE, StepKind.TRANSFER, StepKind.END)
-"""Steps after which others vote or lead."""

@@ -11,10 +11,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from quorumshift.domain.cluster.health import (
-    ClusterHealth,
     foreign_nodes_text,
-    health_of,
-    membership_problems,
 )
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
@@ -24,12 +21,15 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.choice import choose_voters
-from quorumshift.domain.handover.ending_voters import urgent_step
+from quorumshift.domain.handover.facts import Facts, derive_facts, why_unfit
+from quorumshift.domain.handover.goal import (
+    awaits_tasks,
+    goal_for,
+    last_removal_impossible,
+)
 from quorumshift.domain.handover.locks import (
     lock_step,
     our_locks,
-    quorum_lock_step,
     renewal_step,
 )
 from quorumshift.domain.handover.obstacles import (
@@ -40,15 +40,15 @@ from quorumshift.domain.handover.obstacles import (
     search_variants,
     voter_complaints,
 )
-from quorumshift.domain.handover.path import Rows, find_path, present_row
-from quorumshift.domain.handover.situation import (
+from quorumshift.domain.handover.path import (
+    Rows,
     Situation,
     awaits_election,
-    awaits_tasks,
+    extra_voter_choices,
+    find_path,
     is_forward,
-    keeper_choices,
-    last_removal_impossible,
     missing_voters,
+    present_row,
 )
 from quorumshift.domain.handover.steps import (
     Goal,
@@ -63,45 +63,26 @@ from quorumshift.domain.handover.steps import (
 from quorumshift.domain.text import comma_list
 
 
-def goal_for(
-    observation: ClusterObservation,
-    colour: Colour,
-    *,
-    without: frozenset[str] = frozenset(),
-    least: int = 0,
-) -> Goal:
-    """The goal that the tasks of one colour vote.
-
-    If there are more tasks than there should be voters, the best of them are the goal (see
-    ``choice``). ``without``: addresses to leave out. ``least``: take this many even if there should
-    be fewer.
-    """
-    nodes = [
-        node
-        for node in observation.nodes
-        if node.colour is colour
-        and node.task
-        and not node.other_cluster
-        and not node.leaving
-        and node.address not in without
-    ]
-    size = max(observation.desired_voters, least) if observation.desired else len(nodes)
-    return Goal(frozenset(choose_voters(nodes, size, observation.at)))
-
-
 def plan(
     observation: ClusterObservation,
     goal: Goal,
-    dialect: Capabilities,
+    capabilities: Capabilities,
     policy: Policy,
     refused: RefusedSteps = frozenset(),
 ) -> Plan:
-    """The next step towards ``goal``, or what to wait for. Pure; never raises for what is observed.
+    """Like :func:`plan_towards`, for a caller that has only an observation."""
+    return plan_towards(derive_facts(observation, capabilities, policy), goal, policy, refused)
 
-    ``refused``: steps to avoid if there is another path. Else they are tried again.
+
+def plan_towards(
+    facts: Facts, goal: Goal, policy: Policy, refused: RefusedSteps = frozenset()
+) -> Plan:
+    """Return the next step towards ``goal``, or what to wait for. No observation makes it raise.
+
+    ``policy``: that of the facts, or a relaxed one. ``refused``: steps to avoid if there is another
+    path. Otherwise they are tried again.
     """
-    reading = health_of(observation, policy)
-    crossed = _is_crossed(observation, reading)
+    observation, needs_green = facts.observation, facts.needs_green
     if not goal.voters and observation.desired:
         other_clusters = foreign_nodes_text(observation.nodes)
         text = (
@@ -109,100 +90,54 @@ def plan(
             if other_clusters
             else "No task exists yet; ECS is starting them."
         )
-        return Plan(PlanDecision.WAIT, None, text, "", (), crossed)
-    obstacle = goal_obstacle(observation, reading, goal, dialect, policy)
-    if obstacle:
-        return Plan(PlanDecision.BLOCKED, None, *obstacle, path=(), crossed=crossed)
+        return Plan(PlanDecision.WAIT, None, text, "", (), needs_green)
+    if obstacle := goal_obstacle(facts, goal, policy):
+        return Plan(PlanDecision.BLOCKED, None, *obstacle, path=(), needs_green=needs_green)
     renewal = renewal_step(observation, goal.voters, policy)
     if renewal and not any(kind is StepKind.LOCK for kind, _ in refused):
-        return Plan(PlanDecision.STEP, renewal, renewal.reason, "", (), crossed)
-    doubts = membership_problems(observation, policy, dialect.limited_contract)
-    if not doubts and reading.leader is None:
-        doubts = (reading.doubt,)
-    if doubts:
-        return Plan(PlanDecision.WAIT, None, " ".join(doubts), "", (), crossed)
-    situation = Situation(observation, reading, goal, dialect, policy, refused=refused)
+        return Plan(PlanDecision.STEP, renewal, renewal.reason, "", (), needs_green)
+    if not facts.known:
+        reason = " ".join(facts.problems) or facts.health.why_leaderless
+        return Plan(PlanDecision.WAIT, None, reason, "", (), needs_green)
+    situation = Situation(facts, goal, facts.capabilities, policy, refused=refused)
     here = present_row(situation)
     if here.tolerance < 0:
         if step := urgent_step(situation):
-            return Plan(PlanDecision.STEP, step, step.reason, "", (here,), crossed)
+            return Plan(PlanDecision.STEP, step, step.reason, "", (here,), needs_green)
         reason = f"The quorum of {here.quorum} is lost{voter_complaints(situation)}."
-        return Plan(PlanDecision.WAIT, None, reason, "", (here,), crossed)
+        return Plan(PlanDecision.WAIT, None, reason, "", (here,), needs_green)
     return _plan_path(situation)
 
 
-def fallback_goal(
-    observation: ClusterObservation,
-    goal: Goal,
-    dialect: Capabilities,
-    policy: Policy,
-    *,
-    stuck: bool = True,
-) -> Goal:
-    """The goal to follow when something went wrong on the way to ``goal``: still that one, or blue.
+def fallback_goal(facts: Facts, goal: Goal, *, stuck: bool = True) -> Goal:
+    """Return the goal to follow after something went wrong on the way to ``goal``: it, or blue.
 
-    ``stuck``: the plan is blocked, or waited for too long. Else something outside asks to turn
-    back.
+    ``stuck``: the plan is blocked, or has waited for too long. Otherwise a rollback was requested.
 
-    Until the quorum needs green the answer is blue. After that, the answer is ``goal`` as long as
-    green is a healthy quorum that can go on, or blue cannot be reached; else it is blue, whose
-    voters are promoted before green's leave. Once the goal is blue it stays blue, so the votes
-    never go back and forth. Nothing changes while too little is known.
+    Until the quorum needs green, the answer is blue. After that it is ``goal`` if green is a
+    healthy quorum that can go on, or if there is no path to blue. A blue goal stays blue, so the
+    votes never go back and forth. Without a member list or a leader the goal stays as it is.
     """
-    reading = health_of(observation, policy)
-    if membership_problems(observation, policy) or reading.leader is None:
+    if not facts.known:
         return goal
-    situation = Situation(observation, reading, goal, dialect, policy)
+    situation = Situation(facts, goal, facts.capabilities, facts.policy)
     if goal.voters and not is_forward(situation):
         return goal
-    blue = goal_for(observation, Colour.BLUE)
+    blue = goal_for(facts.observation, Colour.BLUE)
     here = present_row(situation)
-    blue_alone_impossible = last_removal_impossible(observation, blue)
-    if here.green_may_vanish and not blue_alone_impossible:
+    blue_alone_impossible = last_removal_impossible(facts.observation, blue)
+    if here.quorum_without_green and not blue_alone_impossible:
         return blue
-    onward = plan(observation, goal, dialect, policy).decision
+    onward = plan_towards(facts, goal, facts.policy).decision
     if blue_alone_impossible and onward is not PlanDecision.BLOCKED:
         return goal
-    if here.green_may_vanish:
+    if here.quorum_without_green:
         return blue
     goes_on = onward in (PlanDecision.STEP, PlanDecision.DONE) or awaits_election(situation)
-    if here.blue_may_vanish and (goes_on or (onward is PlanDecision.WAIT and not stuck)):
+    if here.quorum_without_blue and (goes_on or (onward is PlanDecision.WAIT and not stuck)):
         return goal
-    home = plan(observation, blue, dialect, policy).decision
-    return goal if home is PlanDecision.BLOCKED else blue
-
-
-def last_resort_policy(policy: Policy, *, silent: bool = True) -> Policy:
-    """The policy for a way back that was stuck for too long.
-
-    Locks are no condition any more. If voters stay ``silent``, only the quorum is kept, without any
-    tolerance; the goal is then best taken without them. ``minimum_voters`` still holds: fewer
-    healthy voters are what the handover is there to prevent.
-    """
-    tolerance = 0 if silent else policy.tolerance
-    return replace(policy, tolerance=tolerance, allow_unlocked=True)
-
-
-def last_resort_goal(
-    observation: ClusterObservation,
-    colour: Colour,
-    policy: Policy,
-    *,
-    silent: frozenset[str],
-    unhealthy: frozenset[str],
-    without: frozenset[str] = frozenset(),
-) -> Goal:
-    """The goal for a way back that was stuck for too long: without the ``silent`` voters, if others
-    can take their place.
-
-    One voter more that may come back does less harm than too few voters. Green voters count as such
-    others, except the ``unhealthy`` ones. ``without``: addresses to leave out in any case.
-    """
-    least = policy.minimum_voters
-    others = goal_for(observation, colour, without=without | silent, least=least)
-    green = sum(n.colour is Colour.GREEN and n.address not in unhealthy for n in observation.voters)
-    enough = len(others.voters) + green >= min(observation.desired_voters, least)
-    return others if enough else goal_for(observation, colour, without=without, least=least)
+    back = plan_towards(facts, blue, facts.policy).decision
+    return goal if back is PlanDecision.BLOCKED else blue
 
 
 def _plan_path(situation: Situation) -> Plan:
@@ -216,14 +151,14 @@ def _plan_path(situation: Situation) -> Plan:
 
 def _search(situation: Situation) -> Plan | None:
     """The plan for the best path to the goal, or to the goal with some voters besides it."""
-    choices = keeper_choices(situation)
+    choices = extra_voter_choices(situation)
     if not (choices and missing_voters(situation)):
         for variant, cover in search_variants(situation):
             path = find_path(variant, cover)
             if path is not None:
                 return _first_step(variant, path, cover)
-    for keepers in choices:
-        for variant, cover in search_variants(replace(situation, keepers=keepers)):
+    for extra_voters in choices:
+        for variant, cover in search_variants(replace(situation, extra_voters=extra_voters)):
             path = find_path(variant, cover)
             if path is not None:
                 if len(path) > 1:
@@ -241,9 +176,9 @@ def _first_step(situation: Situation, path: Rows, cover: LockCover) -> Plan:
     wait = _what_to_wait_for(situation, here, step)
     # A quorum stays locked during the wait. A path that cannot keep one locked has its own locks.
     locks = wait and cover is LockCover.QUORUM and not situation.no_locks
-    lock = quorum_lock_step(situation.observation, situation.policy) if locks else None
-    resting = not wait and _must_rest(situation, path)
-    if resting:
+    lock = situation.quorum_lock_step() if locks else None
+    baking = not wait and _must_bake(situation, path)
+    if baking:
         wait = "The policy requires a rest here: after the next step green may not vanish any more."
     todo = lock or (None if wait else step)
     return Plan(
@@ -252,8 +187,8 @@ def _first_step(situation: Situation, path: Rows, cover: LockCover) -> Plan:
         reason=todo.reason if todo else wait,
         advice="",
         path=path,
-        crossed=not here.green_may_vanish,
-        resting=resting,
+        needs_green=not here.quorum_without_green,
+        baking=baking,
         cover=cover,
     )
 
@@ -261,13 +196,13 @@ def _first_step(situation: Situation, path: Rows, cover: LockCover) -> Plan:
 def _plan_at_goal(situation: Situation, path: Rows) -> Plan:
     """The plan when the goal votes: done, unless something is still missing."""
     here = path[0]
-    crossed = not here.green_may_vanish
+    needs_green = not here.quorum_without_green
     if wait := _missing_at_goal(situation, here):
-        return Plan(PlanDecision.WAIT, None, wait, "", path, crossed)
+        return Plan(PlanDecision.WAIT, None, wait, "", path, needs_green)
     if ours := [node for node in our_locks(situation.observation) if _leaves(node, situation)]:
         text = "Its protection is put back as it was before."
         release = lock_step(StepKind.RELEASE, ours, text)
-        return Plan(PlanDecision.STEP, release, release.reason, "", path, crossed)
+        return Plan(PlanDecision.STEP, release, release.reason, "", path, needs_green)
     locks = len(set(here.locked) & set(here.voters))
     reason = (
         f"The voters are {comma_list(here.voters)}, as planned. {here.leader} leads, "
@@ -280,7 +215,7 @@ def _plan_at_goal(situation: Situation, path: Rows) -> Plan:
             else f"{here.leader} leads and cannot remove members"
         )
         reason += f" Left over as learners: {comma_list(here.learners)}, because {why}."
-    return Plan(PlanDecision.DONE, None, reason, "", path, crossed)
+    return Plan(PlanDecision.DONE, None, reason, "", path, needs_green)
 
 
 def _missing_at_goal(situation: Situation, here: PathRow) -> str:
@@ -300,16 +235,16 @@ def _leaves(node: Node, situation: Situation) -> bool:
 
 def _what_to_wait_for(situation: Situation, here: PathRow, step: Step) -> str:
     """What must happen before the step; empty: nothing."""
-    node = situation.nodes[step.address]
+    node = situation.facts.nodes[step.address]
     if step.kind is StepKind.RELEASE or _only_cleans_up(here, step, node):
         return ""
     if step.kind is StepKind.LOCK and set(step.tasks) <= _voting_tasks(situation.observation):
         return ""
     # On the way forward nothing begins before all of green is there. On the way back every blue
     # vote helps.
-    concerned = [n for n in situation.nodes.values() if n.task in step.tasks or n is node]
+    concerned = [n for n in situation.facts.nodes.values() if n.task in step.tasks or n is node]
     if is_forward(situation):
-        concerned = [situation.nodes[at] for at in situation.goal.voters]
+        concerned = [situation.facts.nodes[at] for at in situation.goal.voters]
     unready = sorted(other.address for other in concerned if _is_unready(other))
     if unready:
         return f"Not ready yet: {comma_list(unready)}."
@@ -317,9 +252,10 @@ def _what_to_wait_for(situation: Situation, here: PathRow, step: Step) -> str:
         return ""
     if is_forward(situation) and awaits_tasks(situation.observation, situation.goal):
         return missing_tasks_text(situation)
-    if step.kind in (StepKind.PROMOTE, StepKind.TRANSFER) and (why := situation.why_unfit(node)):
-        return f"{step.address} {why}."
-    return ""
+    if step.kind not in (StepKind.PROMOTE, StepKind.TRANSFER):
+        return ""
+    why = why_unfit(node, situation.facts.leader, situation.policy)
+    return f"{step.address} {why}." if why else ""
 
 
 def _only_cleans_up(here: PathRow, step: Step, node: Node) -> bool:
@@ -329,21 +265,15 @@ def _only_cleans_up(here: PathRow, step: Step, node: Node) -> bool:
     )
 
 
-def _must_rest(situation: Situation, path: Rows) -> bool:
+def _must_bake(situation: Situation, path: Rows) -> bool:
     """Whether the policy requires a rest, and green may vanish now but never again after the next
     step."""
     return (
         situation.policy.bake_before_majority
         and is_forward(situation)
-        and path[0].green_may_vanish
-        and not any(row.green_may_vanish for row in path[1:])
+        and path[0].quorum_without_green
+        and not any(row.quorum_without_green for row in path[1:])
     )
-
-
-def _is_crossed(observation: ClusterObservation, reading: ClusterHealth) -> bool:
-    """Whether the voters that are not green are no quorum; ``False`` while that is not known."""
-    staying = [node for node in reading.healthy if node.colour is not Colour.GREEN and node.task]
-    return reading.leader is not None and len(staying) < quorum(len(observation.voters))
 
 
 def _voting_tasks(observation: ClusterObservation) -> set[str]:
@@ -352,3 +282,37 @@ def _voting_tasks(observation: ClusterObservation) -> set[str]:
 
 def _is_unready(node: Node) -> bool:
     return node.role is RaftRole.NON_MEMBER and not node.ready
+
+
+def urgent_step(situation: Situation) -> Step | None:
+    """The step that brings the votes to the voters that stay; ``None``: it is too late, or nobody
+    stays."""
+    voters = situation.observation.voters
+    staying = [node for node in voters if node.address in situation.healthy]
+    ending = [node for node in voters if node.stopping and node.report is not None]
+    answering = len(staying) + len(ending)
+    if not staying or answering < quorum(len(voters)):
+        return None
+    leader = situation.facts.leader
+    if leader.stopping and situation.capabilities.leadership_transfer:
+        successor = min(staying, key=lambda node: node.address)
+        return _step(
+            StepKind.TRANSFER, successor, f"{leader.address} leads, and its task ends soon."
+        )
+    gone = [node for node in voters if node.task is None and node not in ending]
+    others = [node for node in (*gone, *ending) if node is not leader]
+    if (
+        not others
+        or not situation.capabilities.removal
+        or leader.address not in situation.fully_capable
+    ):
+        return None
+    left = answering - (others[0] in ending)
+    if left < quorum(len(voters) - 1):
+        return None
+    text = "Its task ends soon, and without its vote the quorum would be lost then."
+    return _step(StepKind.REMOVE, others[0], text)
+
+
+def _step(kind: StepKind, node: Node, reason: str) -> Step:
+    return Step(kind, node.address, node.raft_id, node.task, reason)

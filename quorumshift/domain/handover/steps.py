@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import pairwise
+from typing import Any
+
+from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.data import stored_as
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,9 +89,9 @@ class PathRow:
     """How many voters must agree."""
     tolerance: int
     """How many voters may fail without loss of the quorum; negative: it is lost."""
-    green_may_vanish: bool
+    quorum_without_green: bool = field(metadata=stored_as("greenMayVanish"))
     """Whether the other voters are a quorum without green."""
-    blue_may_vanish: bool
+    quorum_without_blue: bool = field(metadata=stored_as("blueMayVanish"))
     """Whether the other voters are a quorum without blue."""
     point_of_no_return: bool
     """Whether green may not vanish from here on, though it might in the row before."""
@@ -93,7 +99,7 @@ class PathRow:
     @property
     def mixed(self) -> bool:
         """Whether the loss of either colour would cost the quorum."""
-        return not self.green_may_vanish and not self.blue_may_vanish
+        return not self.quorum_without_green and not self.quorum_without_blue
 
     def without(self, addresses: frozenset[str]) -> int:
         """The tolerance if the nodes at ``addresses`` die; negative: no quorum is left."""
@@ -136,9 +142,9 @@ class Plan:
     """What a person can do; empty: nothing has to be done."""
     path: tuple[PathRow, ...]
     """The present, then each row that follows; empty while the present is not known."""
-    crossed: bool
+    needs_green: bool = field(metadata=stored_as("crossed"))
     """Whether the quorum needs green: blue alone is no quorum."""
-    resting: bool = False
+    baking: bool = field(default=False, metadata=stored_as("resting"))
     """Whether it waits only because the policy requires a rest here. To go on, plan again without
     ``bake_before_majority``."""
     cover: LockCover = LockCover.QUORUM
@@ -164,3 +170,65 @@ class Plan:
     def sentence(self) -> str:
         """Reason and advice as one text."""
         return f"{self.reason} {self.advice}".strip()
+
+
+DEPARTURE_SECONDS = 30
+"""How long a leader needs from the moment AWS tells its task to stop until it has left the cluster:
+the event arrives, functions start, leadership moves, the vote is removed. In rehearsals it takes
+about 7 seconds; on AWS functions start more slowly."""
+
+RETURNED = "returned"
+"""The hook invocation of a handover that sends no result, because the hook reads how it ended."""
+LONGEST_SECONDS = 2400.0
+"""A handover gives up after forty minutes. CodeDeploy waits sixty for its answer."""
+
+
+# The input of an execution of the state machine `handover`.
+#
+# A hook, the function that cleans up after a deployment, or `Reconcile` writes it. The states of
+# the handover and the watchdog read it.
+
+
+@dataclass(frozen=True, slots=True)
+class HandoverInput:
+    """What the execution should do, and for whom."""
+
+    deployment: str = ""
+    """The CodeDeploy deployment; empty: it runs between deployments."""
+    hook: str = ""
+    """The lifecycle hook execution that waits for an answer; empty: nobody waits."""
+    goal: Colour | None = None
+    """The colour that should vote; ``None``: only a look is wanted."""
+
+    @classmethod
+    def read(cls, state: Mapping[str, Any]) -> HandoverInput:
+        """Read it from an execution's input or state. Never raises: whoever answers for an
+        execution that was started with a wrong input must be able to read the rest."""
+        goal = state.get("goal")
+        return cls(
+            deployment=str(state.get("deploymentId") or ""),
+            hook=str(state.get("lifecycleEventHookExecutionId") or ""),
+            goal=Colour(goal) if goal in ("blue", "green") else None,
+        )
+
+    @property
+    def colour(self) -> Colour:
+        """The goal. Raises ``ValueError`` if there is none."""
+        if self.goal is None:
+            raise ValueError("the handover's input has no goal; give green or blue")
+        return self.goal
+
+    def text(self) -> str:
+        """As JSON, without the keys that are empty."""
+        reported = {
+            "deploymentId": self.deployment,
+            "lifecycleEventHookExecutionId": self.hook,
+            "goal": self.goal.value if self.goal else "",
+        }
+        return json.dumps({key: value for key, value in reported.items() if value})
+
+
+def awaits_answer(asked: HandoverInput) -> bool:
+    """Whether this handover passes or fails a deployment. One that brings the votes to blue
+    before ECS goes on has nothing to refuse: if it fails, the hook starts another."""
+    return bool(asked.hook) and (asked.hook, asked.goal) != (RETURNED, Colour.BLUE)

@@ -228,7 +228,7 @@ def voter_lines(lost: LostQuorum) -> Iterator[str]:
     for node in lost.answering:
         longest = ", the longest known" if _as_long(node, lost.answering[0]) else ""
         yield f"{node.address} answers; its log ends at {log_end(node)}{longest}"
-    for node in lost.silent:
+    for node in lost.unreachable:
         state = "runs" if node.ready or node.stopping else "is not ready"
         yield f"{node.address} does not answer, but its task {state}"
     for node in lost.gone:

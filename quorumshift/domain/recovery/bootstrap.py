@@ -22,7 +22,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole, quorum
-from quorumshift.domain.handover.planner import goal_for
+from quorumshift.domain.handover.goal import goal_for
 from quorumshift.domain.recovery.lone_restart import PAGE, RecoveryDecision, RecoveryPlan
 from quorumshift.domain.text import and_list
 

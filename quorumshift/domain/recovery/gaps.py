@@ -140,11 +140,8 @@ def _no_slots(seen: ClusterObservation, policy: Policy) -> Gap | None:
     exposed = [n.address for n in tasks if n in seen.voters and not is_locked(n, seen.at)]
     others = [n.address for n in tasks if n not in seen.voters and is_pinned(n, seen.at)]
     full = len(locked(seen)) >= seen.desired
-    resting = all(node.colour is Colour.BLUE for node in tasks)
-    if (
-        not (exposed and others and full and resting and policy.reconcile)
-        or seen.membership_unknown
-    ):
+    idle = all(node.colour is Colour.BLUE for node in tasks)
+    if not (exposed and others and full and idle and policy.reconcile) or seen.membership_unknown:
         return None
     return Gap(
         "no-slots",

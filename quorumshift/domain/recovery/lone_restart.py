@@ -113,7 +113,7 @@ def plan_recovery(seen: ClusterObservation, data: Mapping[str, bool | None] | No
         text = f"{answering} of {len(seen.voters)} voters answer, and they are a quorum."
         return RecoveryPlan(RecoveryDecision.NOTHING, text)
     if lost.may_come_back:
-        return RecoveryPlan(RecoveryDecision.WAIT, _may_return(lost.silent), lost)
+        return RecoveryPlan(RecoveryDecision.WAIT, _may_return(lost.unreachable), lost)
     if not lost.answering:
         return RecoveryPlan(RecoveryDecision.BY_HAND, _nobody_left(), lost, all_lost=True)
     if elsewhere := [node.address for node in lost.answering if not (node.task or node.stopping)]:
@@ -168,7 +168,7 @@ def plan_restore(
     """
     running = [node for node in seen.nodes if node.task or node.stopping]
     holders = [node.address for node in running if data.get(node.address)]
-    silent = [node.address for node in running if data.get(node.address) is None]
+    unreachable = [node.address for node in running if data.get(node.address) is None]
     free = sorted((node for node in running if not node.stopping), key=_unfitness)
     if holders:
         has, it = ("has", "it") if len(holders) == 1 else ("have", "them")
@@ -179,9 +179,9 @@ def plan_restore(
         return replace(found, reason=text)
     if newest is None or not free:
         return found
-    if silent:
-        does = "does" if len(silent) == 1 else "do"
-        text = f"{found.reason} {and_list(silent)} {does} not tell whether there are data."
+    if unreachable:
+        does = "does" if len(unreachable) == 1 else "do"
+        text = f"{found.reason} {and_list(unreachable)} {does} not tell whether there are data."
         return replace(found, decision=RecoveryDecision.WAIT, reason=text, starting=True)
     chosen = free[0].address
     text = (
@@ -234,7 +234,7 @@ def _is_left_learner(node: Node, seen: ClusterObservation) -> bool:
 
 def _costs(lost: LostQuorum, best: Node, seen: ClusterObservation) -> tuple[str, ...]:
     """What may be lost, a sentence each."""
-    gone = and_list([node.address for node in (*lost.gone, *lost.silent)])
+    gone = and_list([node.address for node in (*lost.gone, *lost.unreachable)])
     costs = [
         f"Writes that only {gone} had are lost for good. {best.address} has everything up to "
         f"{log_end(best)}. Usually only writes of the last moment before the loss are missing, but "

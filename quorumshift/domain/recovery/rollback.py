@@ -54,7 +54,7 @@ class RollbackObservation:
     ``cluster``: the Raft cluster.
     ``hand_back``: the handovers that bring the votes back.
     ``minimum_voters``: the policy's.
-    ``overtaken``: why votes and locks no longer belong to this rollout, or empty
+    ``superseded``: why votes and locks no longer belong to this rollout, or empty
     (``domain/deployment/progress.py``).
     """
 
@@ -65,7 +65,7 @@ class RollbackObservation:
     cluster: ClusterObservation
     hand_back: ReverseHandovers
     minimum_voters: int
-    overtaken: str = ""
+    superseded: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +108,7 @@ def assess_rollback(seen: RollbackObservation) -> RollbackAssessment:
     votes = members_to_remove(seen.cluster)
     if seen.hand_back.running:
         return _wait(seen, "the votes are being handed back to blue")
-    if seen.overtaken:
+    if seen.superseded:
         return _after_the_stop(seen)
     if seen.cluster.membership_unknown:
         return _wait(seen, "no quorum confirms who votes")

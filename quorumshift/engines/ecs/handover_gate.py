@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.deployment.strategy import GUARDED, RECONCILE
-from quorumshift.domain.handover.execution_input import RETURNED
+from quorumshift.domain.handover.steps import RETURNED
 from quorumshift.domain.recovery.periodic import GRACE_SECONDS
 from quorumshift.domain.recovery.rollback import members_to_remove
 from quorumshift.engines.ecs.hook_call import HookCall, HookReply, HookStatus

@@ -17,7 +17,7 @@ from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.approval import HOOK_MINUTES, TRAFFIC
 from quorumshift.domain.handover.locks import is_locked
-from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
+from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import PathRow
 from quorumshift.domain.messages.execution import Event, EventType
 from quorumshift.report.findings import (
@@ -202,7 +202,7 @@ class SnapshotSeries:
         if state == PLAN:
             before, self._planned = self._planned, from_json(Iteration, document["plan"])
             if before and before.goal is not self._planned.goal:
-                goal, why = self._planned.goal.value, self._planned.turned
+                goal, why = self._planned.goal.value, self._planned.rollback_reason
                 self._turns = [*self._turns, {"done": len(self._done), "goal": goal, "why": why}]
             self._ahead = [self._row(row) for row in self._planned.plan.path[1:]]
         elif self._planned is not None:
@@ -224,7 +224,7 @@ class SnapshotSeries:
         votes = {
             "goal": planned.goal.value,
             "done": len(self._done),
-            "crossed": planned.plan.crossed,
+            "crossed": planned.plan.needs_green,
             "refused": refused,
         }
         steps = [*self._done, *self._ahead]

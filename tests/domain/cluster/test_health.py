@@ -9,7 +9,21 @@ from itertools import combinations
 import pytest
 from hypothesis import given, settings
 
-from quorumshift.domain.cluster.health import Decision, Verdict, assess, steady
+from quorumshift.domain.cluster.health import (
+    ClusterHealth,
+    Decision,
+    Verdict,
+    assess,
+    claimants,
+    complaint,
+    foreign_nodes_text,
+    health_of,
+    lag_of,
+    membership_problems,
+    never_confirmable,
+    steady,
+    termination_guard,
+)
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -19,10 +33,9 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import LimitedContract, Policy
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.handover.guard import termination_guard
 from tests.domain import cases
 from tests.domain.cluster_builder import cluster
-from tests.domain.strategies import NOW, fleet, observations, policies
+from tests.domain.strategies import NOW, TERM, fleet, node, observations, policies
 
 
 @pytest.mark.parametrize("name", cases.names("health"))
@@ -38,20 +51,20 @@ def leads(observation: ClusterObservation) -> Node | None:
     """The only node that leads in the highest term and that a majority follows, by brute force."""
     members = [n for n in observation.nodes if n.role is not RaftRole.NON_MEMBER and n.report]
     top = max((n.report.term for n in members if n.report), default=None)
-    for node in observation.voters:
+    for each in observation.voters:
         named = [
             v
             for v in observation.voters
-            if v.report and v.report.leader == node.raft_id and v.report.term == top
+            if v.report and v.report.leader == each.raft_id and v.report.term == top
         ]
-        itself = node.report and node.report.leader == node.raft_id and node.report.term == top
+        itself = each.report and each.report.leader == each.raft_id and each.report.term == top
         if itself and 2 * len(named) > len(observation.voters):
             rivals = [
                 n
                 for n in members
                 if n.report and n.report.leader == n.raft_id and n.report.term == top
             ]
-            return node if len(rivals) == 1 else None
+            return each if len(rivals) == 1 else None
     return None
 
 
@@ -168,8 +181,8 @@ def test_an_unworkable_cluster_is_not_waited_for() -> None:
 def test_an_older_observation_can_be_read() -> None:
     old = to_json(fleet(3, 0))
     del old["unworkable"]
-    for node in old["nodes"]:
-        del node["report"]["alarms"], node["report"]["learns"]
+    for each in old["nodes"]:
+        del each["report"]["alarms"], each["report"]["learns"]
     assert from_json(ClusterObservation, old) == fleet(3, 0)
 
 
@@ -293,3 +306,67 @@ def test_too_few_voters_are_told_once(down: tuple[str, ...], reasons: int) -> No
 def test_a_silent_voter_that_the_tolerance_bears_is_no_second_reason() -> None:
     found = assess(cluster(down=("b3",)), Policy(minimum_voters=5, tolerance=0))
     assert len(found.reasons) == 1
+
+
+# Who leads, and what is wrong with a member.
+
+
+POLICY = Policy()
+WELL = fleet(3, 0)
+LEADER, FOLLOWER, _ = WELL.nodes
+SILENT = replace(FOLLOWER, report=None)
+
+
+def test_a_healthy_cluster_leaves_no_doubt() -> None:
+    assert health_of(WELL, POLICY) == ClusterHealth(TERM, LEADER, "", WELL.nodes, {})
+
+
+def test_a_learner_is_no_leader_even_if_all_voters_follow_it() -> None:
+    assert health_of(fleet(3, 1, learners="g1", leader="g1"), POLICY).leader is None
+
+
+def test_a_claim_from_an_earlier_term_does_not_count() -> None:
+    stale = node("b3", RaftRole.VOTER, leader="b3", term=TERM - 1)
+    assert claimants(replace(WELL, nodes=(LEADER, FOLLOWER, stale))) == (LEADER,)
+
+
+@pytest.mark.parametrize(
+    ("role", "said"),
+    [(RaftRole.LEARNER, ""), (RaftRole.VOTER, "does not know yet that it votes")],
+)
+def test_only_a_learner_may_believe_that_it_learns(role: RaftRole, said: str) -> None:
+    member = node("b2", role, leader="b1", learns=True)
+    assert complaint(member, LEADER, WELL.voters, POLICY) == said
+
+
+@pytest.mark.parametrize(
+    ("known", "said"),
+    [("id-b1 id-b2 id-b3", ""), ("id-b1 id-b2", "knows other voters than the member list has")],
+)
+def test_a_member_must_know_the_voters_of_the_list(known: str, said: str) -> None:
+    assert FOLLOWER.report
+    member = replace(FOLLOWER, report=replace(FOLLOWER.report, voters=frozenset(known.split())))
+    assert complaint(member, LEADER, WELL.voters, POLICY) == said
+
+
+def test_a_node_of_another_cluster_is_not_called_silent() -> None:
+    foreign = replace(SILENT, other_cluster="founded a cluster")
+    assert complaint(foreign, LEADER, WELL.voters, POLICY) == "founded a cluster"
+    assert foreign_nodes_text([LEADER, foreign]) == "b2 founded a cluster"
+
+
+def test_nobody_is_measured_against_a_silent_node() -> None:
+    with pytest.raises(ValueError, match="b2 leads without a report"):
+        complaint(LEADER, SILENT, WELL.voters, POLICY)
+    for pair in ((SILENT, LEADER), (LEADER, SILENT)):
+        with pytest.raises(ValueError, match="did not answer"):
+            lag_of(*pair)
+
+
+def test_limited_nodes_are_not_blamed_for_a_list_that_a_member_told() -> None:
+    seen = replace(fleet(3, 0, limited="b1"), membership=Membership.LOCAL)
+    assert not never_confirmable(seen, health_of(seen, POLICY), POLICY)
+    assert membership_problems(seen, POLICY) == (
+        "The member list was not confirmed by a quorum: it is one member's own view, which may be "
+        "old.",
+    )

@@ -2,11 +2,31 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
+from quorumshift.domain.cluster.health import (
+    Decision,
+    assess,
+    membership_problems,
+    termination_guard,
+)
 from quorumshift.domain.cluster.observation import (
+    Colour,
+    Membership,
     quorum,
 )
+from quorumshift.domain.cluster.policy import (
+    LimitedContract,
+    Policy,
+    explain_missing_list,
+    fully_capable,
+    limited_nodes,
+)
+from quorumshift.domain.text import and_list
+from quorumshift.servers.snaketron import KIND
+from tests.domain.strategies import fleet
 
 
 @pytest.mark.parametrize(
@@ -20,3 +40,81 @@ def test_quorum(voters: int, majority: int) -> None:
 def test_two_quorums_share_a_voter_and_one_voter_fewer_is_no_quorum(voters: int) -> None:
     assert 2 * quorum(voters) > voters
     assert 2 * (quorum(voters) - 1) <= voters
+
+
+# How many of the tasks vote.
+
+
+@pytest.mark.parametrize(
+    ("voters", "wanted"),
+    [("all", [None] * 7), ("odd", [0, 1, 1, 3, 3, 5, 5]), ("3", [0, 1, 2, 3, 3, 3, 3])],
+)
+def test_how_many_of_none_to_six_tasks_vote(voters: str, wanted: list[int | None]) -> None:
+    assert [Policy(voters=voters).wanted_voters(tasks) for tasks in range(7)] == wanted
+
+
+# Which nodes have limited capabilities, and what people are told about it.
+
+
+OLD = fleet(3, 3, limited="b1 b2 b3")
+FIRST = KIND.capabilities().limited_contract
+
+
+def test_a_silent_node_counts_as_capable_as_the_others_of_its_colour() -> None:
+    assert limited_nodes(OLD) == ("b1", "b2", "b3")
+    assert fully_capable(OLD) == {"g1", "g2", "g3"}
+    assert fully_capable(fleet(3, 3, limited="b1 b2 b3", silent="b3")) == {"g1", "g2", "g3"}
+    assert fully_capable(fleet(3, 3, limited="b1 b2 b3 g1", learners="g1")) == frozenset()
+    assert fully_capable(fleet(3, 3, limited="b1")) == {"b2", "b3", "g1", "g2", "g3"}
+
+
+def test_nodes_that_never_answered_count_as_fully_capable() -> None:
+    assert fully_capable(fleet(0, 2, voters="")) == {"g1", "g2"}
+
+
+def test_the_reason_names_the_nodes_the_missing_calls_and_what_to_do() -> None:
+    reason, advice = explain_missing_list(OLD, FIRST)
+    assert reason.startswith("b1, b2 and b3 speak SnakeTron's first contract")
+    assert "RequestRemoval, RequestLeadershipTransfer missing" in reason
+    assert "cannot be verified" in reason
+    assert "docs/snaketron.md" in advice
+    alone, _ = explain_missing_list(fleet(3, 3, limited="b1"), FIRST)
+    assert alone.startswith("b1 speaks SnakeTron's first contract")
+    assert "SnakeTron" not in " ".join(explain_missing_list(OLD, LimitedContract()))
+
+
+@pytest.mark.parametrize(("names", "text"), [("a", "a"), ("ab", "a and b"), ("abc", "a, b and c")])
+def test_and_list(names: str, text: str) -> None:
+    assert and_list(tuple(names)) == text
+
+
+class TestLimitedNodesInTheVerdict:
+    allowed = Policy(allow_inferred=True)
+
+    def test_it_is_refused_at_once(self) -> None:
+        assert assess(OLD, Policy(), FIRST).decision is Decision.ABORT
+
+    def test_without_a_leader_it_waits(self) -> None:
+        electing = replace(
+            fleet(3, 0, limited="b1 b2 b3", leader=""), membership=Membership.INFERRED
+        )
+        assert assess(electing, Policy()).decision is Decision.WAIT
+        assert assess(electing, self.allowed).decision is Decision.WAIT
+
+    def test_under_a_fully_capable_leader_it_waits(self) -> None:
+        led = fleet(3, 3, voters="b1 b2 b3 g1", leader="g1", limited="b1 b2 b3")
+        assert assess(replace(led, membership=Membership.LOCAL), Policy()).decision is Decision.WAIT
+
+    def test_allow_inferred_allows_the_inferred_list_and_nothing_else(self) -> None:
+        assert membership_problems(OLD, self.allowed) == ()
+        doubtful = replace(OLD, unknown=("The table cannot be read.",))
+        assert membership_problems(doubtful, self.allowed) == ("The table cannot be read.",)
+        assert assess(doubtful, self.allowed).decision is Decision.WAIT
+        for membership in (Membership.LOCAL, Membership.UNKNOWN):
+            verdict = assess(replace(OLD, membership=membership), self.allowed)
+            assert verdict.decision is Decision.WAIT
+
+    def test_the_guard_says_the_same(self) -> None:
+        green = fleet(3, 3, voters="g1 g2 g3", leader="g1", limited="g1 g2 g3")
+        assert termination_guard(green, Colour.BLUE, Policy()).decision is Decision.WAIT
+        assert termination_guard(green, Colour.BLUE, self.allowed).decision is Decision.PROCEED

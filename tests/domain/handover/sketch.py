@@ -56,7 +56,7 @@ OTHERS = {
     "busy": "the deployment that is under way",
     "overtaken": "why the votes no longer belong to this deployment",
     "between_deployments": "as for next_turn",
-    "called_home": "as for next_turn",
+    "rolling_back": "as for next_turn",
 }
 _FLEET = set(inspect.signature(fleet).parameters)
 _POLICY = {field.name for field in fields(Policy)} - _FLEET

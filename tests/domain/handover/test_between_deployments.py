@@ -18,21 +18,20 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.handover.between_deployments import decide_without_deployment, trouble_text
-from quorumshift.domain.handover.planner import goal_for, plan
+from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.goal import goal_for
+from quorumshift.domain.handover.iteration import next_iteration
+from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import PlanDecision, StepKind
 from tests.domain.strategies import ETCD, fleet
 
 POLICY = Policy(settle_deadline_seconds=60)
 
 
-def rest(
-    seen: ClusterObservation, seconds: float = 0, busy: str = ""
-) -> tuple[PlanDecision, str] | None:
+def rest(seen: ClusterObservation, seconds: float = 0) -> tuple[PlanDecision, str] | None:
     """The decision after ``seconds`` in which the same was seen."""
     found = plan(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
-    return decide_without_deployment(
-        ClusterState(seen, stopped=False, busy=busy), found, POLICY, seen.at - seconds
-    )
+    return decide_without_deployment(derive_facts(seen, ETCD, POLICY), found, seen.at - seconds)
 
 
 def view(ids: dict[str, str], *members: tuple[str, str]) -> ClusterObservation:
@@ -56,12 +55,6 @@ def test_three_healthy_voters_are_no_problem() -> None:
     )
     found = rest(fleet(3, 0, locked="b1 b2"))
     assert found == (PlanDecision.DONE, "The right tasks vote. Not locked: b3.")
-
-
-def test_during_a_deployment_the_votes_belong_to_it() -> None:
-    found = rest(fleet(3, 0, silent="b3"), busy="d-1")
-    assert found is not None
-    assert found[0] is PlanDecision.DONE
 
 
 def test_a_silent_voter_is_waited_for_and_then_reported() -> None:
@@ -128,9 +121,9 @@ def test_a_task_that_ecs_will_start_is_no_problem() -> None:
 # Votes that are still to follow
 
 
-def troubled(seen: ClusterObservation, busy: str = "") -> str:
+def troubled(seen: ClusterObservation) -> str:
     found = plan(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
-    return trouble_text(ClusterState(seen, stopped=False, busy=busy), found, POLICY)
+    return trouble_text(derive_facts(seen, ETCD, POLICY), found)
 
 
 UNREADABLE = ("The table cannot be read.",)
@@ -140,14 +133,17 @@ REFUSED = ("It wants a password.",)
 def test_a_new_problem_is_waited_for() -> None:
     seen = fleet(3, 0, silent="b3")
     found = plan(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
-    rests = decide_without_deployment(ClusterState(seen, stopped=False), found, POLICY, None)
+    rests = decide_without_deployment(derive_facts(seen, ETCD, POLICY), found, None)
     assert rests is not None
     assert rests[0] is PlanDecision.WAIT
 
 
 def test_during_a_deployment_there_is_no_problem() -> None:
     assert troubled(fleet(3, 0, silent="b2 b3"))
-    assert troubled(fleet(3, 0, silent="b2 b3"), busy="d-1") == ""
+    state = ClusterState(fleet(3, 0, silent="b2 b3"), stopped=False, busy="d-1")
+    found = next_iteration(state, Colour.BLUE, None, None, ETCD, POLICY, between_deployments=True)
+    assert (found.decision, found.problem_since) == ("done", None)
+    assert found.reason == "d-1 is under way, and the votes belong to it."
 
 
 def test_waiting_for_something_unknown_is_a_problem() -> None:

@@ -17,9 +17,9 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.planner import goal_for, plan
+from quorumshift.domain.handover.goal import goal_for
+from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import Plan, PlanDecision, StepKind
-from tests.domain.handover import lessons
 from tests.domain.strategies import ETCD
 
 
@@ -96,8 +96,3 @@ def test_a_quorum_that_is_lost_already_is_waited_for() -> None:
 
 def test_without_anybody_who_stays_nothing_is_removed() -> None:
     assert planned(cluster("a", a="stops", b="stops", c="stops")).decision is PlanDecision.WAIT
-
-
-@pytest.mark.parametrize("rule", lessons.rules("ending_voters"))
-def test_lesson(rule: str) -> None:
-    lessons.check("ending_voters", rule)

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.handover.execution_input import HandoverInput
+from quorumshift.domain.handover.steps import HandoverInput
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,9 @@ from quorumshift.domain.cluster.observation import (
     Membership,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.planner import fallback_goal, goal_for, last_resort_policy, plan
+from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.goal import goal_for, last_resort_policy
+from quorumshift.domain.handover.planner import fallback_goal, plan
 from quorumshift.domain.handover.steps import (
     Goal,
     PlanDecision,
@@ -39,8 +41,11 @@ def test_a_fallback_goal_is_the_goal_of_one_colour(
     green = goal_for(observation, Colour.GREEN)
     blue = goal_for(observation, Colour.BLUE)
     for stuck in (True, False):
-        assert fallback_goal(observation, green, dialect, policy, stuck=stuck) in (green, blue)
-        assert fallback_goal(observation, blue, dialect, policy, stuck=stuck) == blue
+        assert fallback_goal(derive_facts(observation, dialect, policy), green, stuck=stuck) in (
+            green,
+            blue,
+        )
+        assert fallback_goal(derive_facts(observation, dialect, policy), blue, stuck=stuck) == blue
 
 
 def test_a_goal_is_every_task_of_one_colour() -> None:
@@ -83,7 +88,7 @@ class TestFallbackGoal:
     policy = Policy()
 
     def turned(self, observation: ClusterObservation, *, stuck: bool = True) -> Goal:
-        return fallback_goal(observation, GREENS, ETCD, self.policy, stuck=stuck)
+        return fallback_goal(derive_facts(observation, ETCD, self.policy), GREENS, stuck=stuck)
 
     def test_before_the_point_of_no_return_it_is_blue(self) -> None:
         assert self.turned(fleet(3, 3, voters="b1 b2 b3 g1")) == BLUES
@@ -115,19 +120,19 @@ class TestFallbackGoal:
             3, 3, voters="b1 b2 b3 g1", learners="g2", behind="g2", limited="b1 b2 b3"
         )
         allowed = Policy(allow_inferred=True)
-        assert fallback_goal(observation, GREENS, ETCD, allowed) == GREENS
+        assert fallback_goal(derive_facts(observation, ETCD, allowed), GREENS) == GREENS
         lagging = fleet(3, 3, learners="g2", behind="g2", limited="b1 b2 b3")
-        assert fallback_goal(lagging, GREENS, ETCD, allowed) == BLUES
+        assert fallback_goal(derive_facts(lagging, ETCD, allowed), GREENS) == BLUES
 
     def test_and_blue_if_green_cannot_go_on(self) -> None:
         observation = fleet(3, 3, voters="b1 b2 b3 g1 g2", limited="b1 b2 b3 g1 g2")
         allowed = Policy(allow_inferred=True)
         assert plan(observation, GREENS, ETCD, allowed).decision is PlanDecision.BLOCKED
-        assert fallback_goal(observation, GREENS, ETCD, allowed) == BLUES
+        assert fallback_goal(derive_facts(observation, ETCD, allowed), GREENS) == BLUES
 
     def test_once_it_is_blue_it_stays_blue(self) -> None:
         observation = fleet(3, 3, voters="b1 g1 g2 g3", leader="g1")
-        assert fallback_goal(observation, BLUES, ETCD, self.policy) == BLUES
+        assert fallback_goal(derive_facts(observation, ETCD, self.policy), BLUES) == BLUES
 
 
 def test_the_last_resort_leaves_silent_voters_out_and_keeps_the_minimum() -> None:
@@ -162,11 +167,11 @@ def test_after_the_point_of_no_return_a_blocked_plan_turns_back_at_once() -> Non
     )
     ringing = replace(seen, nodes=tuple(nodes))
     assert plan(ringing, GREENS, ETCD, Policy()).decision is PlanDecision.BLOCKED
-    assert fallback_goal(ringing, GREENS, ETCD, Policy(), stuck=False) == BLUES
-    assert fallback_goal(seen, GREENS, ETCD, Policy(), stuck=False) == GREENS
+    assert fallback_goal(derive_facts(ringing, ETCD, Policy()), GREENS, stuck=False) == BLUES
+    assert fallback_goal(derive_facts(seen, ETCD, Policy()), GREENS, stuck=False) == GREENS
 
 
 def test_the_last_resort_gives_up_tolerance_only_for_silent_voters() -> None:
     asked = Policy(tolerance=2)
     assert last_resort_policy(asked) == replace(asked, tolerance=0, allow_unlocked=True)
-    assert last_resort_policy(asked, silent=False) == replace(asked, allow_unlocked=True)
+    assert last_resort_policy(asked, unreachable=False) == replace(asked, allow_unlocked=True)

@@ -21,10 +21,8 @@ from quorumshift.domain.handover.locks import (
     unneeded_locks,
 )
 from quorumshift.domain.handover.planner import plan
-from quorumshift.domain.handover.steps import Goal, PlanDecision, StepKind
-from quorumshift.domain.handover.turns import LONGEST_SECONDS
+from quorumshift.domain.handover.steps import LONGEST_SECONDS, Goal, PlanDecision, StepKind
 from quorumshift.domain.request.request import BUILD_DEADLINE_SECONDS
-from tests.domain.handover import lessons
 from tests.domain.strategies import ETCD, NOW, fleet
 
 POLICY = Policy(lock_minutes=120)
@@ -232,11 +230,6 @@ def test_a_task_that_was_told_to_stop_needs_no_lock() -> None:
     nodes = tuple(replace(node, stopping=node.address == "b2") for node in seen.nodes)
     reasons = unlocked_votes(replace(seen, nodes=nodes), POLICY)
     assert reasons == {"b2": "AWS has told the task to stop, which no lock prevents"}
-
-
-@pytest.mark.parametrize("rule", lessons.rules("locks"))
-def test_lesson(rule: str) -> None:
-    lessons.check("locks", rule)
 
 
 def test_the_protection_of_somebody_else_counts_until_it_ends_and_only_while_ecs_shows_it() -> None:

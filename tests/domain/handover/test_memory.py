@@ -9,6 +9,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Membership
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.handover.locks import RENEW_BELOW
 from quorumshift.domain.handover.memory import (
     Learner,
@@ -22,11 +23,15 @@ from quorumshift.domain.handover.memory import (
 )
 from quorumshift.domain.handover.steps import Step, StepKind
 from tests.domain.handover.sketch import Sketch
-from tests.domain.strategies import NOW, fleet
+from tests.domain.strategies import ETCD, NOW, fleet
 
 POLICY = Policy(lock_minutes=100, stabilisation_seconds=10, settle_deadline_seconds=60)
 WELL = fleet(3, 1)
 UNKNOWN = replace(WELL, membership=Membership.UNKNOWN)
+
+
+def facts(seen):
+    return derive_facts(seen, ETCD, POLICY)
 
 
 def step(kind: StepKind, address: str, *tasks: str) -> Step:
@@ -44,7 +49,7 @@ def refused(kind: StepKind = StepKind.ADMIT, address: str = "g1", **more: float)
 
 
 def remembered(seen: ClusterObservation, last: Memory | None = None, **more: bool) -> Memory:
-    return updated_memory(seen, last, None, "", POLICY, **more)
+    return updated_memory(facts(seen), last, None, "", **more)
 
 
 # Whether a step is done.
@@ -74,40 +79,40 @@ def remembered(seen: ClusterObservation, last: Memory | None = None, **more: boo
 def test_a_step_is_done_when_a_look_shows_it(
     kind: StepKind, address: str, seen: ClusterObservation, done: bool | None
 ) -> None:
-    assert is_done(step(kind, address), seen, POLICY) is done
+    assert is_done(step(kind, address), facts(seen)) is done
 
 
 def test_another_member_at_the_address_is_not_the_removed_one() -> None:
     other = replace(step(StepKind.REMOVE, "b2"), raft_id="id-of-before")
-    assert is_done(other, fleet(3, 1), POLICY) is True
+    assert is_done(other, facts(fleet(3, 1))) is True
 
 
 def test_a_release_is_done_when_its_tasks_have_no_lock_of_ours() -> None:
     release = step(StepKind.RELEASE, "b1", "task/b1", "task/b2")
-    assert is_done(release, fleet(3, 0, locked="b3"), POLICY) is True
-    assert is_done(release, fleet(3, 0, locked="b2 b3"), POLICY) is False
+    assert is_done(release, facts(fleet(3, 0, locked="b3"))) is True
+    assert is_done(release, facts(fleet(3, 0, locked="b2 b3"))) is False
     theirs = fleet(3, 0, locked="b2")
     nodes = tuple(replace(n, foreign_until=n.locked_until) for n in theirs.nodes)
-    assert is_done(release, replace(theirs, nodes=nodes), POLICY) is True
+    assert is_done(release, facts(replace(theirs, nodes=nodes))) is True
 
 
 def test_a_lock_is_done_when_all_existing_tasks_have_a_fresh_one() -> None:
     lock = step(StepKind.LOCK, "b1", "task/b1", "task/b2", "task/gone")
-    assert is_done(lock, fleet(3, 0, locked="b1 b2"), POLICY) is True
-    assert is_done(lock, fleet(3, 0, locked="b1"), POLICY) is False
+    assert is_done(lock, facts(fleet(3, 0, locked="b1 b2"))) is True
+    assert is_done(lock, facts(fleet(3, 0, locked="b1"))) is False
     left = POLICY.lock_minutes * 60 * RENEW_BELOW
     for until, done in ((NOW + left, False), (NOW + left + 1, True)):
         seen = fleet(3, 0, locked="b1 b2")
         nodes = tuple(
             replace(n, locked_until=until if n.locked_until else None) for n in seen.nodes
         )
-        assert is_done(lock, replace(seen, nodes=nodes), POLICY) is done
+        assert is_done(lock, facts(replace(seen, nodes=nodes))) is done
 
 
 def test_locks_are_seen_even_if_the_members_are_unknown() -> None:
     unknown = replace(fleet(3, 0, locked="b1"), membership=Membership.UNKNOWN)
-    assert is_done(step(StepKind.LOCK, "b1", "task/b1"), unknown, POLICY) is True
-    assert is_done(step(StepKind.RELEASE, "b1", "task/b1"), unknown, POLICY) is False
+    assert is_done(step(StepKind.LOCK, "b1", "task/b1"), facts(unknown)) is True
+    assert is_done(step(StepKind.RELEASE, "b1", "task/b1"), facts(unknown)) is False
 
 
 # What was refused.
@@ -115,10 +120,10 @@ def test_locks_are_seen_even_if_the_members_are_unknown() -> None:
 
 def test_a_step_that_is_not_done_is_a_refusal_with_its_answer() -> None:
     first = updated_memory(
-        at(WELL, 5), remembered(WELL), step(StepKind.ADMIT, "g1"), "too many", POLICY
+        facts(at(WELL, 5)), remembered(WELL), step(StepKind.ADMIT, "g1"), "too many"
     )
     assert first.refusals == (Refusal(StepKind.ADMIT, "g1", NOW, NOW + 5, 1, "too many"),)
-    again = updated_memory(at(WELL, 25), first, step(StepKind.ADMIT, "g1"), "still", POLICY)
+    again = updated_memory(facts(at(WELL, 25)), first, step(StepKind.ADMIT, "g1"), "still")
     assert again.refusals == (Refusal(StepKind.ADMIT, "g1", NOW, NOW + 25, 2, "still"),)
     assert again.tried(step(StepKind.ADMIT, "g1")) == 2
     assert again.tried(step(StepKind.PROMOTE, "g1")) == 0
@@ -128,30 +133,30 @@ def test_a_step_that_is_not_done_is_a_refusal_with_its_answer() -> None:
 
 
 def test_so_is_a_step_that_is_not_done_though_the_answer_says_so() -> None:
-    seen = updated_memory(at(WELL, 5), remembered(WELL), step(StepKind.ADMIT, "g1"), "", POLICY)
-    assert seen.refusals[0].why.startswith("the answer was that it is done")
+    seen = updated_memory(facts(at(WELL, 5)), remembered(WELL), step(StepKind.ADMIT, "g1"), "")
+    assert seen.refusals[0].why.startswith("it was acknowledged")
 
 
 def test_without_a_memory_the_first_try_has_no_time() -> None:
     assert (
-        updated_memory(WELL, None, step(StepKind.ADMIT, "g1"), "no", POLICY).refusals[0].since == 0
+        updated_memory(facts(WELL), None, step(StepKind.ADMIT, "g1"), "no").refusals[0].since == 0
     )
 
 
 def test_if_a_look_cannot_tell_the_answer_decides() -> None:
     last = Memory(at=NOW)
-    assert updated_memory(UNKNOWN, last, step(StepKind.ADMIT, "g1"), "", POLICY).refusals == ()
-    assert updated_memory(UNKNOWN, last, step(StepKind.ADMIT, "g1"), "no", POLICY).refusals != ()
+    assert updated_memory(facts(UNKNOWN), last, step(StepKind.ADMIT, "g1"), "").refusals == ()
+    assert updated_memory(facts(UNKNOWN), last, step(StepKind.ADMIT, "g1"), "no").refusals != ()
 
 
 def test_a_long_reason_is_cut() -> None:
-    seen = updated_memory(WELL, None, step(StepKind.ADMIT, "g1"), "x" * 1000, POLICY)
+    seen = updated_memory(facts(WELL), None, step(StepKind.ADMIT, "g1"), "x" * 1000)
     assert seen.refusals[0].why == "x" * 300
 
 
 def test_a_step_that_gets_done_ends_only_its_own_refusal() -> None:
     last = replace(remembered(WELL), refusals=(refused(), refused(StepKind.LOCK, "b1")))
-    done = updated_memory(fleet(3, 1, learners="g1"), last, step(StepKind.ADMIT, "g1"), "", POLICY)
+    done = updated_memory(facts(fleet(3, 1, learners="g1")), last, step(StepKind.ADMIT, "g1"), "")
     assert done.refusals == (refused(StepKind.LOCK, "b1"),)
 
 
@@ -211,21 +216,21 @@ def test_a_silent_voter_is_unhealthy_since_the_first_look_at_it() -> None:
     silent = fleet(3, 1, silent="b3")
     first = remembered(silent)
     assert first.unhealthy == (UnhealthyMember("b3", "task/b3", True, NOW),)
-    assert first.doubtful(POLICY) == ["b3"]
+    assert first.unconfirmed(POLICY) == ["b3"]
     later = remembered(at(silent, 10), first)
     assert later.unhealthy == first.unhealthy
-    assert later.doubtful(POLICY) == []
-    assert later.silent(POLICY) == frozenset()
-    assert remembered(at(silent, 60), later).silent(POLICY) == frozenset()
-    assert remembered(at(silent, 60.1), later).silent(POLICY) == {"b3"}
+    assert later.unconfirmed(POLICY) == []
+    assert later.unreachable(POLICY) == frozenset()
+    assert remembered(at(silent, 60), later).unreachable(POLICY) == frozenset()
+    assert remembered(at(silent, 60.1), later).unreachable(POLICY) == {"b3"}
     assert remembered(at(WELL, 70), later).unhealthy == ()
 
 
 def test_doubtful_voters_are_sorted() -> None:
     two = tuple(UnhealthyMember(one, None, True, NOW) for one in ("b3", "b2"))
     learner = UnhealthyMember("g1", "task/g1", False, NOW)
-    assert Memory(at=NOW, unhealthy=(*two, learner)).doubtful(POLICY) == ["b2", "b3"]
-    assert Memory(at=NOW + 99, unhealthy=(*two, learner)).silent(POLICY) == {"b2", "b3"}
+    assert Memory(at=NOW, unhealthy=(*two, learner)).unconfirmed(POLICY) == ["b2", "b3"]
+    assert Memory(at=NOW + 99, unhealthy=(*two, learner)).unreachable(POLICY) == {"b2", "b3"}
 
 
 def test_a_voter_without_a_task_is_unhealthy_only_between_deployments() -> None:
@@ -245,7 +250,7 @@ def test_a_learner_that_stays_behind_is_passed_over() -> None:
     behind = fleet(3, 1, learners="g1", behind="g1")
     first = remembered(behind)
     assert first.unhealthy == (UnhealthyMember("g1", "task/g1", False, NOW),)
-    assert (first.silent(POLICY), first.doubtful(POLICY)) == (frozenset(), [])
+    assert (first.unreachable(POLICY), first.unconfirmed(POLICY)) == (frozenset(), [])
     assert remembered(at(behind, 60), first).passed_over == frozenset()
     slow = remembered(at(behind, 61), first)
     assert slow.passed_over == {"task/g1"}
@@ -272,25 +277,25 @@ def test_without_a_leader_or_a_member_list_nobody_becomes_unhealthy() -> None:
 def test_an_unhealthy_voter_that_was_removed_is_remembered() -> None:
     last = remembered(fleet(3, 1, silent="b3"))
     out = fleet(3, 1, voters="b1 b2")
-    assert updated_memory(out, last, step(StepKind.REMOVE, "b3"), "", POLICY).removed == {"task/b3"}
-    assert updated_memory(out, last, step(StepKind.ADMIT, "b3"), "", POLICY).removed == frozenset()
+    assert updated_memory(facts(out), last, step(StepKind.REMOVE, "b3"), "").removed == {"task/b3"}
+    assert updated_memory(facts(out), last, step(StepKind.ADMIT, "b3"), "").removed == frozenset()
     assert (
-        updated_memory(out, remembered(WELL), step(StepKind.REMOVE, "b3"), "", POLICY).removed
+        updated_memory(facts(out), remembered(WELL), step(StepKind.REMOVE, "b3"), "").removed
         == set()
     )
     still = fleet(3, 1, silent="b3")
     assert (
-        updated_memory(still, last, step(StepKind.REMOVE, "b3"), "", POLICY).removed == frozenset()
+        updated_memory(facts(still), last, step(StepKind.REMOVE, "b3"), "").removed == frozenset()
     )
     without = replace(step(StepKind.REMOVE, "b3"), task=None)
-    assert updated_memory(out, last, without, "", POLICY).removed == frozenset()
+    assert updated_memory(facts(out), last, without, "").removed == frozenset()
     between = remembered(fleet(3, 1, gone="b3"), between_deployments=True)
     assert (
-        updated_memory(out, between, without, "", POLICY, between_deployments=True).removed
+        updated_memory(facts(out), between, without, "", between_deployments=True).removed
         == frozenset()
     )
     again = updated_memory(
-        at(out, 5), replace(last, removed=frozenset({"task/b9"})), None, "", POLICY
+        facts(at(out, 5)), replace(last, removed=frozenset({"task/b9"})), None, ""
     )
     assert again.removed == {"task/b9"}
 
@@ -328,12 +333,12 @@ def test_on_the_way_forward_unfit_learners_are_not_excluded() -> None:
 
 def test_a_task_that_aws_stops_needs_no_second_look() -> None:
     memory = remembered(Sketch("blue 5; stopping b4; gone b5").seen, between_deployments=True)
-    assert memory.doubtful(POLICY) == ["b5"]
+    assert memory.unconfirmed(POLICY) == ["b5"]
 
 
 def test_a_removed_voter_whose_task_has_ended_too_is_forgotten() -> None:
     before = remembered(fleet(4, 0, silent="b4"))
-    after = updated_memory(fleet(3, 0), before, step(StepKind.REMOVE, "b4"), "", POLICY)
+    after = updated_memory(facts(fleet(3, 0)), before, step(StepKind.REMOVE, "b4"), "")
     assert (after.removed, after.refusals, after.unhealthy) == (frozenset(), (), ())
 
 
@@ -343,6 +348,6 @@ def test_a_removed_voter_whose_task_has_ended_too_is_forgotten() -> None:
 def test_only_an_admission_makes_a_learner_while_nobody_tells_the_members(
     kind: StepKind, learners: tuple[Learner, ...]
 ) -> None:
-    memory = updated_memory(UNKNOWN, None, step(kind, "g2"), "", POLICY)
+    memory = updated_memory(facts(UNKNOWN), None, step(kind, "g2"), "")
     assert memory.learners == learners
     assert lost_learner_step(UNKNOWN, memory) is None, "no node has that address"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from itertools import combinations, pairwise
@@ -18,14 +19,22 @@ from quorumshift.domain.cluster.observation import (
     Node,
     NodeCapabilities,
     RaftRole,
+    quorum,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.path import find_path
-from quorumshift.domain.handover.planner import goal_for, plan
+from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.goal import goal_for, last_removal_impossible
+from quorumshift.domain.handover.path import (
+    Situation,
+    find_path,
+    healthy_others,
+    is_forward,
+    present_row,
+)
+from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.search.space import Space
-from quorumshift.domain.handover.situation import Situation, healthy_others
 from quorumshift.domain.handover.steps import Goal, PathRow, Plan, PlanDecision
-from tests.domain.handover import lessons
+from quorumshift.report.forecast import Objective, reached
 from tests.domain.handover.oracle import Puzzle, State, cost_of, solve
 from tests.domain.handover.sketch import Sketch
 from tests.domain.strategies import ETCD, LACKING, fleet, under_way
@@ -225,11 +234,15 @@ def compare(
     if reading.leader is None:
         return
     situation = Situation(
-        observation, reading, goal, dialect, policy, unlocked_green=unlocked_green
+        derive_facts(observation, dialect, policy),
+        goal,
+        dialect,
+        policy,
+        unlocked_green=unlocked_green,
     )
     if keep:
         others = [at for at in healthy_others(situation) if at in situation.fully_capable]
-        situation = replace(situation, keepers=frozenset(others[:1]))
+        situation = replace(situation, extra_voters=frozenset(others[:1]))
     path = find_path(situation)
     puzzle = replace(
         puzzle_of(observation, situation.wanted, policy, back=back),
@@ -303,13 +316,62 @@ def test_as_many_tasks_as_a_refusal_asks_for_are_enough(lacks: str, tolerance: i
     assert min(row.tolerance for row in of(enough).path) == tolerance
 
 
-@pytest.mark.parametrize("rule", lessons.rules("path"))
-def test_lesson(rule: str) -> None:
-    lessons.check("path", rule)
-
-
 def test_the_nodes_of_a_row_are_sorted() -> None:
     blue, green = (tuple(f"{colour}{at}" for at in range(1, 10)) for colour in "bg")
     seen = fleet(9, 9, learners=" ".join(green), locked=" ".join(blue), behind=" ".join(blue[1:]))
     (row,) = planned(seen).path
     assert (row.voters, row.learners, row.locked, row.unhealthy) == (blue, green, blue, blue[1:])
+
+
+# What the search is told about the nodes.
+
+
+def situation(goal: str, leader: str = "b1") -> Situation:
+    seen = fleet(3, 3, leader=leader)
+    return Situation(
+        derive_facts(seen, ETCD, Policy()), Goal(frozenset(goal.split())), ETCD, Policy()
+    )
+
+
+def test_a_path_needs_a_leader() -> None:
+    with pytest.raises(ValueError, match="a path needs a leader: No node leads"):
+        present_row(situation("g1 g2 g3", leader=""))
+
+
+def test_one_green_node_in_the_goal_makes_it_the_way_forward() -> None:
+    assert is_forward(situation("b1 b2 g1"))
+    assert not is_forward(situation(""))
+
+
+def test_tasks_that_do_not_exist_yet_are_not_taken_for_limited() -> None:
+    assert not last_removal_impossible(fleet(3, 0), Goal(frozenset()))
+
+
+# On its way, the handover keeps the voters spread over the zones.
+
+
+def in_zones(size: int, shift: int) -> ClusterObservation:
+    """As many blue tasks as green ones in three zones. ``shift``: by how many zones green begins
+    later than blue."""
+    seen = fleet(size, size, locked=" ".join(f"b{at}" for at in range(1, quorum(size) + 1)))
+    nodes = [
+        replace(node, zone="abc"[(at + (shift if at >= size else 0)) % size % 3])
+        for at, node in enumerate(seen.nodes)
+    ]
+    return replace(seen, nodes=tuple(nodes))
+
+
+@pytest.mark.parametrize("shift", [0, 1, 2])
+@pytest.mark.parametrize("size", [3, 5, 7, 9])
+def test_no_zone_holds_the_quorum_on_the_way(size: int, shift: int) -> None:
+    """While an even number of nodes votes, three zones cannot always do that: one of them holds two
+    of four votes."""
+    seen = in_zones(size, shift)
+    zone = {node.address: node.zone for node in seen.nodes}
+    objective = Objective(Colour.GREEN, ETCD, Policy())
+    while len(path := planned(seen).path) > 1:
+        row = path[1]
+        seen = reached(seen, row, objective)
+        votes = Counter(zone[address] for address in row.voters)
+        left = len(row.voters) - max(votes.values())
+        assert left >= quorum(len(row.voters)) or len(row.voters) % 2 == 0, (row.step, votes)

@@ -17,10 +17,12 @@ from quorumshift.domain.cluster.observation import (
     NodeCapabilities,
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy
+from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.handover.forecast import caught_up
-from quorumshift.domain.handover.planner import fallback_goal, goal_for, last_resort_policy, plan
-from quorumshift.domain.handover.situation import last_removal_impossible
+from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.goal import goal_for, last_removal_impossible, last_resort_policy
+from quorumshift.domain.handover.iteration import next_iteration
+from quorumshift.domain.handover.planner import fallback_goal, plan
 from quorumshift.domain.handover.steps import (
     Goal,
     LockCover,
@@ -29,8 +31,10 @@ from quorumshift.domain.handover.steps import (
     PlanDecision,
     StepKind,
 )
+from quorumshift.report.forecast import caught_up
 from tests.domain import cases
-from tests.domain.handover import lessons
+from tests.domain.handover import test_lessons as lessons
+from tests.domain.handover.sketch import Sketch
 from tests.domain.strategies import (
     ETCD,
     dialects,
@@ -53,7 +57,7 @@ def line(row: PathRow) -> str:
     notes += [f"learns: {' '.join(row.learners)}"] if row.learners else []
     notes.append(f"locked: {' '.join(row.locked) or 'nobody'}")
     notes += [f"unhealthy: {' '.join(row.unhealthy)}"] if row.unhealthy else []
-    vanish = {"green": row.green_may_vanish, "blue": row.blue_may_vanish}
+    vanish = {"green": row.quorum_without_green, "blue": row.quorum_without_blue}
     notes.append(f"may vanish: {' '.join(c for c, may in vanish.items() if may) or 'neither'}")
     notes += ["POINT OF NO RETURN"] if row.point_of_no_return else []
     return f"{what} → {'; '.join(notes)}"
@@ -97,7 +101,7 @@ def test_every_plan_is_sound(
         uncertain = not inferred and observation.membership is not Membership.CONFIRMED
         if found.step and found.step.kind not in (StepKind.LOCK, StepKind.RELEASE):
             assert not uncertain
-            assert not found.resting
+            assert not found.baking
         if found.path and found.path[-1].step:
             check_end(found, goal, observation)
             check_path(found, policy, observation.desired, back=colour is Colour.BLUE)
@@ -216,8 +220,8 @@ class TestRest:
     def test_it_rests_before_the_step_from_which_green_may_not_vanish(self) -> None:
         observation = fleet(3, 3, voters="b1 b2 g1", locked="b1 g1 g2", learners="g2")
         found = self.planned(observation)
-        assert (found.decision, found.resting, found.crossed) == (PlanDecision.WAIT, True, False)
-        assert found.path[0].green_may_vanish
+        assert (found.decision, found.baking, found.needs_green) == (PlanDecision.WAIT, True, False)
+        assert found.path[0].quorum_without_green
         assert found.path[1].point_of_no_return
 
     def test_without_the_policy_it_goes_on(self) -> None:
@@ -228,7 +232,7 @@ class TestRest:
 
     def test_a_wait_for_a_learner_is_no_rest(self) -> None:
         observation = fleet(3, 3, voters="b1 b2 g1", locked="b1 g1 g2", learners="g2", behind="g2")
-        assert not self.planned(observation).resting
+        assert not self.planned(observation).baking
 
     def test_it_rests_neither_earlier_nor_later(self) -> None:
         assert self.planned(fleet(3, 3)).decision is PlanDecision.STEP
@@ -284,7 +288,7 @@ def test_without_writes_votes_go_back_to_blue_and_not_to_green() -> None:
     onward = plan(ringing, GREENS, ETCD, Policy())
     assert (onward.decision, "alarm NOSPACE" in onward.reason) == (PlanDecision.BLOCKED, True)
     assert plan(ringing, BLUES, ETCD, Policy()).decision is PlanDecision.STEP
-    assert fallback_goal(ringing, GREENS, ETCD, Policy()) == BLUES
+    assert fallback_goal(derive_facts(ringing, ETCD, Policy()), GREENS) == BLUES
 
 
 @pytest.mark.parametrize("goal", [GREENS, BLUES])
@@ -324,6 +328,37 @@ def test_a_renewal_comes_first_unless_locks_are_refused() -> None:
     assert "is about to expire" not in locks.reason
 
 
-@pytest.mark.parametrize("rule", lessons.rules("planner"))
-def test_lesson(rule: str) -> None:
-    lessons.check("planner", rule)
+# Why a handover cannot go on, and what it does meanwhile.
+
+
+def test_all_ended_tasks_of_the_goal_are_named_in_order() -> None:
+    goal = Goal(frozenset(f"g{at}" for at in range(1, 10)))
+    found = plan(fleet(3, 2, learners="g2", gone="g2"), goal, ETCD, Policy())
+    assert found.reason == "The tasks of g2, g3, g4, g5, g6, g7, g8, g9 have ended."
+
+
+def test_an_alarm_blocks_a_goal_with_a_single_green_voter() -> None:
+    found = plan(Sketch("ringing b1").seen, Goal(frozenset({"b1", "b2", "g1"})), ETCD, Policy())
+    assert found.advice == "Clear it, then start again."
+
+
+def test_nobody_is_told_to_stop_a_task_that_has_ended() -> None:
+    seen = fleet(3, 3, locked="b1 b2")
+    seen = replace(seen, nodes=(*seen.nodes[:-1], replace(seen.nodes[-1], task=None)))
+    found = plan(seen, Goal(frozenset({"g1", "g2"})), ETCD, Policy())
+    assert found.reason == "Only 2 of 3 green tasks exist; ECS is starting the others."
+
+
+# What a turn decides besides the plan. Whole handovers: tests/usecases/test_turns.py.
+
+
+def test_a_handover_that_is_overtaken_plans_nothing() -> None:
+    look = ClusterState(fleet(3, 3), stopped=False, superseded="d-2 is under way")
+    turn = next_iteration(look, Colour.GREEN, None, None, ETCD, Policy())
+    assert turn.plan == Plan(PlanDecision.WAIT, None, look.superseded, "", (), needs_green=False)
+
+
+def test_no_lock_is_planned_for_votes_that_belong_to_a_deployment() -> None:
+    look = ClusterState(fleet(3, 0, locked="b1 b2"), stopped=False, busy="d-2")
+    turn = next_iteration(look, Colour.BLUE, None, None, ETCD, Policy(), between_deployments=True)
+    assert turn.plan.step is None

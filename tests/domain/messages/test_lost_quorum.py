@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from quorumshift.cli.main import parser
 from quorumshift.domain.messages.notice import quorum_lost, voter_lines
-from tests.domain.cluster.test_lost_quorum import lost, without_quorum
+from tests.domain.cluster.test_state import lost, without_quorum
 
 LOGS = {"b1": (7, 1203), "b5": (7, 1204)}
 
@@ -51,7 +51,7 @@ def test_it_counts_the_voters_that_answer() -> None:
 
 def test_a_task_that_was_told_to_stop_still_runs() -> None:
     found = lost(without_quorum(3, silent="b2 b3"))
-    b2, b3 = (replace(node, ready=False) for node in found.silent)
+    b2, b3 = (replace(node, ready=False) for node in found.unreachable)
     assert list(voter_lines(replace(found, silent=(b2, replace(b3, stopping=True)))))[1:] == [
         "b2 does not answer, but its task is not ready",
         "b3 does not answer, but its task runs",

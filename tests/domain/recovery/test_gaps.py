@@ -18,7 +18,7 @@ from quorumshift.domain.recovery.periodic import (
     gaps_of,
 )
 from quorumshift.domain.recovery.rollback import ATTEMPTS
-from tests.domain.cluster.test_lost_quorum import without_quorum
+from tests.domain.cluster.test_state import without_quorum
 from tests.domain.strategies import NOW, fleet
 
 POLICY = Policy()

@@ -16,7 +16,7 @@ from quorumshift.domain.recovery.lone_restart import (
     plan_restore,
     snapshot_name,
 )
-from tests.domain.cluster.test_lost_quorum import without_quorum
+from tests.domain.cluster.test_state import without_quorum
 from tests.domain.strategies import fleet
 
 LOGS = {"b1": (7, 1000), "b5": (7, 1003)}

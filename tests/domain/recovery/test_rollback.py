@@ -9,10 +9,18 @@ import pytest
 
 from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.progress import Deployment, Progress
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.progress import (
+    Deployment,
+    DeploymentStage,
+    Progress,
+    StageStatus,
+)
 from quorumshift.domain.recovery.rollback import (
     ATTEMPTS,
     GRACE,
+    EndedHandover,
+    Recovery,
     ReverseHandovers,
     RollbackDecision,
     RollbackObservation,
@@ -20,6 +28,7 @@ from quorumshift.domain.recovery.rollback import (
     left_behind,
     members_to_remove,
     names_of_handovers,
+    recovery_of,
 )
 from tests.domain.cluster_builder import cluster
 from tests.domain.strategies import fleet
@@ -101,7 +110,7 @@ def test_a_rollout_that_has_succeeded_is_not_rolled_back(waited: int) -> None:
 
 def test_no_votes_go_back_once_another_deployment_has_started() -> None:
     voting = cluster(green=GREEN, voters=("b1", "b2", "g1"))
-    meaning = assess_rollback(seen(cluster=voting, overtaken="d-9 is under way"))
+    meaning = assess_rollback(seen(cluster=voting, superseded="d-9 is under way"))
     assert meaning.decision is RollbackDecision.DONE
 
 
@@ -167,3 +176,60 @@ def test_too_few_voters_are_made_up_from_blue_once(voters: int, ended: int, deci
     left = cluster(voters=("b1", "b2", "b3")[:voters])
     found = assess_rollback(seen(cluster=left, hand_back=ReverseHandovers(False, ended)))
     assert found.decision == decision
+
+
+# Decisions about a handover that was ended before it could answer.
+
+
+LONGEST = 2400.0
+ABORTED = EndedHandover("arn:d-1-green", "ABORTED", stopped=True, resumed=0, age=600.0)
+DEATHS = {
+    "stopped": ABORTED,
+    "stopped again": replace(ABORTED, resumed=1),
+    "stopped late": replace(ABORTED, age=LONGEST + 1),
+    "timed out": replace(ABORTED, status="TIMED_OUT", stopped=False),
+    "failed": replace(ABORTED, status="FAILED", stopped=False),
+}
+
+
+def rollout(progress: Progress, stage: StageStatus) -> Deployment:
+    return Deployment("d-1", progress, stages=(DeploymentStage(HANDOVER_STAGE, stage),))
+
+
+@pytest.mark.parametrize("stage", [StageStatus.RUNNING, StageStatus.PENDING])
+@pytest.mark.parametrize("death", DEATHS)
+def test_an_open_call_is_answered_unless_the_handover_can_be_resumed(
+    death: str, stage: StageStatus
+) -> None:
+    found = recovery_of(DEATHS[death], rollout(Progress.RUNNING, stage), LONGEST)
+    assert found is (Recovery.RESUME if death == "stopped" else Recovery.ANSWER)
+
+
+@pytest.mark.parametrize("stage", [StageStatus.DONE, StageStatus.FAILED])
+@pytest.mark.parametrize("death", DEATHS)
+def test_an_answered_call_is_not_answered_again(death: str, stage: StageStatus) -> None:
+    assert recovery_of(DEATHS[death], rollout(Progress.RUNNING, stage), LONGEST) is Recovery.NOTHING
+    assert (
+        recovery_of(DEATHS[death], rollout(Progress.SUCCEEDED, stage), LONGEST) is Recovery.NOTHING
+    )
+
+
+@pytest.mark.parametrize("progress", [Progress.STOPPED, Progress.FAILED])
+def test_while_the_rollout_is_rolled_back_the_votes_still_have_to_go_home(
+    progress: Progress,
+) -> None:
+    for stage in (StageStatus.RUNNING, StageStatus.FAILED):
+        assert recovery_of(ABORTED, rollout(progress, stage), LONGEST) is Recovery.RESUME
+    failed = DEATHS["failed"]
+    assert recovery_of(failed, rollout(progress, StageStatus.RUNNING), LONGEST) is Recovery.ANSWER
+    assert recovery_of(failed, rollout(progress, StageStatus.FAILED), LONGEST) is Recovery.NOTHING
+
+
+@pytest.mark.parametrize("death", DEATHS)
+def test_without_a_call_there_is_nothing_to_answer(death: str) -> None:
+    found = recovery_of(DEATHS[death], None, LONGEST)
+    assert found is (Recovery.RESUME if death == "stopped" else Recovery.NOTHING)
+
+
+def test_a_handover_is_resumed_up_to_its_last_second() -> None:
+    assert recovery_of(replace(ABORTED, age=LONGEST), None, LONGEST) is Recovery.RESUME

@@ -10,7 +10,7 @@ import pytest
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import Alarm, Progress
-from quorumshift.domain.handover.execution_input import HandoverInput, awaits_answer
+from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
 from quorumshift.domain.recovery.periodic import GRACE_SECONDS
 from quorumshift.domain.recovery.rollback import ReverseHandovers
 from quorumshift.engines.ecs.handover_gate import HandoverGate
@@ -29,7 +29,7 @@ class MemoryHandovers:
     ends: bool | None = None
     running: bool = False
     started: list[str] = field(default_factory=list)
-    called_home: list[str] = field(default_factory=list)
+    rolling_back: list[str] = field(default_factory=list)
 
     def start(self, deployment: str, hook: str, goal: Colour) -> bool:
         self.started.append(goal.value)
@@ -43,7 +43,7 @@ class MemoryHandovers:
 
     def hand_back(self, deployment: str) -> None:
         """Of a deployment that was stopped."""
-        self.called_home.append(deployment)
+        self.rolling_back.append(deployment)
         self.started.append(Colour.BLUE.value)
 
 
@@ -187,7 +187,7 @@ def test_green_ends_when_its_vote_is_back(
     service.raft.admit("g1", ["b1"])
     assert votes.answer(call).status is HookStatus.IN_PROGRESS
     assert {*handovers.started} == {"blue"}
-    assert bool(handovers.called_home) is (stage != "RECONCILE_SERVICE")
+    assert bool(handovers.rolling_back) is (stage != "RECONCILE_SERVICE")
 
 
 @pytest.mark.parametrize("progress", [Progress.RUNNING, Progress.STOPPED])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.handover.ending_voters import DEPARTURE_SECONDS
+from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 from tests.infra.template import Template, as_list, merged
 from tests.synthesized import ETCD, OTHER_IMAGES, SECURED, synthesized
 

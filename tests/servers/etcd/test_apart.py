@@ -24,7 +24,8 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.planner import goal_for, plan
+from quorumshift.domain.handover.goal import goal_for
+from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.servers.etcd import KIND
 from quorumshift.servers.etcd.client import EtcdClient

@@ -14,7 +14,7 @@ from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import Progress
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.handover.planned import IterationDecision
+from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.ports.tasks import Roster
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft

@@ -7,11 +7,10 @@ import time
 
 import pytest
 
-from quorumshift.domain.cluster.health import Decision
+from quorumshift.domain.cluster.health import Decision, termination_guard
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.handover.guard import termination_guard
-from quorumshift.domain.handover.turns import next_iteration
+from quorumshift.domain.handover.iteration import next_iteration
 from tests.servers.bench import until
 from tests.servers.etcd.cluster import EtcdBench
 from tests.servers.handover import Handover, Writer

@@ -15,7 +15,7 @@ import pytest
 from awsstage.core.block import take_block
 from quorumshift.adapters.nodes.http import JsonResponse, post
 from quorumshift.adapters.nodes.security import Access, NodeCredentials
-from quorumshift.domain.cluster.health import Decision, assess
+from quorumshift.domain.cluster.health import Decision, assess, termination_guard
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
@@ -27,8 +27,8 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.domain.handover.guard import termination_guard
-from quorumshift.domain.handover.planner import goal_for, plan
+from quorumshift.domain.handover.goal import goal_for
+from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft

@@ -11,9 +11,9 @@ from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import Deployment, Progress
-from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
+from quorumshift.domain.handover.iteration import next_iteration
+from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.domain.handover.turns import next_iteration
 from quorumshift.ports.tasks import Roster
 from quorumshift.usecases import handover as module
 from quorumshift.usecases.handover import Handover
@@ -124,7 +124,7 @@ def test_a_green_node_that_cannot_be_dialled_is_asked_itself(
     etcd: EtcdBench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The others refuse every admission beside it; to remove it first would leave two voters."""
-    monkeypatch.setattr(module, "PATIENCE_SECONDS", 1.0)
+    monkeypatch.setattr(module, "RETRY_SECONDS", 1.0)
     one, two, deaf = etcd.voters
     ready = etcd.spare(0)
     service = Service(etcd, (one, two, ready), (deaf,))

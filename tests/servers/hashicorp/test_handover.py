@@ -6,9 +6,8 @@ import itertools
 
 import pytest
 
-from quorumshift.domain.cluster.health import Decision
+from quorumshift.domain.cluster.health import Decision, termination_guard
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
-from quorumshift.domain.handover.guard import termination_guard
 from quorumshift.domain.handover.steps import Step, StepKind
 from tests.servers.bench import until
 from tests.servers.handover import SIZE, Handover, Writer

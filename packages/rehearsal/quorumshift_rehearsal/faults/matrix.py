@@ -19,7 +19,8 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.planner import goal_for, plan
+from quorumshift.domain.handover.goal import goal_for
+from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.registry import server_kind
 from quorumshift_rehearsal import CODEDEPLOY, ECS

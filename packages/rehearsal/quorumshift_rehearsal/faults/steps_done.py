@@ -11,8 +11,7 @@ from awsstage.lambdas.engine import LambdaEngine
 from awsstage.lambdas.environment import Outcome
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.data import from_json
-from quorumshift.domain.handover.execution_input import HandoverInput
-from quorumshift.domain.handover.steps import Step
+from quorumshift.domain.handover.steps import HandoverInput, Step
 from quorumshift_rehearsal.faults.moments import Moment, Phase
 
 Strike = Callable[[Step, Callable[[], Outcome]], Outcome]

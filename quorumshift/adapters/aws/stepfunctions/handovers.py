@@ -14,7 +14,7 @@ from quorumshift.adapters.aws.client import code, every
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.budgets import woken_after
 from quorumshift.domain.deployment.marks import mark_for
-from quorumshift.domain.handover.execution_input import HandoverInput
+from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.recovery.rollback import ReverseHandovers, names_of_handovers
 from quorumshift.ports.deployments import RECONCILE
 from quorumshift.ports.system import Clock

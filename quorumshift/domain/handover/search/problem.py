@@ -7,11 +7,12 @@ the constants below, and the first component that differs decides.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import NamedTuple
 
-from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.cluster.observation import Colour, quorum
 from quorumshift.domain.handover.steps import LockCover, StepKind
 
 
@@ -151,3 +152,217 @@ WEAK_RELEASE = _unit(8 + LEVELS)
 once."""
 OPERATION = _unit(9 + LEVELS)
 """Any operation."""
+
+
+class Tally(NamedTuple):
+    """The votes at a moment in the middle of an operation."""
+
+    quorum: int
+    """How many must agree."""
+    healthy: int
+    """How many voters are healthy."""
+    blue: int
+    """How many of these are blue."""
+    green: int
+    """How many are green."""
+
+
+@dataclass(frozen=True, slots=True)
+class Votes:
+    """What follows from how many nodes of each group vote."""
+
+    total: int
+    """How many vote."""
+    quorum: int
+    """How many must agree."""
+    tolerance: int
+    """How many healthy voters may fail; negative: there is no quorum."""
+    healthy: int
+    """How many voters are healthy."""
+    blue: int
+    """How many healthy voters are blue."""
+    green: int
+    """How many healthy voters are green."""
+    floors: dict[LockCover, int]
+    """How far the locks fall short of each cover even if they are spread as well as possible."""
+    gone: bool
+    """Whether a voter's task has ended."""
+    unhealthy_leaving: bool
+    """Whether there is an unhealthy voter that should leave."""
+    learners: int
+    """How many learners should vote."""
+    unlockable: int
+    """As the floor for ``QUORUM``, if the locks of others stay where they are."""
+
+    @property
+    def quorum_without_blue(self) -> bool:
+        """Whether the other voters are a quorum without blue."""
+        return self.healthy - self.blue >= self.quorum
+
+    @property
+    def quorum_without_green(self) -> bool:
+        """Whether the other voters are a quorum without green."""
+        return self.healthy - self.green >= self.quorum
+
+    @property
+    def mixed(self) -> bool:
+        """Whether the loss of either colour would cost the quorum."""
+        return not self.quorum_without_blue and not self.quorum_without_green
+
+    def while_joining(self) -> Tally:
+        """With one voter more, which has not got the log yet (dissertation, section 4.2.1)."""
+        return Tally(quorum(self.total + 1), self.healthy, self.blue, self.green)
+
+    def while_electing(self, ended: Colour) -> Tally:
+        """After a healthy leader of this colour has ended, until it is removed."""
+        blue, green = self.blue - (ended is Colour.BLUE), self.green - (ended is Colour.GREEN)
+        return Tally(self.quorum, self.healthy - 1, blue, green)
+
+    def quorum_without(self, colour: Colour) -> bool:
+        """Whether the other voters are a quorum without this colour."""
+        if colour is Colour.BLUE:
+            return self.quorum_without_blue
+        return colour is Colour.GREEN and self.quorum_without_green
+
+
+def count_votes(voters: Iterable[tuple[NodeGroup, int]], budget: int) -> Votes:
+    """Count the voters of a configuration.
+
+    ``voters``: how many nodes of each group vote. ``budget``: how many tasks ECS lets us lock.
+    """
+    total = healthy = learners = blue = green = pinned = held = 0
+    gone = unhealthy_leaving = False
+    for group, here in voters:
+        total += here
+        pinned += group.size if group.pinned else 0
+        learners += group.size - here if group.learner else 0
+        if group.healthy:
+            healthy += here
+            blue += here if group.colour is Colour.BLUE else 0
+            green += here if group.colour is Colour.GREEN else 0
+            held += here if group.pinned else 0
+        elif here:
+            gone = gone or group.colour is Colour.NONE
+            unhealthy_leaving = unhealthy_leaving or not group.goal
+    needed = quorum(total)
+    return Votes(
+        total=total,
+        quorum=needed,
+        tolerance=healthy - needed,
+        healthy=healthy,
+        blue=blue,
+        green=green,
+        floors={
+            LockCover.QUORUM: max(0, needed - min(healthy, budget)),
+            LockCover.EITHER: _least_exposed(healthy - needed, blue, green, budget),
+            LockCover.NONE: 0,
+        },
+        gone=gone,
+        unhealthy_leaving=unhealthy_leaving,
+        learners=learners,
+        unlockable=max(0, needed - min(healthy, held + max(0, budget - pinned))),
+    )
+
+
+def _least_exposed(spare: int, blue: int, green: int, budget: int) -> int:
+    """How many votes would be missing for a quorum if all unlocked tasks of one colour ended, with
+    the locks spread as well as possible."""
+    short = 0
+    while max(0, blue - spare - short) + max(0, green - spare - short) > budget:
+        short += 1
+    return short
+
+
+FIELD = 5
+"""The bits that count nodes of one group."""
+COUNTER = (1 << FIELD) - 1
+"""Cuts out such a count."""
+SUM = 8
+"""The bits that count nodes of all groups."""
+TOTAL = (1 << SUM) - 1
+"""Cuts out such a sum."""
+
+
+class Layout:
+    """How a state of the search is packed into one integer.
+
+    A state counts nodes of groups, so equal situations are one state, and to change a state is one
+    addition. The voter counts and the leading group, in the low bits, are the *plain*
+    state; the rest is about locks.
+
+    An example with two groups: b1, which leads and has to leave, and g1 and g2, the goal. b1 and g1
+    vote, and all three tasks are locked. Then g2 is promoted.
+
+        ====== ======================================== ====== =====
+        bits   what they count                          before after
+        ====== ======================================== ====== =====
+         0-4   voters of group 0                        1      1
+         5-9   voters of group 1                        1      2
+        10-14  the group that leads                     0      0
+        15-19  locked voters of group 0                 1      1
+        20-24  locked voters of group 1                 1      2
+        25-29  locked nodes of group 0 that do not vote 0      0
+        30-34  locked nodes of group 1 that do not vote 1      0
+        35-42  locked healthy voters that are blue      1      1
+        43-50  locked healthy voters that are green     1      2
+        51-58  locked nodes                             3      3
+        59-66  our locks on nodes outside the goal      1      1
+        67-74  locked healthy nodes of the goal         2      2
+        ====== ======================================== ====== =====
+
+    Before, it is 1 + (1 << 5) + (1 << 15) + (1 << 20) + … = 295731130162624888865. A test
+    checks the table.
+    """
+
+    def __init__(self, groups: Sequence[NodeGroup]) -> None:
+        self.groups = groups
+        size = len(groups)
+        self.voters_at = [FIELD * at for at in range(size)]
+        self.leader_at = FIELD * size
+        self.voters_mask = (1 << self.leader_at) - 1
+        plain = self.leader_at + FIELD
+        self.plain_mask = (1 << plain) - 1
+        self.locked_at = [plain + FIELD * at for at in range(size)]
+        self.others_at = [plain + FIELD * (size + at) for at in range(size)]
+        sums = plain + 2 * FIELD * size
+        self.blue_at, self.green_at, self.total_at, self.stray_at, self.held_at = (
+            sums + SUM * at for at in range(5)
+        )
+        self.lock_other = [
+            (1 << at) + self._sums_of_lock(group)
+            for group, at in zip(groups, self.others_at, strict=True)
+        ]
+        self.lock_voter = [
+            (1 << at) + self._sums_of_lock(group) + self._sums_of_vote(group)
+            for group, at in zip(groups, self.locked_at, strict=True)
+        ]
+
+    def _sums_of_lock(self, group: NodeGroup) -> int:
+        """What one lock on a node of the group adds to the sums, whether the node votes or not."""
+        held = group.goal and group.healthy
+        stray = not group.goal and not group.pinned
+        return (1 << self.total_at) + (held << self.held_at) + (stray << self.stray_at)
+
+    def _sums_of_vote(self, group: NodeGroup) -> int:
+        """What it adds besides if the node votes."""
+        if not group.healthy:
+            return 0
+        return 1 << (self.green_at if group.colour is Colour.GREEN else self.blue_at)
+
+    def pack(self, counts: Sequence[Counts]) -> int:
+        """The state in which the groups have these counts, and the leader still leads."""
+        state = 0
+        for at, (group, here) in enumerate(zip(self.groups, counts, strict=True)):
+            state += here.voters << self.voters_at[at]
+            state += here.locked * self.lock_voter[at]
+            state += here.others * self.lock_other[at]
+            state += at << self.leader_at if group.leads else 0
+        return state
+
+    def leader(self, state: int) -> int:
+        """The group that leads."""
+        return state >> self.leader_at & COUNTER
+
+    def locked_votes(self, state: int) -> int:
+        """How many healthy voters are locked."""
+        return (state >> self.blue_at & TOTAL) + (state >> self.green_at & TOTAL)

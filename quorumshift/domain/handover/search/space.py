@@ -38,29 +38,37 @@ of that path, and never goes in circles.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import functools
+import heapq
+from collections.abc import Iterator, Sequence
+from itertools import count
 
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.handover.search.layout import COUNTER, TOTAL, Layout
 from quorumshift.domain.handover.search.problem import (
     AFTER_TRANSFER,
     AT_TOLERANCE,
+    COUNTER,
     DEAD_VOTER,
     EXPOSED_LEADER,
     LEVELS,
     MIXED,
     OPERATION,
+    TOTAL,
     TRANSFER,
     UNLOCKED_LEADER,
     UNLOCKED_QUORUM,
     WEAK_RELEASE,
     WEAK_TRANSFER,
+    Counts,
+    Layout,
     Move,
     NodeGroup,
     Operation,
     Problem,
+    Tally,
+    Votes,
+    count_votes,
 )
-from quorumshift.domain.handover.search.votes import Tally, Votes, count
 from quorumshift.domain.handover.steps import LockCover, StepKind
 
 Edge = tuple[Operation, int, int]
@@ -137,15 +145,15 @@ class Space(Layout):
         known = self._votes.get(voters)
         if known is None:
             each = (voters >> at & COUNTER for at in self.voters_at)
-            known = count(zip(self.groups, each, strict=True), self.problem.budget)
+            known = count_votes(zip(self.groups, each, strict=True), self.problem.budget)
             self._votes[voters] = known
         return known
 
     def is_goal(self, state: int) -> bool:
         """Whether the goal votes and leads, has its locks, and we lock nothing else."""
-        astray = state >> self.astray_at & TOTAL
+        stray = state >> self.stray_at & TOTAL
         enough = self.locked_votes(state) >= self.goal_locks and not self.exposed(state)
-        return not astray and enough and self._is_plain_goal(state & self.plain_mask)
+        return not stray and enough and self._is_plain_goal(state & self.plain_mask)
 
     def _is_plain_goal(self, plain: int) -> bool:
         leads = self.groups[self.leader(plain)]
@@ -353,7 +361,7 @@ class Space(Layout):
 
     def _price_of_change(self, leader: NodeGroup, votes: Votes) -> int:
         """What a change of members costs because of what is there before it."""
-        price = EXPOSED_LEADER if votes.may_vanish(leader.colour) else 0
+        price = EXPOSED_LEADER if votes.quorum_without(leader.colour) else 0
         price += AFTER_TRANSFER if leader.goal else 0
         return price + (DEAD_VOTER if votes.gone else 0)
 
@@ -379,7 +387,7 @@ class Space(Layout):
         held = state >> self.held_at & TOTAL
         if plain is None or (held < self._goal_green and not self._green_fits):
             return None
-        steps = state >> self.astray_at & TOTAL
+        steps = state >> self.stray_at & TOTAL
         steps += max(0, max(self.goal_locks, self._goal_green) - held)
         repair = max(0, self.missing(state) - self.goal_unlockable)
         return plain + steps * OPERATION + repair * UNLOCKED_QUORUM
@@ -419,3 +427,65 @@ def _price_of_transfer(votes: Votes) -> int:
 def _missing_tolerance(votes: Votes) -> int:
     """How many levels of tolerance are missing until nothing more is gained."""
     return max(0, LEVELS - votes.tolerance)
+
+
+_space = functools.lru_cache(maxsize=64)(Space)
+
+
+def search(problem: Problem, start: Sequence[Counts]) -> tuple[Operation, ...] | None:
+    """The best path from ``start``; empty: nothing is left to do; ``None``: there is no path."""
+    space = _space(problem)
+    packed = space.pack(start)
+    if packed not in space.paths:
+        space.paths[packed] = _safest(space, packed)
+    return space.paths[packed]
+
+
+def _safest(space: Space, start: int) -> tuple[Operation, ...] | None:
+    """The cheapest of the paths whose lowest tolerance is the highest."""
+    for weakest in range(space.goal_tolerance, -1, -1):
+        path = _cheapest(space, start, weakest)
+        if path is not None:
+            return path
+    return None
+
+
+def _cheapest(space: Space, start: int, weakest: int) -> tuple[Operation, ...] | None:
+    """The cheapest path on which the tolerance is never below ``weakest``."""
+    estimate = space.remaining(start, weakest)
+    if estimate is None:
+        return None
+    order = count()
+    frontier = [(estimate, next(order), 0, start)]
+    costs = {start: 0}
+    came_from: dict[int, tuple[int, Operation]] = {}
+    closed = set()
+    while frontier:
+        _, _, cost, state = heapq.heappop(frontier)
+        if state in closed:
+            continue
+        if space.is_goal(state):
+            return _operations(came_from, state)
+        closed.add(state)
+        for operation, after, price in space.edges(state, weakest):
+            total = cost + price
+            if after in closed or total >= costs.get(after, total + 1):
+                continue
+            rest = space.remaining(after, weakest)
+            if rest is None:
+                continue
+            costs[after] = total
+            came_from[after] = (state, operation)
+            # Of equally good states the latest comes first, so the search follows one path to its
+            # end instead of all of them at once.
+            heapq.heappush(frontier, (total + rest, -next(order), total, after))
+    return None
+
+
+def _operations(came_from: dict[int, tuple[int, Operation]], state: int) -> tuple[Operation, ...]:
+    """The operations from the start to ``state``."""
+    path = []
+    while state in came_from:
+        state, operation = came_from[state]
+        path.append(operation)
+    return tuple(reversed(path))

@@ -20,7 +20,9 @@ from quorumshift.domain.cluster.matching import wait_after_scale_in
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.between_deployments import with_votes_locked
-from quorumshift.domain.handover.planner import goal_for, plan
+from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.goal import goal_for
+from quorumshift.domain.handover.planner import plan
 from quorumshift.domain.handover.steps import Plan, PlanDecision, Step, StepKind
 from tests.domain.handover.model.worlds import (
     BLUE,
@@ -102,7 +104,11 @@ class Between:
             seen = self._seen(here)
             goal = goal_for(seen, Colour.BLUE)
             found = self.planner(seen, goal, self.dialect, self.policy, frozenset())
-            self.plans[key] = with_votes_locked(found, seen, self.policy) if self.locked else found
+            self.plans[key] = (
+                with_votes_locked(derive_facts(seen, self.dialect, self.policy), found)
+                if self.locked
+                else found
+            )
         return self.plans[key]
 
     def _seen(self, here: Moment) -> ClusterObservation:

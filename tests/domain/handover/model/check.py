@@ -27,13 +27,9 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.handover.planner import (
-    fallback_goal,
-    goal_for,
-    last_resort_goal,
-    last_resort_policy,
-    plan,
-)
+from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.goal import goal_for, last_resort_goal, last_resort_policy
+from quorumshift.domain.handover.planner import fallback_goal, plan
 from quorumshift.domain.handover.steps import Plan, PlanDecision, RefusedSteps, Step, StepKind
 from tests.domain.handover.model.properties import Properties, silent_tasks, silent_votes
 from tests.domain.handover.model.worlds import (
@@ -116,8 +112,10 @@ class Check(Properties):
         if last_resort:
             unhealthy = frozenset(str(at) for at, node in enumerate(nodes) if not node.votes)
             silent = silent_tasks(nodes)
-            wanted = last_resort_goal(seen, Colour.BLUE, policy, silent=silent, unhealthy=unhealthy)
-            policy = last_resort_policy(policy, silent=silent_votes(nodes))
+            wanted = last_resort_goal(
+                seen, Colour.BLUE, policy, unreachable=silent, unhealthy=unhealthy
+            )
+            policy = last_resort_policy(policy, unreachable=silent_votes(nodes))
         return self.planner(seen, wanted, rules.dialect, policy, refused)
 
     # What can happen next
@@ -265,7 +263,8 @@ class Check(Properties):
             green = goal_for(seen, Colour.GREEN)
             rules = self.rules
             self.turns[key] = (
-                fallback_goal(seen, green, rules.dialect, rules.policy, stuck=stuck) != green
+                fallback_goal(derive_facts(seen, rules.dialect, rules.policy), green, stuck=stuck)
+                != green
             )
         if self.turns[key]:
             yield world._replace(goal=BLUE)

@@ -10,9 +10,7 @@ from quorumshift.domain.cluster.observation import (
     RaftRole,
     Report,
 )
-from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.planner import plan
-from quorumshift.domain.handover.steps import Goal, Plan, RefusedSteps
 from tests.domain.handover.model.planting import (
     Patch,
     believing,
@@ -79,13 +77,7 @@ def takes_every_node_for_able(_: Patch) -> Planner:
 
 @bug("too many learners")
 def admits_as_many_as_it_likes(_: Patch) -> Planner:
-    def planner(
-        seen: ClusterObservation,
-        goal: Goal,
-        dialect: Capabilities,
-        policy: Policy,
-        refused: RefusedSteps,
-    ) -> Plan:
+    def planner(seen, goal, dialect, policy, refused):
         return plan(seen, goal, replace(dialect, learners_at_a_time=9), policy, refused)
 
     return planner

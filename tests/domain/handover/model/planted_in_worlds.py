@@ -6,10 +6,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.cluster.policy import Capabilities, Policy
+from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.planner import plan
-from quorumshift.domain.handover.search.votes import Tally, Votes
-from quorumshift.domain.handover.steps import Goal, Plan, RefusedSteps
+from quorumshift.domain.handover.search.problem import Tally, Votes
 from tests.domain.handover.model import check as model_check
 from tests.domain.handover.model.planting import (
     ALARM,
@@ -26,7 +25,7 @@ from tests.domain.handover.model.planting import (
 from tests.domain.handover.model.worlds import TERM, Planner
 
 
-def _quorum_alone(policy: Policy, *, silent: bool = True) -> Policy:
+def _quorum_alone(policy: Policy, *, unreachable: bool = True) -> Policy:
     return replace(policy, tolerance=0, minimum_voters=1, allow_unlocked=True)
 
 
@@ -44,13 +43,7 @@ def asks_for_the_quorum_alone_where_a_voter_is_cut_off(patch: Patch) -> Planner:
 
 @bug("while a vote could be locked", world=LATE)
 def takes_the_tasks_there_are_for_all(_: Patch) -> Planner:
-    def planner(
-        seen: ClusterObservation,
-        goal: Goal,
-        dialect: Capabilities,
-        policy: Policy,
-        refused: RefusedSteps,
-    ) -> Plan:
+    def planner(seen, goal, dialect, policy, refused):
         size = len(goal.voters)
         less = replace(policy, minimum_voters=min(size, policy.minimum_voters), tolerance=0)
         return plan(replace(seen, desired=size), goal, dialect, less, refused)

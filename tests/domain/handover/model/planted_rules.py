@@ -4,15 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.planner import plan
-from quorumshift.domain.handover.search import search as handover_search
-from quorumshift.domain.handover.search import votes as handover_votes
-from quorumshift.domain.handover.search.problem import Problem
+from quorumshift.domain.handover.search import problem as handover_votes
+from quorumshift.domain.handover.search import space as handover_search
+from quorumshift.domain.handover.search.problem import Problem, Votes
 from quorumshift.domain.handover.search.space import Space
-from quorumshift.domain.handover.search.votes import Votes
-from quorumshift.domain.handover.steps import Goal, Plan, RefusedSteps
 from tests.domain.handover.model.planting import (
     Patch,
     bug,
@@ -73,13 +69,7 @@ def changes_before_the_votes_are_locked(patch: Patch) -> Planner:
 
 @bug("fewer voters are left than the minimum|done below tolerance")
 def counts_no_minimum(patch: Patch) -> Planner:
-    def planner(
-        seen: ClusterObservation,
-        goal: Goal,
-        dialect: Capabilities,
-        policy: Policy,
-        refused: RefusedSteps,
-    ) -> Plan:
+    def planner(seen, goal, dialect, policy, refused):
         return plan(seen, goal, dialect, replace(policy, minimum_voters=1, tolerance=0), refused)
 
     return planner
@@ -87,13 +77,7 @@ def counts_no_minimum(patch: Patch) -> Planner:
 
 @bug("a member was admitted while a voter is not connected")
 def admits_beside_a_voter_that_is_not_connected(_: Patch) -> Planner:
-    def planner(
-        seen: ClusterObservation,
-        goal: Goal,
-        dialect: Capabilities,
-        policy: Policy,
-        refused: RefusedSteps,
-    ) -> Plan:
+    def planner(seen, goal, dialect, policy, refused):
         lax = replace(dialect, joins_need_every_voter=False)
         return plan(seen, goal, lax, policy, refused)
 

@@ -13,12 +13,11 @@ from typing import Protocol
 import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
-from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover import planner as handover
 from quorumshift.domain.handover.planner import plan
-from quorumshift.domain.handover.search import search as handover_search
+from quorumshift.domain.handover.search import space as handover_search
 from quorumshift.domain.handover.search.space import Space
-from quorumshift.domain.handover.steps import Goal, Plan, PlanDecision, RefusedSteps, Step, StepKind
+from quorumshift.domain.handover.steps import Goal, Plan, PlanDecision, Step, StepKind
 from tests.domain.handover.model.worlds import Planner
 
 Patch = pytest.MonkeyPatch
@@ -59,13 +58,7 @@ def bug(flaw: str, *, limited: bool = False, world: str = "") -> Callable[[Maker
 
 
 def believing(lie: Callable[[ClusterObservation], ClusterObservation]) -> Planner:
-    def planner(
-        seen: ClusterObservation,
-        goal: Goal,
-        dialect: Capabilities,
-        policy: Policy,
-        refused: RefusedSteps,
-    ) -> Plan:
+    def planner(seen, goal, dialect, policy, refused):
         return plan(lie(seen), goal, dialect, policy, refused)
 
     return planner
@@ -76,13 +69,7 @@ def each(lie: Callable[[Node], Node]) -> Planner:
 
 
 def instead(change: Callable[[Plan, ClusterObservation, Goal], Plan]) -> Planner:
-    def planner(
-        seen: ClusterObservation,
-        goal: Goal,
-        dialect: Capabilities,
-        policy: Policy,
-        refused: RefusedSteps,
-    ) -> Plan:
+    def planner(seen, goal, dialect, policy, refused):
         return change(plan(seen, goal, dialect, policy, refused), seen, goal)
 
     return planner

@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
 from dataclasses import replace
 
 import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole
-from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.handover.planner import plan
-from quorumshift.domain.handover.steps import Goal, Plan, PlanDecision, RefusedSteps, StepKind
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.handover.steps import Goal, Plan, PlanDecision, StepKind
 from tests.domain.handover.model.between import Between
-from tests.domain.handover.model.planting import do, instead, is_step
+from tests.domain.handover.model.planting import believing, do, instead, is_step
 from tests.domain.handover.model.worlds import Flaw, Planner
 from tests.domain.strategies import LACKING
 
@@ -47,19 +45,6 @@ def test_while_new_tasks_wait_for_their_votes_every_moment_is_as_safe() -> None:
 def without_locks() -> Between:
     """As it was: locks are for deployments."""
     return Between((3, 7), locked=False)
-
-
-def believing(lie: Callable[[ClusterObservation], ClusterObservation]) -> Planner:
-    def planner(
-        seen: ClusterObservation,
-        goal: Goal,
-        dialect: Capabilities,
-        policy: Policy,
-        refused: RefusedSteps,
-    ) -> Plan:
-        return plan(lie(seen), goal, dialect, policy, refused)
-
-    return planner
 
 
 def unlocks_before_it_removes(found: Plan, seen: ClusterObservation, goal: Goal) -> Plan:

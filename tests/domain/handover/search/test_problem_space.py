@@ -12,9 +12,8 @@ from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.handover.search.problem import OPERATION, UNLOCKED_QUORUM, Counts
 from quorumshift.domain.handover.search.space import Space
 from quorumshift.domain.handover.steps import LockCover
-from tests.domain.handover import lessons
 from tests.domain.handover.oracle import Puzzle, State
-from tests.domain.handover.test_layout import BLUE, PROBLEM
+from tests.domain.handover.search.test_problem import BLUE, PROBLEM
 
 NODES = ("b1", "b2", "b3", "g1", "g2", "g3", "n1")
 COLOURS = {"b": Colour.BLUE, "g": Colour.GREEN, "n": Colour.NONE}
@@ -130,8 +129,3 @@ def test_when_the_goal_votes_only_locks_on_healthy_votes_remain(
     state = packed(space, State(FORWARD.goal, names(locked), "g1"))
     assert space.is_goal(state) is (missing == 0)
     assert space.remaining(state, 0) == missing * (OPERATION + UNLOCKED_QUORUM)
-
-
-@pytest.mark.parametrize("rule", lessons.rules("problem_space"))
-def test_lesson(rule: str) -> None:
-    lessons.check("problem_space", rule)

@@ -1,4 +1,5 @@
-"""Small cases as text, in ``tests/testdata/lessons/``: a file for a module, a paragraph for a rule.
+"""Small cases as text, in ``tests/testdata/lessons/``: a file for a subject, a paragraph for a
+rule.
 
 A paragraph states the rule, and then asks: ``plan: silent b3``. The word is one of ``QUESTIONS``,
 the rest a ``Sketch``. The indented lines are the answer. ``turn`` begins a handover, and ``then``
@@ -13,14 +14,17 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 
+import pytest
+
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.handover.forecast import Objective, forecast, outlook
+from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.goal import goal_for, last_resort_goal
+from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.locks import lock_all_step, quorum_lock_step
-from quorumshift.domain.handover.planned import Iteration, IterationDecision, StepResult
-from quorumshift.domain.handover.planner import fallback_goal, goal_for, last_resort_goal, plan
-from quorumshift.domain.handover.prospect import preview_handover
+from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
+from quorumshift.domain.handover.planner import fallback_goal, plan
 from quorumshift.domain.handover.steps import Goal, LockCover, Plan, Step
-from quorumshift.domain.handover.turns import next_iteration
+from quorumshift.report.forecast import Objective, forecast, outlook, preview_handover
 from tests.domain.cases import TESTDATA
 from tests.domain.handover.sketch import Sketch
 from tests.domain.strategies import NOW
@@ -32,7 +36,15 @@ def rules(module: str) -> list[str]:
     return [paragraph.splitlines()[0] for paragraph in text.split("\n\n")]
 
 
-def check(module: str, rule: str) -> None:
+@pytest.mark.parametrize(
+    ("module", "rule"),
+    [
+        (file.stem, rule)
+        for file in sorted(TESTDATA.glob("lessons/*.txt"))
+        for rule in rules(file.stem)
+    ],
+)
+def test_lesson(module: str, rule: str) -> None:
     """The answers are those in the rule's paragraph."""
     file = TESTDATA / "lessons" / f"{module}.txt"
     text = file.read_text()
@@ -88,7 +100,7 @@ def _planned(given: Sketch) -> Plan:
 def _plan(given: Sketch) -> list[str]:
     found = _planned(given)
     cover = found.cover is not LockCover.QUORUM and found.cover
-    notes = _notes(crossed=found.crossed, resting=found.resting, cover=cover)
+    notes = _notes(needs_green=found.needs_green, baking=found.baking, cover=cover)
     return [f"{words(found.step) if found.step else found.decision}{notes}: {found.sentence}"]
 
 
@@ -102,7 +114,7 @@ def _last_resort(given: Sketch) -> list[str]:
         given.seen,
         given.to,
         given.policy,
-        silent=silent,
+        unreachable=silent,
         unhealthy=silent | behind,
         without=without,
     )
@@ -137,7 +149,7 @@ def _next_turn(given: Sketch, last: Iteration | None) -> Iteration:
     )
     answer = said.get("answer")
     result = StepResult("" if answer == "done" else answer) if answer else None
-    modes = {word: True for word in ("between_deployments", "called_home") if word in said}
+    modes = {word: True for word in ("between_deployments", "rolling_back") if word in said}
     return next_iteration(look, given.to, last, result, given.dialect, given.policy, **modes)
 
 
@@ -146,22 +158,25 @@ def _turn(turn: Iteration) -> list[str]:
         to=turn.goal,
         pause=turn.settle_seconds,
         stuck=turn.stuck_since and f"since {turn.stuck_since - NOW:g}",
-        troubled=turn.troubled_since and f"since {turn.troubled_since - NOW:g}",
+        troubled=turn.problem_since and f"since {turn.problem_since - NOW:g}",
         drained=turn.drained_seconds,
         asked_before=turn.asked_before,
-        rested=turn.rested,
+        rested=turn.baked,
         last_resort=turn.last_resort,
-        tell=turn.tell,
-        told=turn.told,
+        tell=turn.notify,
+        told=turn.notified,
     )
     what = words(turn.plan.step) if turn.decision is IterationDecision.STEP else turn.decision
-    return [f"{what}{notes}: {turn.reason}", *([f"turned: {turn.turned}"] if turn.turned else [])]
+    return [
+        f"{what}{notes}: {turn.reason}",
+        *([f"turned: {turn.rollback_reason}"] if turn.rollback_reason else []),
+    ]
 
 
 QUESTIONS = {
     "goal": lambda given: _names(_goal(given)),
     "fallback": lambda given: _names(
-        fallback_goal(given.seen, _goal(given), given.dialect, given.policy)
+        fallback_goal(derive_facts(given.seen, given.dialect, given.policy), _goal(given))
     ),
     "last resort": _last_resort,
     "plan": _plan,

@@ -9,27 +9,37 @@ from itertools import combinations
 import pytest
 from hypothesis import given, settings
 
-from quorumshift.domain.cluster.health import Decision, health_of
+from quorumshift import registry
+from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.cluster.state import ClusterState
+from quorumshift.domain.cluster.state import ClusterState, parse_cluster_state
 from quorumshift.domain.data import from_json
-from quorumshift.domain.handover.forecast import (
+from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.goal import goal_for
+from quorumshift.domain.handover.iteration import next_iteration
+from quorumshift.domain.handover.memory import Iteration, IterationDecision
+from quorumshift.domain.handover.path import Situation, present_row
+from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.steps import PathRow, PlanDecision, Step, StepKind
+from quorumshift.function_specs import END_THE_LEADER
+from quorumshift.registry import server_kind
+from quorumshift.report.forecast import (
     Objective,
+    PlanPreview,
     PredictedOutcome,
     TaskLoss,
     caught_up,
+    changes,
     forecast,
+    imagine_replacement,
+    preview_handover,
     reached,
 )
-from quorumshift.domain.handover.path import present_row
-from quorumshift.domain.handover.planned import Iteration, IterationDecision
-from quorumshift.domain.handover.prospect import PlanPreview, preview_handover
-from quorumshift.domain.handover.situation import Situation
-from quorumshift.domain.handover.steps import PathRow, PlanDecision, Step, StepKind
-from quorumshift.domain.handover.turns import next_iteration
+from tests.crash.faults import read
+from tests.crash.recording import reads
+from tests.crash.world import World
 from tests.domain import cases
-from tests.domain.handover import lessons
 from tests.domain.handover.sketch import Sketch
 from tests.domain.strategies import (
     ETCD,
@@ -140,8 +150,12 @@ def check_rows(found: PlanPreview) -> None:
     course = Objective(found.goal, found.dialect, found.policy)
     for row in found.plan.path:
         then = reached(found.observation, row, course)
-        reading = health_of(then, found.policy)
-        scene = Situation(then, reading, course.voters(then), found.dialect, found.policy)
+        scene = Situation(
+            derive_facts(then, found.dialect, found.policy),
+            course.voters(then),
+            found.dialect,
+            found.policy,
+        )
         assert present_row(scene) == replace(row, step=None, point_of_no_return=False)
 
 
@@ -197,7 +211,7 @@ def test_the_handover_does_what_was_forecast(name: str) -> None:
             if death.outlook is PredictedOutcome.GOES_ON:
                 going = (
                     first.decision in (IterationDecision.STEP, IterationDecision.DONE)
-                    or first.plan.resting
+                    or first.plan.baking
                 )
                 assert first.goal is found.goal
                 assert going or first.memory.unhealthy
@@ -310,11 +324,6 @@ def test_green_may_not_end_after_a_way_back_that_leaves_a_green_voter() -> None:
     assert found.ending.decision is Decision.ABORT
 
 
-@pytest.mark.parametrize("rule", lessons.rules("forecast"))
-def test_lesson(rule: str) -> None:
-    lessons.check("forecast", rule)
-
-
 @pytest.mark.parametrize(
     ("always", "now", "then"),
     [
@@ -338,7 +347,7 @@ def at_row_of(then: ClusterObservation, now: ClusterObservation) -> ClusterObser
     """What is forecast ``now`` for a row at which the cluster stands as it does ``then``."""
     course = Objective(Colour.GREEN, ETCD, Policy(lock_minutes=120))
     row = present_row(
-        Situation(then, health_of(then, course.policy), course.voters(then), ETCD, course.policy)
+        Situation(derive_facts(then, ETCD, course.policy), course.voters(then), ETCD, course.policy)
     )
     return reached(now, replace(row, step=Step(StepKind.LOCK, "b1", None, None, "")), course)
 
@@ -382,3 +391,69 @@ def test_only_without_learners_an_admission_gives_a_vote(dialect: Capabilities) 
     found = Objective(Colour.GREEN, dialect, Policy()).plan(fleet(5, 5))
     admits = next(row.step for row in found.path if row.step and row.step.kind is StepKind.ADMIT)
     assert replace(found, step=admits).admits_voter is (dialect is NEITHER)
+
+
+# A whole handover, seen from now.
+
+
+def test_blue_is_not_kept_unless_the_command_says_so() -> None:
+    assert preview_handover(fleet(3, 3), Colour.GREEN, ETCD, Policy()).bake_minutes == 0
+
+
+def test_a_replacement_is_one_ready_task_more_that_takes_the_vote() -> None:
+    policy = Policy(voters="odd")
+    seen = imagine_replacement(fleet(3, 0, locked="b1 b2 b3"), "b2", policy)
+    assert (seen.desired, seen.desired_voters) == (4, 3)
+    found = preview_handover(seen, Colour.BLUE, ETCD, policy).plan
+    assert found.step == found.path[1].step
+    assert found.path[-1].voters == ("a new task", "b1", "b3")
+
+
+def test_the_plan_is_that_of_the_handover_also_if_it_locks_during_a_wait() -> None:
+    seen = fleet(3, 3, unready="g1")
+    expected = plan(seen, goal_for(seen, Colour.GREEN), ETCD, Policy())
+    assert preview_handover(seen, Colour.GREEN, ETCD, Policy()).plan == expected
+
+
+# What `plan` lists is what the functions call. The same against real processes, where nothing
+# is built and nothing scales: tests/rehearsal/test_every_verb.py.
+
+
+@pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
+def test_a_commit_is_deployed_to_a_service_that_scales(engine: str) -> None:
+    world = World(read("build@0 events@0"), engine=engine)
+    world.run()
+    seen = next(one.value for one in world.functions.invocations if one.state == "Observe")
+    found = preview_handover(
+        parse_cluster_state(seen).cluster,
+        Colour.GREEN,
+        server_kind("etcd").capabilities(),
+        world.settings.policy,
+    )
+    listed = changes(found.plan.path, registry.engine(engine), builds=True, saves=False, asks=False)
+    by_lambda = set() if engine == "ecs" else {"lambda:invokefunction"}  # the hooks' destination
+    assert {call.lower() for one in listed for call in one.calls} == by_lambda | {
+        f"{call.api}:{call.operation}".replace("_", "").replace("stepfunctions", "states")
+        for call in world.calls.made
+        if not reads(call.operation)
+    }
+
+
+def test_what_only_some_services_do() -> None:
+    least = changes((), registry.engine("ecs"), builds=False, saves=False, asks=False)
+    most = changes((), registry.engine("ecs"), builds=True, saves=True, asks=True)
+    assert [(one.calls, bool(one.only_if)) for one in most if one not in least] == [
+        (("codebuild:StartBuild",), True),
+        (("s3:PutObject",), False),
+        (("lambda:InvokeFunction",), False),
+    ]
+
+
+def test_a_raft_that_lacks_calls_is_not_asked_for_them() -> None:
+    seen, raft = fleet(4, 4), server_kind("http").capabilities(("learners", "transfer"))
+    path = plan(seen, goal_for(seen, Colour.GREEN), raft, Policy()).path
+    listed = changes(path, registry.engine("ecs"), builds=False, saves=False, asks=False)
+    assert [one.calls for one in listed[-4:-2]] == [
+        ("states:StartExecution", "raft:admit", "raft:remove"),
+        END_THE_LEADER["Act"],
+    ]

@@ -10,8 +10,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from typing import Protocol
 
-from quorumshift.domain.cluster.health import health_of, membership_problems
+from quorumshift.domain.cluster.health import (
+    Verdict,
+    health_of,
+    membership_problems,
+    termination_guard,
+)
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -22,10 +28,16 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Capabilities, Policy, fully_capable
 from quorumshift.domain.data import also_written_as, stored_as
-from quorumshift.domain.handover.locks import is_locked, is_pinned
-from quorumshift.domain.handover.planner import fallback_goal, goal_for, last_resort_policy, plan
-from quorumshift.domain.handover.situation import awaits_tasks, last_removal_impossible
-from quorumshift.domain.handover.steps import Goal, PathRow, Plan, PlanDecision, StepKind
+from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.goal import (
+    awaits_tasks,
+    goal_for,
+    last_removal_impossible,
+    last_resort_policy,
+)
+from quorumshift.domain.handover.locks import is_locked, is_pinned, locked
+from quorumshift.domain.handover.planner import fallback_goal, plan
+from quorumshift.domain.handover.steps import OF_ECS, Goal, PathRow, Plan, PlanDecision, StepKind
 
 
 class PredictedOutcome(StrEnum):
@@ -119,12 +131,12 @@ def reached(
     """What would be observed at ``row``. For the present that is ``observation`` itself."""
     if row.step is None:
         return observation
-    reading = health_of(observation, objective.policy)
-    if reading.leader is None or reading.leader.report is None:
-        raise ValueError("a path needs a leader: " + reading.doubt)
+    health = health_of(observation, objective.policy)
+    if health.leader is None or health.leader.report is None:
+        raise ValueError("a path needs a leader: " + health.why_leaderless)
     leader = observation.node(row.leader)
     healthy_report = replace(
-        reading.leader.report, leader=_raft_id(leader) if leader else None, voters=None
+        health.leader.report, leader=_raft_id(leader) if leader else None, voters=None
     )
     capable = fully_capable(observation)
     wanted = objective.voters(observation).voters
@@ -226,18 +238,20 @@ def _with_replacement(
 def _outlook_back(seen: ClusterObservation, objective: Objective) -> PredictedOutcome:
     """The outlook if the handover cannot go on: whether the votes can go back to blue, if need be
     by the last resort."""
-    home = objective.back()
+    reverse = objective.back()
     goal = objective.voters(seen)
-    fallback = fallback_goal(seen, goal, objective.dialect, objective.policy)
+    fallback = fallback_goal(derive_facts(seen, objective.dialect, objective.policy), goal)
     if fallback == goal and objective.goal is not Colour.BLUE:
         return PredictedOutcome.STUCK
-    if last_removal_impossible(seen, home.voters(seen)):
+    if last_removal_impossible(seen, reverse.voters(seen)):
         return PredictedOutcome.STUCK
-    least = home.policy.minimum_voters
-    complaints = health_of(seen, home.policy).complaints
-    silent = any(node.task and node.address in complaints for node in seen.voters)
-    last_resort = replace(home, policy=last_resort_policy(home.policy, silent=silent), least=least)
-    if any(_goes_on(way.plan(seen)) for way in (home, last_resort)):
+    least = reverse.policy.minimum_voters
+    complaints = health_of(seen, reverse.policy).complaints
+    unreachable = any(node.task and node.address in complaints for node in seen.voters)
+    last_resort = replace(
+        reverse, policy=last_resort_policy(reverse.policy, unreachable=unreachable), least=least
+    )
+    if any(_goes_on(way.plan(seen)) for way in (reverse, last_resort)):
         return (
             PredictedOutcome.GOES_ON
             if objective.goal is Colour.BLUE
@@ -247,7 +261,7 @@ def _outlook_back(seen: ClusterObservation, objective: Objective) -> PredictedOu
 
 
 def _goes_on(found: Plan) -> bool:
-    return found.decision in (PlanDecision.STEP, PlanDecision.DONE) or found.resting
+    return found.decision in (PlanDecision.STEP, PlanDecision.DONE) or found.baking
 
 
 def _elections(
@@ -258,10 +272,10 @@ def _elections(
     The nodes that were healthy stay healthy, even if the winner's log is shorter: the others adopt
     it.
     """
-    reading = health_of(before, objective.policy)
-    healthy = {node.address for node in reading.healthy}
+    health = health_of(before, objective.policy)
+    healthy = {node.address for node in health.healthy}
     kinds = set()
-    for node in reading.healthy:
+    for node in health.healthy:
         winner = after.node(node.address)
         if winner is None or winner.report is None:
             continue
@@ -271,7 +285,7 @@ def _elections(
             logs = dict.fromkeys(healthy, winner.report.last_index)
             yield replace(
                 after,
-                nodes=tuple(_after_election(n, winner, reading.term, logs) for n in after.nodes),
+                nodes=tuple(_after_election(n, winner, health.term, logs) for n in after.nodes),
             )
 
 
@@ -342,3 +356,195 @@ def _what_a_plan_sees(node: Node, at: float) -> object:
         report and (report.term, report.leader, report.last_index, report.applied_index),
         report and (report.voters, report.capabilities),
     )
+
+
+# Every call with which a deployment that goes well changes something, for `quorumshift plan`.
+#
+# Tests compare this with what the functions of a rehearsal called, with both engines.
+
+
+COMMIT, NEW_IMAGE, SCALES = "a commit is deployed", "the image is new", "the service scales"
+"""What ``plan`` does not know."""
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """One thing that a deployment does.
+
+    ``does``: in a few words.
+    ``calls``: IAM actions; ``raft:admit`` and the like for what the nodes are asked.
+    ``only_if``: when; empty: always.
+    """
+
+    does: str
+    calls: tuple[str, ...]
+    only_if: str = ""
+
+
+class EngineCalls(Protocol):
+    """What the list depends on; see ``engines.base.Engine``."""
+
+    title: str
+    start_calls: tuple[str, ...]
+    has_async_hooks: bool
+
+
+_BUILD = Change("builds the image", ("codebuild:StartBuild",), COMMIT)
+_REGISTER = Change("registers a revision", ("ecs:RegisterTaskDefinition",), NEW_IMAGE)
+_SNAPSHOT = Change("saves a snapshot", ("s3:PutObject",))
+_SCALING = Change(
+    "suspends scaling until the end",
+    (
+        "application-autoscaling:RegisterScalableTarget",
+        "application-autoscaling:TagResource",
+        "application-autoscaling:UntagResource",
+    ),
+    SCALES,
+)
+_ASK = Change("asks your own functions", ("lambda:InvokeFunction",))
+_LOCKS = Change(
+    "locks and releases tasks", ("ecs:UpdateTaskProtection", "ecs:TagResource", "ecs:UntagResource")
+)
+_END = Change("ends the task of the old leader", ("ecs:StopTask",))
+_WAKE = ("sqs:ReceiveMessage", "states:SendTaskSuccess")
+_TELL = Change(
+    "keeps evidence and tells people", ("logs:CreateLogStream", "logs:PutLogEvents", "sns:Publish")
+)
+
+
+def changes(
+    path: tuple[PathRow, ...], engine: EngineCalls, *, builds: bool, saves: bool, asks: bool
+) -> tuple[Change, ...]:
+    """Of a whole deployment whose votes take this path. The flags: whether the service has a
+    build project, saves snapshots, and has checks that are functions."""
+    kinds = dict.fromkeys(row.step.kind for row in path if row.step)
+    raft = (f"raft:{kind}" for kind in kinds if kind not in OF_ECS)
+    return (
+        *[_BUILD] * builds,
+        _REGISTER,
+        *[_SNAPSHOT] * saves,
+        _SCALING,
+        Change(
+            f"has {engine.title} start green, move the traffic and end blue", engine.start_calls
+        ),
+        *[_ASK] * asks,
+        _LOCKS,
+        Change("moves the votes", ("states:StartExecution", *raft)),
+        *[_END] * (StepKind.END in kinds),
+        Change(
+            "wakes itself for news", (*["lambda:InvokeFunction"] * engine.has_async_hooks, *_WAKE)
+        ),
+        _TELL,
+    )
+
+
+# A whole handover, seen from now: the next step, the path, what the end of each task would do, and
+# how it ends.
+
+
+@dataclass(frozen=True, slots=True)
+class PlanPreview:
+    """What ``quorumshift plan`` tells."""
+
+    goal: Colour
+    """The colour that should vote."""
+    safe: bool
+    """Whether there is something safe to do, or nothing left to do."""
+    imagined: tuple[str, ...]
+    """Addresses of tasks that do not exist yet."""
+    plan: Plan
+    """The next step and the path. If locks must be renewed first, the path that follows."""
+    outlook: PredictedOutcome
+    """How a handover that is under way would go on."""
+    forecast: tuple[TaskLosses, ...]
+    """For each row of the path, what the end of each task would do."""
+    ending: Verdict | None
+    """Whether the other colour may end at the end of the path; ``None``: no path leads to the
+    goal."""
+    observation: ClusterObservation
+    """What all this rests on, with the imagined tasks."""
+    dialect: Capabilities
+    """What the service's Raft can do."""
+    policy: Policy
+    """What the team requires."""
+    deployment: str | None = None
+    """The deployment that was asked about."""
+    stopped: bool = False
+    """Whether that deployment has stopped."""
+    irreversible: bool = False
+    """Whether the deployment cannot be undone once the last old voter has left."""
+    bake_minutes: int = 0
+    """With ECS: how long blue stays after its votes have gone, unless there is no way back."""
+    busy: str = ""
+    """If no deployment was asked about: the one that is under way."""
+    changes: tuple[Change, ...] = ()
+    """What the next deployment will change; empty while one is under way, or if none is safe."""
+
+
+def preview_handover(
+    observation: ClusterObservation, colour: Colour, dialect: Capabilities, policy: Policy
+) -> PlanPreview:
+    """Plan the handover to ``colour``. Pure; never raises for what is observed."""
+    seen, imagined = imagine_green(observation, colour)
+    objective = Objective(colour, dialect, policy)
+    found = plan(seen, goal_for(seen, colour), dialect, policy)
+    if found.decision is PlanDecision.STEP and not found.path:
+        found = replace(found, path=_from_now(objective.plan(seen).path, seen))
+    rows = found.path
+    arrives = len(rows) > 1 or found.decision is PlanDecision.DONE
+    other = Colour.BLUE if colour is Colour.GREEN else Colour.GREEN
+    return PlanPreview(
+        goal=colour,
+        safe=is_safe(found, seen, objective),
+        imagined=imagined,
+        plan=found,
+        outlook=outlook(seen, objective),
+        forecast=forecast(seen, rows, objective),
+        ending=termination_guard(reached(seen, caught_up(rows[-1]), objective), other, policy)
+        if arrives
+        else None,
+        observation=seen,
+        dialect=dialect,
+        policy=policy,
+    )
+
+
+def _from_now(path: tuple[PathRow, ...], seen: ClusterObservation) -> tuple[PathRow, ...]:
+    """The path of a later moment, when more was locked, with the locks of now in its first row."""
+    held = tuple(sorted(node.address for node in locked(seen)))
+    return tuple(replace(row, locked=held) if row.step is None else row for row in path)
+
+
+def imagine_green(
+    observation: ClusterObservation, goal: Colour
+) -> tuple[ClusterObservation, tuple[str, ...]]:
+    """If green should vote and no green task exists: the observation with as many ready green tasks
+    as the service wants, and their addresses."""
+    if goal is not Colour.GREEN or any(node.colour is Colour.GREEN for node in observation.nodes):
+        return observation, ()
+    names = tuple(f"green-{at}" for at in range(1, observation.desired + 1))
+    new = tuple(Node(name, Colour.GREEN, RaftRole.NON_MEMBER, name, ready=True) for name in names)
+    return replace(observation, nodes=(*observation.nodes, *new)), names
+
+
+def imagine_replacement(
+    seen: ClusterObservation, address: str, policy: Policy
+) -> ClusterObservation:
+    """The observation once the node at ``address`` should leave: with one ready task more."""
+    new = Node("a new task", Colour.BLUE, RaftRole.NON_MEMBER, "a new task", ready=True)
+    nodes = (replace(node, leaving=node.address == address) for node in seen.nodes)
+    wanted = seen.desired + 1
+    return replace(
+        seen, nodes=(*nodes, new), desired=wanted, wanted_voters=policy.wanted_voters(wanted)
+    )
+
+
+def is_safe(found: Plan, seen: ClusterObservation, objective: Objective) -> bool:
+    """Whether there is a step to do, nothing left to do, or a wait that ends by itself: on a path
+    that is known, or for tasks that ECS starts."""
+    if found.decision is not PlanDecision.WAIT:
+        return found.decision is not PlanDecision.BLOCKED
+    if found.path and found.path[0].tolerance < 0:
+        return False
+    known = bool(found.path) or not objective.voters(seen).voters
+    return len(found.path) > 1 or (known and lacks_tasks(seen, objective))

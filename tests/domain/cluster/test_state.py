@@ -2,18 +2,30 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Membership, Node
+from quorumshift.domain.cluster.observation import (
+    ClusterObservation,
+    Colour,
+    Membership,
+    Node,
+    RaftRole,
+)
 from quorumshift.domain.cluster.state import (
+    MOST_NODES,
     SAME_PROBLEM_SECONDS,
+    ClusterState,
     LostQuorum,
     find_lost_quorum,
     fingerprint,
     log_end,
+    parse_cluster_state,
 )
+from quorumshift.domain.data import to_json
 from tests.domain.strategies import fleet
 
 
@@ -50,7 +62,7 @@ def test_the_living_are_told_from_the_silent_and_the_gone() -> None:
     found = lost(without_quorum(5, silent="b2", gone="b3 b4"))
     assert (found.quorum, found.voters) == (3, 5)
     assert addresses(found.answering) == "b1 b5"
-    assert addresses(found.silent) == "b2"
+    assert addresses(found.unreachable) == "b2"
     assert addresses(found.gone) == "b3 b4"
 
 
@@ -94,7 +106,7 @@ def test_a_task_that_was_told_to_stop_may_still_answer() -> None:
     seen = without_quorum(3, gone="b2 b3")
     nodes = tuple(replace(node, stopping=node.address == "b2") for node in seen.nodes)
     found = lost(replace(seen, nodes=nodes))
-    assert (addresses(found.silent), addresses(found.gone)) == ("b2", "b3")
+    assert (addresses(found.unreachable), addresses(found.gone)) == ("b2", "b3")
 
 
 def test_the_end_of_a_log_is_known_only_of_a_node_that_answers() -> None:
@@ -127,3 +139,95 @@ def test_another_loss_has_another_name() -> None:
 def test_one_late_reply_makes_no_other_loss() -> None:
     once = without_quorum(5, silent="b2", gone="b3 b4")
     assert named(without_quorum(5, silent="b2 b5", gone="b3 b4")) == named(once)
+
+
+# Which looks from a file or a function's answer can be planned for.
+
+
+def many(count: int) -> ClusterObservation:
+    nodes = tuple(Node(f"n{at}", Colour.BLUE, RaftRole.NON_MEMBER) for at in range(count))
+    return replace(fleet(0, 0, voters=""), nodes=nodes)
+
+
+def test_a_look_can_be_read_and_so_can_a_cluster_alone() -> None:
+    look = ClusterState(fleet(3, 3), stopped=True, busy="d-2", superseded="d-2 has followed")
+    assert parse_cluster_state(to_json(look)) == look
+    assert parse_cluster_state(to_json(look.cluster)) == ClusterState(look.cluster, stopped=False)
+
+
+@pytest.mark.parametrize(
+    ("seen", "says"),
+    [
+        (replace(many(2), nodes=many(1).nodes * 2), "two nodes have the address 'n0'"),
+        (many(MOST_NODES + 1), "at most 36 tasks"),
+        (replace(many(1), desired=MOST_NODES + 1), "at most 36 tasks"),
+        (replace(many(1), desired=-1), "at most 36 tasks"),
+    ],
+)
+def test_a_look_that_cannot_be_planned_for_is_refused(seen: ClusterObservation, says: str) -> None:
+    with pytest.raises(ValueError, match=says):
+        parse_cluster_state(to_json(seen))
+
+
+def test_a_raft_id_appears_once_but_many_nodes_may_have_none() -> None:
+    seen = many(3)
+    assert parse_cluster_state(to_json(seen)).cluster == seen
+    twins = tuple(replace(node, raft_id="7") for node in seen.nodes[:2])
+    with pytest.raises(ValueError, match="two nodes have the raftId '7'"):
+        parse_cluster_state(to_json(replace(seen, nodes=twins)))
+
+
+@pytest.mark.parametrize("desired", [0, MOST_NODES])
+def test_the_largest_service_and_an_empty_one_can_be_read(desired: int) -> None:
+    seen = replace(many(MOST_NODES), desired=desired)
+    assert parse_cluster_state(to_json(seen)).cluster == seen
+
+
+@pytest.mark.parametrize("value", [None, [], {}, {"cluster": None}])
+def test_any_other_value_is_refused(value: Any) -> None:
+    with pytest.raises(ValueError, match=r"^(ClusterObservation|ClusterState)"):
+        parse_cluster_state(value)
+
+
+def test_after_a_stop_blue_is_the_goal_if_it_exists() -> None:
+    assert ClusterState(fleet(3, 3), stopped=False).goal is Colour.GREEN
+    assert ClusterState(fleet(3, 3), stopped=True).goal is Colour.BLUE
+    assert (
+        ClusterState(fleet(0, 3, voters="g1 g2 g3", leader="g1"), stopped=True).goal is Colour.GREEN
+    )
+
+
+# The same cluster has the same name, and another one has another.
+
+
+WELL = fleet(3, 1)
+LOST = replace(fleet(5, 0, gone="b3 b4", silent="b5"), membership=Membership.LOCAL)
+
+
+@pytest.mark.parametrize("seen", [WELL, LOST])
+def test_the_name_is_short_and_the_same_in_any_order_of_the_nodes(seen: ClusterObservation) -> None:
+    assert re.fullmatch("[0-9a-f]{16}", fingerprint(seen))
+    assert fingerprint(replace(seen, nodes=seen.nodes[::-1])) == fingerprint(seen)
+
+
+@pytest.mark.parametrize(
+    ("seen", "changed"),
+    [
+        (WELL, {"raft_id": "other"}),
+        (WELL, {"task": "other"}),
+        (WELL, {"report": None}),
+        (WELL, {"role": RaftRole.LEARNER}),
+        (LOST, {"raft_id": "other"}),
+    ],
+)
+def test_one_changed_voter_changes_the_name(
+    seen: ClusterObservation, changed: dict[str, Any]
+) -> None:
+    first, *others = seen.nodes
+    other = replace(seen, nodes=(replace(first, **changed), *others))
+    assert fingerprint(other) != fingerprint(seen)
+
+
+def test_it_counts_which_voters_are_gone_and_not_only_how_many() -> None:
+    other = replace(LOST, nodes=fleet(5, 0, gone="b3 b5", silent="b4").nodes)
+    assert fingerprint(other) != fingerprint(LOST)

@@ -7,10 +7,9 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.cluster.health import Decision
+from quorumshift.domain.cluster.health import Decision, termination_guard
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Membership
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.handover.guard import termination_guard
 from tests.domain.strategies import fleet
 
 HANDED_OVER = fleet(3, 3, voters="g1 g2 g3", leader="g1")

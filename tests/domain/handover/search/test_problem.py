@@ -1,0 +1,147 @@
+"""What follows from who votes, compared with trying every set of locks."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from itertools import combinations, permutations
+
+import pytest
+
+from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.handover.search.problem import (
+    Counts,
+    Layout,
+    Move,
+    NodeGroup,
+    Operation,
+    Problem,
+    Tally,
+    count_votes,
+)
+from quorumshift.domain.handover.search.space import Space
+from quorumshift.domain.handover.steps import LockCover
+
+
+@pytest.mark.parametrize(
+    ("blue", "green"), [(3, 0), (0, 3), (1, 1), (4, 1), (1, 4), (3, 3), (4, 3)]
+)
+def test_the_floor_is_what_the_best_locks_leave_open(blue: int, green: int) -> None:
+    voters = "b" * blue + "g" * green
+    needed = (len(voters) + 1) // 2 + 1  # one more votes, and is silent
+    groups = [(BLUE, blue), (GREEN, green), (replace(BLUE, healthy=False), 1)]
+    for budget in range(len(voters) + 1):
+        left = max(
+            min(blue + locks.count("g"), green + locks.count("b"))
+            for locks in combinations(voters, budget)
+        )
+        assert count_votes(groups, budget).floors == {
+            LockCover.QUORUM: max(0, needed - budget),
+            LockCover.EITHER: max(0, needed - left),
+            LockCover.NONE: 0,
+        }
+
+
+@pytest.mark.parametrize(
+    ("blue", "green", "may_vanish"), [(2, 1, [Colour.GREEN]), (2, 2, []), (1, 2, [Colour.BLUE])]
+)
+def test_votes_are_mixed_if_no_colour_may_vanish(
+    blue: int, green: int, may_vanish: list[Colour]
+) -> None:
+    votes = count_votes([(BLUE, blue), (GREEN, green)], 3)
+    assert [colour for colour in Colour if votes.quorum_without(colour)] == may_vanish
+    assert votes.mixed is (not may_vanish)
+
+
+@pytest.mark.parametrize(
+    ("budget", "pinned_voters", "unlockable"),
+    [(1, 0, 2), (2, 0, 2), (3, 0, 1), (5, 0, 0), (2, 1, 1), (2, 2, 0)],
+)
+def test_two_locks_of_others_take_places_and_count_only_on_votes(
+    budget: int, pinned_voters: int, unlockable: int
+) -> None:
+    groups = [(replace(GREEN, pinned=True), pinned_voters), (BLUE, 3 - pinned_voters)]
+    assert count_votes(groups, budget).unlockable == unlockable
+
+
+def test_one_dead_voter_is_noticed_among_silent_ones_that_stay() -> None:
+    silent = (replace(GREEN, healthy=False), 1)
+    dead = (replace(BLUE, healthy=False, colour=Colour.NONE), 1)
+    for groups in ([silent], *permutations([silent, dead])):
+        votes = count_votes(groups, 3)
+        assert votes.gone is votes.unhealthy_leaving is (dead in groups)
+
+
+# The votes in the middle of an operation.
+
+
+def test_a_leader_that_has_ended_is_missing_from_its_own_colour() -> None:
+    five = replace(count_votes((), 3), total=5, quorum=3, healthy=5, blue=2, green=3)
+    assert five.while_electing(Colour.BLUE) == Tally(3, 4, blue=1, green=3)
+    assert five.while_electing(Colour.GREEN) == Tally(3, 4, blue=2, green=2)
+
+
+def test_a_learner_counts_as_one_until_it_votes() -> None:
+    three = NodeGroup(True, Colour.GREEN, True, True, False, True, (), False, size=3)
+    assert [count_votes([(three, voting)], 3).learners for voting in range(4)] == [3, 2, 1, 0]
+
+
+# The worked example in the description of the packed state.
+
+
+BLUE = NodeGroup(
+    goal=False,
+    colour=Colour.BLUE,
+    healthy=True,
+    learner=False,
+    leads=True,
+    fully_capable=True,
+    refused=(),
+    pinned=False,
+    size=1,
+)
+GREEN = NodeGroup(
+    goal=True,
+    colour=Colour.GREEN,
+    healthy=True,
+    learner=False,
+    leads=False,
+    fully_capable=True,
+    refused=(),
+    pinned=False,
+    size=2,
+)
+PROBLEM = Problem(
+    groups=(BLUE, GREEN),
+    budget=3,
+    tolerance=0,
+    minimum_voters=1,
+    learners=1,
+    leftover=0,
+    transfer=True,
+    removal=True,
+    strict=False,
+    cover=LockCover.QUORUM,
+)
+B1_AND_G1_VOTE = [Counts(voters=1, locked=1, others=0), Counts(voters=1, locked=1, others=1)]
+
+
+def columns() -> tuple[int, int]:
+    """The two states in the table, added up from their bits."""
+    rows = re.findall(r"^ *(\d+)-(\d+) .* (\d+) +(\d+)$", Layout.__doc__ or "", re.MULTILINE)
+    bits = [bit for first, last, *_ in rows for bit in range(int(first), int(last) + 1)]
+    assert bits == list(range(75)), "each bit stands in the table once"
+    before, after = (sum(int(row[at]) << int(row[0]) for row in rows) for at in (2, 3))
+    return before, after
+
+
+def test_the_example_is_packed_as_the_table_says() -> None:
+    before, _ = columns()
+    assert Space(PROBLEM).pack(B1_AND_G1_VOTE) == before
+    assert f"= {before}." in (Layout.__doc__ or "")
+
+
+def test_the_promotion_in_the_example_leads_to_the_second_column() -> None:
+    before, after = columns()
+    reached = {operation: state for operation, state, _ in Space(PROBLEM).edges(before, 0)}
+    assert reached[Operation(Move.PROMOTE, 1, locked=True)] == after
