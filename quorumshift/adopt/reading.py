@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 
 from botocore.exceptions import BotoCoreError, ClientError
 
+from quorumshift import registry
 from quorumshift.adapters.aws.client import code, every
 from quorumshift.adapters.aws.ecs.service import capacity_of, on_demand_base
 from quorumshift.adapters.aws.listeners import weights
@@ -21,17 +22,10 @@ from quorumshift.adopt.running_service import (
 )
 from quorumshift.doctor.service import mapped_ports
 from quorumshift.doctor.traffic import catches_all, used_groups
-from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY, hook_roles, listener_of
+from quorumshift.domain.deployment.existing_service import hook_roles, listener_of
 from quorumshift.domain.deployment.strategy import minutes_in_all, strategy_of
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import EcrRegistry
-from quorumshift.engines.codedeploy.groups import (
-    TrafficShifts,
-    alarm_configuration,
-    appspec_hooks,
-    blue_green,
-    group_of,
-)
 
 T = TypeVar("T")
 Json = Mapping[str, Any]
@@ -45,13 +39,15 @@ _STACKS = ("deployment", "network", "service")
 
 def read_running_service(ask: Ask, cluster: str, service: str) -> RunningService:
     """Read one service. Raises ``InvalidRequest`` if it does not exist."""
-    return _ServiceReader(ask, cluster, service).result()
+    return ServiceReader(ask, cluster, service).result()
 
 
-class _ServiceReader:
+class ServiceReader:
+    """Reads one service. ``unseen``: what could not be read, one sentence each."""
+
     def __init__(self, ask: Ask, cluster: str, service: str) -> None:
-        self._ask, self._cluster, self._name = ask, cluster, service
-        self._unseen: list[str] = []
+        self.ask, self._cluster, self._name = ask, cluster, service
+        self.unseen: list[str] = []
 
     def result(self) -> RunningService:
         service = self._described()
@@ -66,16 +62,17 @@ class _ServiceReader:
             return replace(seen, balancer_kind="classic")
         seen = self._with_definition(seen, live, target)
         seen = self._with_balancer(seen, str(target["targetGroupArn"]))
-        if seen.controller == OF_CODEDEPLOY:
-            seen = self._of_codedeploy(seen)
+        engines = map(registry.engine, registry.ENGINES)
+        if own := next((one for one in engines if one.controller == seen.controller), None):
+            seen = own.read_deployments(self, seen)
         else:
             seen = self._of_ecs(seen, service, target.get("advancedConfiguration") or {})
-        seen = self._try("the names of the stacks", lambda: self._with_namesakes(seen), seen)
-        return replace(seen, unseen=tuple(self._unseen))
+        seen = self.attempt("the names of the stacks", lambda: self._with_namesakes(seen), seen)
+        return replace(seen, unseen=tuple(self.unseen))
 
     def _described(self) -> Json:
         try:
-            found = self._ask("ecs").describe_services(cluster=self._cluster, services=[self._name])
+            found = self.ask("ecs").describe_services(cluster=self._cluster, services=[self._name])
         except ClientError as error:
             if code(error) != "ClusterNotFoundException":
                 raise
@@ -91,10 +88,10 @@ class _ServiceReader:
 
     def _with_definition(self, seen: RunningService, live: Json, target: Json) -> RunningService:
         def read() -> Json:
-            asked = self._ask("ecs").describe_task_definition(taskDefinition=live["taskDefinition"])
+            asked = self.ask("ecs").describe_task_definition(taskDefinition=live["taskDefinition"])
             return dict(asked["taskDefinition"])
 
-        found = self._try("its task definition", read, {})
+        found = self.attempt("its task definition", read, {})
         containers = [_container(one, target) for one in found.get("containerDefinitions") or ()]
         return replace(
             seen,
@@ -109,20 +106,20 @@ class _ServiceReader:
         )
 
     def _with_balancer(self, seen: RunningService, serving: str) -> RunningService:
-        elbv2 = self._ask("elbv2")
-        group: Json = self._try(
+        elbv2 = self.ask("elbv2")
+        group: Json = self.attempt(
             "its target group",
             lambda: elbv2.describe_target_groups(TargetGroupArns=[serving])["TargetGroups"][0],
             {},
         )
         arn = str(next(iter(group.get("LoadBalancerArns") or []), ""))
         if group and not arn:
-            self._unseen.append("adopt.load_balancer: no listener forwards to its target group")
+            self.unseen.append("adopt.load_balancer: no listener forwards to its target group")
 
         def read() -> Json:
             return dict(elbv2.describe_load_balancers(LoadBalancerArns=[arn])["LoadBalancers"][0])
 
-        balancer = self._try("its load balancer", read, {}) if arn else {}
+        balancer = self.attempt("its load balancer", read, {}) if arn else {}
         return replace(
             seen,
             vpc=str(group.get("VpcId") or ""),
@@ -148,67 +145,16 @@ class _ServiceReader:
             safeguards=_safeguards(service.get("deploymentConfiguration") or {}),
         )
         production, test = (listener_of(one) if ":listener-rule/" in one else one for one in rules)
-        return self._with_listeners(seen, production, test, {one for one in rules if one})
+        return self.with_listeners(seen, production, test, {one for one in rules if one})
 
-    def _of_codedeploy(self, seen: RunningService) -> RunningService:
-        codedeploy = self._ask("codedeploy")
-        group = self._try(
-            "its deployment group", lambda: group_of(codedeploy, self._cluster, self._name), {}
-        )
-        if not group:
-            return self._with_listeners(replace(seen, without_group=group is None), "", "", set())
-        (pair, *_) = (group.get("loadBalancerInfo") or {}).get("targetGroupPairInfoList") or [{}]
-        production, test = (
-            next(iter((pair.get(key) or {}).get("listenerArns") or ()), "")
-            for key in ("prodTrafficRoute", "testTrafficRoute")
-        )
-        seen = replace(
-            seen,
-            application=str(group["applicationName"]),
-            deployment_group=str(group["deploymentGroupName"]),
-            groups=self._try("the other target group", lambda: self._both(seen, pair), seen.groups),
-            safeguards=self._safeguards(group),
-        )
-        return self._with_listeners(seen, production, test, set())
-
-    def _both(self, seen: RunningService, pair: Json) -> tuple[str, ...]:
-        names = [str(one["name"]) for one in pair["targetGroups"]]
-        found = self._ask("elbv2").describe_target_groups(Names=names)["TargetGroups"]
-        return tuple(dict.fromkeys((*seen.groups, *(str(one["TargetGroupArn"]) for one in found))))
-
-    def _safeguards(self, group: Json) -> Safeguards:
-        codedeploy, config = self._ask("codedeploy"), str(group.get("deploymentConfigName") or "")
-        minutes = minutes_in_all(config)
-        if config and not config.startswith("CodeDeployDefault."):
-            steps = TrafficShifts(codedeploy, "", "").steps
-            minutes = self._try(f"the steps of {config}", lambda: steps(config)[-1].minute, 0)
-        hooks = self._try("the hooks of its AppSpec", lambda: appspec_hooks(codedeploy, group), ())
-        if hooks is None:
-            self._unseen.append(
-                "[[checks]]: its AppSpec is in S3, and was not read; quorumshift writes its own, "
-                "so make a check of each hook there (docs/checks.md)"
-            )
-        alarms, (ready, ends) = alarm_configuration(group), blue_green(group)
-        manual = ready.get("actionOnTimeout") == "STOP_DEPLOYMENT"
-        return Safeguards(
-            config=config,
-            traffic_minutes=minutes,
-            wait_minutes=ends.get("terminationWaitTimeInMinutes"),
-            manual_minutes=max(1, ready.get("waitTimeInMinutes") or 0) if manual else 0,
-            keeps_blue=ends.get("action") == "KEEP_ALIVE",
-            alarms=() if alarms.off else alarms.names,
-            alarms_off=alarms.names if alarms.off else (),
-            appspec_hooks=hooks or (),
-        )
-
-    def _with_listeners(
+    def with_listeners(
         self, seen: RunningService, production: str, test: str, rules: set[str]
     ) -> RunningService:
         """``production``, ``test``: the listeners that deployments change; empty: none is named.
         ``rules``: those that ECS changes. CodeDeploy changes the default actions."""
         if not seen.balancer or seen.balancer_kind != "application":
             return seen
-        listeners = self._try("its listeners", lambda: self._listeners(seen.balancer), {})
+        listeners = self.attempt("its listeners", lambda: self._listeners(seen.balancer), {})
         if not production:
             leading = (arn for arn, one in listeners.items() if seen.groups[0] in _named(one))
             production = max(leading, key=lambda arn: listeners[arn]["Protocol"], default="")
@@ -216,7 +162,7 @@ class _ServiceReader:
             groups = tuple(dict.fromkeys((*seen.groups, *_named(listeners[production]))))
             seen = replace(seen, groups=groups if len(groups) == 2 else seen.groups)
         routes = {
-            arn: self._try(f"the rules of port {one['Port']}", lambda a=arn: self._rules(a), [])
+            arn: self.attempt(f"the rules of port {one['Port']}", lambda a=arn: self._rules(a), [])
             for arn, one in listeners.items()
         }
 
@@ -244,12 +190,12 @@ class _ServiceReader:
         )
 
     def _listeners(self, balancer: str) -> dict[str, Json]:
-        asked = self._ask("elbv2").describe_listeners
+        asked = self.ask("elbv2").describe_listeners
         found = every(asked, "Listeners", "NextMarker", "Marker", LoadBalancerArn=balancer)
         return {str(one["ListenerArn"]): one for one in found}
 
     def _rules(self, listener: str) -> list[Json]:
-        asked = self._ask("elbv2").describe_rules
+        asked = self.ask("elbv2").describe_rules
         return list(every(asked, "Rules", "NextMarker", "Marker", ListenerArn=listener))
 
     def _with_namesakes(self, seen: RunningService) -> RunningService:
@@ -257,7 +203,7 @@ class _ServiceReader:
         name = short_name(self._name)
         for stack in (f"{name}-{part}" for part in _STACKS):
             try:
-                (found,) = self._ask("cloudformation").describe_stacks(StackName=stack)["Stacks"]
+                (found,) = self.ask("cloudformation").describe_stacks(StackName=stack)["Stacks"]
             except ClientError as error:
                 if code(error) != "ValidationError":  # which means that there is none
                     raise
@@ -266,12 +212,13 @@ class _ServiceReader:
                 return replace(seen, namesake=f"the stack {stack}")
             seen = replace(seen, our_stack=seen.our_stack or stack)
         if seen.without_group and not seen.our_stack:
-            listing = self._ask("codedeploy").list_applications
+            listing = self.ask("codedeploy").list_applications
             if name in every(listing, "applications"):
                 return replace(seen, namesake=f"CodeDeploy's application {name}")
         return seen
 
-    def _try(self, what: str, do: Callable[[], T], otherwise: T) -> T:
+    def attempt(self, what: str, do: Callable[[], T], otherwise: T) -> T:
+        """Return what ``do`` returns. If it fails, note that ``what`` is unseen."""
         try:
             return do()
         except (ClientError, BotoCoreError, InvalidRequest, KeyError, IndexError) as error:
@@ -280,7 +227,7 @@ class _ServiceReader:
                 why = f"{error.operation_name}: {code(error)}"
             elif isinstance(error, BotoCoreError):
                 why = type(error).__name__
-            self._unseen.append(f"{what} could not be read ({why})")
+            self.unseen.append(f"{what} could not be read ({why})")
             return otherwise
 
 

@@ -14,6 +14,8 @@ from quorumshift.config.keys import OwnKeys
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
+    from quorumshift.adopt.reading import ServiceReader
+    from quorumshift.adopt.running_service import RunningService
     from quorumshift.config import Configuration
     from quorumshift.function_specs import Need
     from quorumshift.ports.deployments import (
@@ -138,6 +140,13 @@ class Engine:
         return {}
 
     # Doctor, probe and adoption
+
+    controller: str = ""
+    """The deployment controller of its services. Empty: it is ECS's own."""
+
+    def read_deployments(self, reader: ServiceReader, seen: RunningService) -> RunningService:
+        """Add to a running service how ``controller`` deploys it."""
+        return seen
 
     def checks(self) -> ModuleType | None:
         """Return the module with its own queries and checks for `quorumshift doctor`."""

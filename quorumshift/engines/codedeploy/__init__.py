@@ -13,6 +13,8 @@ from quorumshift.names import HOOKS, kebab
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
+    from quorumshift.adopt.reading import ServiceReader
+    from quorumshift.adopt.running_service import RunningService
     from quorumshift.config import Configuration
     from quorumshift.function_specs import Need
     from quorumshift.ports.deployments import (
@@ -128,6 +130,13 @@ class CodeDeploy(Engine):
         }
 
     # Doctor, probe and adoption
+
+    controller = "CODE_DEPLOY"
+
+    def read_deployments(self, reader: ServiceReader, seen: RunningService) -> RunningService:
+        from quorumshift.engines.codedeploy.adopt import read_deployments
+
+        return read_deployments(reader, seen)
 
     def checks(self) -> ModuleType:
         from quorumshift.engines.codedeploy import doctor

@@ -1,0 +1,73 @@
+"""Reads how CodeDeploy deploys a running service, for ``init --from-service``."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from quorumshift.adopt.reading import Json, ServiceReader
+from quorumshift.adopt.running_service import RunningService, Safeguards
+from quorumshift.domain.deployment.strategy import minutes_in_all
+from quorumshift.engines.codedeploy.groups import (
+    TrafficShifts,
+    alarm_configuration,
+    appspec_hooks,
+    blue_green,
+    group_of,
+)
+
+
+def read_deployments(reader: ServiceReader, seen: RunningService) -> RunningService:
+    """Add the deployment group, its listeners and its safeguards to ``seen``."""
+    codedeploy = reader.ask("codedeploy")
+    group = reader.attempt(
+        "its deployment group", lambda: group_of(codedeploy, seen.cluster, seen.service), {}
+    )
+    if not group:
+        return reader.with_listeners(replace(seen, without_group=group is None), "", "", set())
+    (pair, *_) = (group.get("loadBalancerInfo") or {}).get("targetGroupPairInfoList") or [{}]
+    production, test = (
+        next(iter((pair.get(key) or {}).get("listenerArns") or ()), "")
+        for key in ("prodTrafficRoute", "testTrafficRoute")
+    )
+    seen = replace(
+        seen,
+        application=str(group["applicationName"]),
+        deployment_group=str(group["deploymentGroupName"]),
+        groups=reader.attempt(
+            "the other target group", lambda: _both(reader, seen, pair), seen.groups
+        ),
+        safeguards=_safeguards(reader, group),
+    )
+    return reader.with_listeners(seen, production, test, set())
+
+
+def _both(reader: ServiceReader, seen: RunningService, pair: Json) -> tuple[str, ...]:
+    names = [str(one["name"]) for one in pair["targetGroups"]]
+    found = reader.ask("elbv2").describe_target_groups(Names=names)["TargetGroups"]
+    return tuple(dict.fromkeys((*seen.groups, *(str(one["TargetGroupArn"]) for one in found))))
+
+
+def _safeguards(reader: ServiceReader, group: Json) -> Safeguards:
+    codedeploy, config = reader.ask("codedeploy"), str(group.get("deploymentConfigName") or "")
+    minutes = minutes_in_all(config)
+    if config and not config.startswith("CodeDeployDefault."):
+        steps = TrafficShifts(codedeploy, "", "").steps
+        minutes = reader.attempt(f"the steps of {config}", lambda: steps(config)[-1].minute, 0)
+    hooks = reader.attempt("the hooks of its AppSpec", lambda: appspec_hooks(codedeploy, group), ())
+    if hooks is None:
+        reader.unseen.append(
+            "[[checks]]: its AppSpec is in S3, and was not read; quorumshift writes its own, "
+            "so make a check of each hook there (docs/checks.md)"
+        )
+    alarms, (ready, ends) = alarm_configuration(group), blue_green(group)
+    manual = ready.get("actionOnTimeout") == "STOP_DEPLOYMENT"
+    return Safeguards(
+        config=config,
+        traffic_minutes=minutes,
+        wait_minutes=ends.get("terminationWaitTimeInMinutes"),
+        manual_minutes=max(1, ready.get("waitTimeInMinutes") or 0) if manual else 0,
+        keeps_blue=ends.get("action") == "KEEP_ALIVE",
+        alarms=() if alarms.off else alarms.names,
+        alarms_off=alarms.names if alarms.off else (),
+        appspec_hooks=hooks or (),
+    )
