@@ -329,9 +329,10 @@ class Aws:
         return {"MessageId": "1"}
 
     def _leaves_it_open(self, message: str) -> bool:
-        """Whether it says that the traffic is another deployment's by now, and it is."""
-        one = self._engine.running()
-        return one is not None and f"now belong to deployment {one.id}, so" in message
+        """Whether it claims nothing about the traffic, because a later deployment really has
+        started. That one may have ended again before the message arrives."""
+        later = list(self._engine.all)[1:]
+        return any(f"now belong to deployment {one}, so" in message for one in later)
 
     def _describe_alarms(self, AlarmNames: list[str], **_: Any) -> dict[str, Any]:
         return {

@@ -138,6 +138,8 @@ class Deeds:
     def _mislead(self, fault: Fault) -> None:
         """Unless somebody has led them elsewhere since, they are led back."""
         service = self._service
+        if not any(service.production.values()):
+            return  # two at once would leave the first one's weights behind
         before, nobody = service.production, dict.fromkeys(service.production, 0)
         self._misled.append((self._hub.now, self._hub.now + fault.seconds))
         service.lead(nobody)

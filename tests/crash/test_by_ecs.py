@@ -86,3 +86,17 @@ def test_of_two_that_start_in_the_same_moment_one_has_deployed(later: float) -> 
     ran = run(read(f"second@{at:.2f} skip@{at + later:.2f}"), engine="ecs")
     assert ran.wrong == ()
     assert [ran.ends["deploy/second"], ran.ends["deploy/skip"]].count("Deployed") == 1
+
+
+@pytest.mark.parametrize(
+    ("engine", "size", "faults"),
+    [
+        ("ecs:again", 3, "protect@365.6+400#1 freeze@368.6+120#4"),
+        ("ecs:again", 4, "freeze@374.4+120#1 protect@374.6+400#2 alarm@374.8+400"),
+        ("ecs", 4, "stop:deploy@375.4#1 protect@375.6+10#2"),
+    ],
+)
+def test_a_reverse_handover_that_lacks_a_slot_releases_no_green_voter(engine, size, faults) -> None:
+    """Somebody's protection takes a slot (seeds 2011097, 2012397 and 2017644)."""
+    ran = run(read(faults), size, engine=engine)
+    assert (ran.ends["handover/d-000000001-green"], ran.wrong) == ("NotHandedOver", ())

@@ -127,13 +127,25 @@ def _told(world: World, one: Execution) -> Iterator[Wrong]:
 
 def _explained(world: World, deployment: Deployment, text: str) -> Iterator[Wrong]:
     first: dict[str, dict[str, Any]] = {}  # the engine takes the first answer only
+    late = set(_logged_too_late(world))
     for line in world.aws.logs.streams.get(deployment.id, ()):
-        first.setdefault(json.loads(line)["name"], json.loads(line))
+        if line not in late:
+            first.setdefault(json.loads(line)["name"], json.loads(line))
     for check in first.values():
         if not check["passed"] and not check["consequence"]:
             if one_line(check["reason"])[:60] not in one_line(text):
                 yield "reason", f"people were not told that {check['name']} said {check['reason']}"
             return
+
+
+def _logged_too_late(world: World) -> Iterator[str]:
+    """Evidence from a watchdog that Lambda started only after the last rollback was verified."""
+    invocations = world.functions.invocations
+    verified = max((one.began for one in invocations if one.state == "VerifyRollback"), default=0)
+    for one in invocations:
+        for deed in one.deeds if one.state == "Watchdog" and one.began > verified > 0 else ():
+            if isinstance(deed, tuple) and deed[0].operation == "put_log_events":
+                yield from (event["message"] for event in deed[1]["logEvents"])
 
 
 def _never_ran(world: World, one: Execution, states: tuple[str, ...]) -> bool:

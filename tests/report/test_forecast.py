@@ -21,7 +21,7 @@ from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision
 from quorumshift.domain.handover.path import Situation, present_row
 from quorumshift.domain.handover.planner import plan
-from quorumshift.domain.handover.steps import PathRow, PlanDecision, Step, StepKind
+from quorumshift.domain.handover.steps import LockCover, PathRow, PlanDecision, Step, StepKind
 from quorumshift.function_specs import END_THE_LEADER
 from quorumshift.registry import server_kind
 from quorumshift.report.forecast import (
@@ -214,7 +214,8 @@ def test_the_handover_does_what_was_forecast(name: str) -> None:
                     or first.plan.baking
                 )
                 assert first.goal is found.goal
-                assert going or first.memory.unhealthy
+                last_resort = found.goal is Colour.BLUE and second.plan.cover is LockCover.NONE
+                assert going or first.memory.unhealthy or (last_resort and second.plan.step)
             elif death.outlook is PredictedOutcome.WAITS:
                 assert first.goal is found.goal
                 assert first.decision in (IterationDecision.STEP, IterationDecision.WAIT)

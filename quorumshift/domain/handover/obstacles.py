@@ -87,14 +87,13 @@ def _lock_variants(situation: Situation) -> Iterator[tuple[Situation, LockCover]
     is accepted, because it would be worse to stay: green's locks outlive a stop, but not for long.
 
     Either way green votes only while it is locked. A rollback that ends a voter spends tolerance,
-    so only a policy that requires none, or allows unlocked votes, goes forward without that. The
-    way back may end a green voter that the policy does not need, if it has no other path.
+    so only a policy that requires none, or allows unlocked votes, goes on without that.
     """
     policy = situation.policy
     back = () if is_forward(situation) else (LockCover.EITHER,)
     for cover in (LockCover.QUORUM, *back):
         yield situation, cover
-    if back or policy.allow_unlocked or not policy.tolerance:
+    if policy.allow_unlocked or not policy.tolerance:
         less = (LockCover.EITHER, LockCover.NONE) if policy.allow_unlocked else back
         for cover in (LockCover.QUORUM, *less):
             yield replace(situation, unlocked_green=True), cover

@@ -83,7 +83,7 @@ class Puzzle:
 
     def held_up(self, state: State) -> int:
         """How many locks would be missing even then, if green voters keep theirs."""
-        if not self.locks_green:
+        if not (self.locks_green or self.ending):
             return 0
         green = {node for node in state.voters & state.locked if node.startswith("g")}
         return self.need(state) - len(green & self.fit) - max(0, self.budget - len(green))
@@ -142,7 +142,7 @@ class Puzzle:
         """Whether the node may end without its lock, though the policy needs its vote."""
         if not self.has_transfer and after.voters ^ self.goal == {node} == {after.leader}:
             return False
-        if node in self.exposed(after):
+        if node in self.exposed(after) or (self.ending and node[0] == "g" and node in after.voters):
             return True
         wanted = {one for one in self.goal if not one.startswith("g")}
         stay = len(after.voters & self.fit & (wanted | after.locked))

@@ -11,8 +11,9 @@ edge is one operation that leads to another state. There is no edge for what may
 - More tasks are locked than the service wants, which ECS answers with ``DEPLOYMENT_BLOCKED``, or a
   configuration needs that many locks. There may be more from before.
 - A green node gets its vote without a lock, or loses its lock while it votes
-  (``Problem.locks_green``). A rollback would end it, and spend the tolerance. Only the last leader
-  that cannot hand over has to end as a voter.
+  (``Problem.locks_green``). A rollback would stop it, and spend the tolerance. A reverse handover
+  releases no green voter even without that rule. Only the last leader that cannot hand over has to
+  stop as a voter.
 - A lock of somebody else is given back.
 - A voter's lock is given back, its task ends for that (``Problem.ending``), and fewer voters or
   less tolerance stay than the policy requires. The last leader that cannot hand over has to end
@@ -181,7 +182,7 @@ class Space(Layout):
     def _least_uncovered(self, state: int) -> int:
         """How many locks are missing even if those that may move are spread as well as possible."""
         votes, cover = self.votes(state & self.voters_mask), self.problem.cover
-        if not self.problem.locks_green:
+        if not (self.problem.locks_green or self.problem.ending):
             return votes.floors[cover]
         held = sum(state >> self.locked_at[at] & COUNTER for at in self._green)
         places = max(0, self.problem.budget - held)
@@ -231,7 +232,7 @@ class Space(Layout):
         last = voters == self.goal_voters + (1 << self.voters_at[at])
         if last and at == self.leader(after) and not problem.transfer:
             return True
-        if self._votes_only_locked(group):
+        if group.colour is Colour.GREEN and (problem.locks_green or problem.ending):
             return False
         if _needs_no_lock(group) or not group.healthy or not problem.ending:
             return True

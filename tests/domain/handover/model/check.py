@@ -57,6 +57,8 @@ from tests.domain.handover.model.worlds import (
     was_refused,
 )
 
+LACKS_A_SLOT = "reverse handovers that lack a slot"
+
 
 @dataclass
 class Check(Properties):
@@ -135,8 +137,8 @@ class Check(Properties):
             calm = () if now.decision is PlanDecision.BLOCKED else tuple(self.environment(world))
             if not calm:
                 calm = tuple(self.turned(world, stuck=True))
-            if not calm and self.rules.last and world.goal == BLUE and not world.last_resort:
-                calm = (world._replace(last_resort=True),)
+            if not calm and world.goal == BLUE and not world.last_resort:
+                calm = tuple(self.last_resort(world, now))
             if not calm:
                 self.check_stuck(world, now)
         self.calm[world] = calm
@@ -252,6 +254,15 @@ class Check(Properties):
             for n in world.nodes
         )
         yield World(tidy(ended), BLUE, less.faults, stopped=True)
+
+    def last_resort(self, world: World, now: Plan) -> Iterator[World]:
+        """After the settle deadline. Without ``rules.last`` only if green voters hold the slots
+        that blue needs, which is counted."""
+        no_slot = now.reason.startswith("No path keeps a quorum and every green voter locked")
+        if no_slot and not self.rules.last:
+            self.ends[LACKS_A_SLOT] = self.ends.get(LACKS_A_SLOT, 0) + 1
+        if no_slot or self.rules.last:
+            yield world._replace(last_resort=True)
 
     def turned(self, world: World, *, stuck: bool) -> Iterator[World]:
         """The world in which the handover has turned back, if it does."""

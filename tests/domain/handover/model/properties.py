@@ -30,8 +30,6 @@ from tests.domain.handover.model.worlds import (
     survives_stop,
 )
 
-ENDS_A_VOTER = "steps back that end a voter"
-
 
 @dataclass
 class Properties:
@@ -87,31 +85,26 @@ class Properties:
         self.require(fit(after) >= least, "fewer voters are left than the minimum", world, step)
 
     def _check_released_votes(self, world: World, step: Step, after: Nodes) -> None:
-        """On the way back a green task ends when its lock is given back. No vote that the policy
-        needs ends so, unless it is that of a leader that cannot hand over."""
+        """On the way back a green task ends when its lock is given back. Under no policy does
+        a voter end so, unless it is a leader that cannot hand over."""
         if step.kind is not StepKind.RELEASE or world.goal != BLUE:
             return
         pairs = zip(world.nodes, after, strict=True)
         ended = [n for was, n in pairs if n.votes and n.colour == GREEN and was.lock != n.lock]
-        if not ended or (not self.rules.dialect.leadership_transfer and ended[0].leads):
-            return
-        policy = self.rules.policy
-        tolerance = 0 if world.last_resort and silent_votes(after) else policy.tolerance
-        stay = sum(n.votes and (n.colour == BLUE or n.lock != FREE) for n in after)
-        enough = stay >= max(policy.minimum_voters, majority(after) + tolerance)
-        self.require(enough, "a vote that is needed ends without its lock", world, step)
+        stuck = not self.rules.dialect.leadership_transfer and all(n.leads for n in ended)
+        self.require(not ended or stuck, "a voter stops without its lock", world, step)
 
     def _check_green_is_locked(self, world: World, step: Step, after: Nodes) -> None:
-        """No step forward leaves a green voter to a rollback. Those on the way back are counted,
-        but for a leader that cannot hand over."""
+        """No step leaves a green voter to a rollback, but for a leader that cannot hand over."""
         policy = self.rules.policy
         if policy.allow_unlocked or not policy.tolerance or world.last_resort:
             return
         for was, node in zip(world.nodes, after, strict=True):
             if _is_exposed(node) and not _is_exposed(was):
-                self.require(world.goal == BLUE, "a rollback would end a voter", world, step)
-                if not node.leads or self.rules.dialect.leadership_transfer:
-                    self.ends[ENDS_A_VOTER] = self.ends.get(ENDS_A_VOTER, 0) + 1
+                stuck = node.leads and not self.rules.dialect.leadership_transfer
+                self.require(
+                    stuck and world.goal == BLUE, "a rollback would end a voter", world, step
+                )
 
     def _check_one_change(self, world: World, step: Step, after: Nodes) -> None:
         """Voters change one at a time, and there are not too many learners."""

@@ -12,9 +12,8 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.policy import Policy
-from tests.domain.handover.model.check import Check, report
+from tests.domain.handover.model.check import LACKS_A_SLOT, Check, report
 from tests.domain.handover.model.planted_bugs import BUGS, LIMITED, WORLDS
-from tests.domain.handover.model.properties import ENDS_A_VOTER
 from tests.domain.handover.model.starts import alarmed, every, limited, ordinary, sample
 from tests.domain.handover.model.worlds import BLUE, GREEN, VOTER, Flaw, Nodes, Rules
 from tests.domain.strategies import LACKING, NEITHER, NO_LEARNERS, NO_TRANSFER
@@ -151,7 +150,7 @@ def test_every_world_is_safe_and_every_run_ends(name: str) -> None:
     assert worlds > len(starts)
     assert any(end.startswith("done") for end in check.ends)
     if not any(node.colour == GREEN and node.role == VOTER for one in starts for node in one):
-        assert ENDS_A_VOTER not in check.ends
+        assert LACKS_A_SLOT not in check.ends
 
 
 def test_there_are_bugs_enough() -> None:
