@@ -15,6 +15,7 @@ from quorumshift import registry
 from quorumshift.config.keys import VERIFY_FULL
 
 if TYPE_CHECKING:
+    from quorumshift.adapters.access import Access
     from quorumshift.adapters.aws.client import Client
     from quorumshift.adapters.aws.codebuild import CodeBuilds
     from quorumshift.adapters.aws.ecr import EcrImages
@@ -29,7 +30,6 @@ if TYPE_CHECKING:
         StepFunctionsExecutions,
     )
     from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers, Waits
-    from quorumshift.adapters.nodes.security import Access
     from quorumshift.adapters.slack import SlackNotifier
     from quorumshift.config.checks import OwnCheck
     from quorumshift.config.settings import Settings
@@ -113,8 +113,8 @@ class Wiring:
 
     @cached_property
     def access(self) -> Access:
+        from quorumshift.adapters.access import Access, NodeCredentials
         from quorumshift.adapters.aws.secrets import NodeSecret
-        from quorumshift.adapters.nodes.security import Access, NodeCredentials
 
         settings = self.settings
         secret = settings.raft_secret
@@ -367,7 +367,7 @@ class Wiring:
         if not settings.bootstrap_port:
             return None
         from quorumshift.adapters.aws.bootstrap_table import BootstrapTable
-        from quorumshift.adapters.nodes.launcher import BootstrapPort
+        from quorumshift.adapters.control_port import BootstrapPort
         from quorumshift.config.settings import bootstrap_table
         from quorumshift.usecases.bootstrap import Bootstrapper
 
@@ -414,7 +414,7 @@ class Wiring:
 
     @cached_property
     def recovery(self) -> QuorumRecovery:
-        from quorumshift.adapters.nodes.launcher import RecoveryPort
+        from quorumshift.adapters.control_port import RecoveryPort
         from quorumshift.usecases.recovering import QuorumRecovery
 
         port = self.settings.recovery_port

@@ -11,8 +11,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from benchmarks.handover.stage import Stage, Stuck
-from quorumshift.adapters.nodes.calls import NoReply, NotSent
-from quorumshift.adapters.nodes.http import post
+from quorumshift.adapters.connection import NoReply, NotSent
+from quorumshift.adapters.http import post
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.handover.goal import goal_for
 from quorumshift.domain.handover.planner import plan

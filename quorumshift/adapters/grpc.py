@@ -1,75 +1,155 @@
-"""One gRPC call on a connection of its own (gRPC's ``PROTOCOL-HTTP2.md``)."""
+"""The gRPC client: one call on a connection of its own (gRPC's ``PROTOCOL-HTTP2.md``).
+
+Its deadlines, TLS and errors are those of :mod:`~quorumshift.adapters.connection`.
+"""
 
 from __future__ import annotations
 
-import contextlib
-import functools
 import socket
-import ssl
 import struct
-import urllib.parse
 from collections.abc import Iterator, Mapping
+from itertools import islice
 from typing import Any
-from urllib.parse import unquote
+from urllib.parse import unquote, urlsplit
 
 from h2 import events
 from h2.config import H2Configuration
 from h2.connection import H2Connection
 from h2.exceptions import H2Error
 
-from quorumshift.adapters.deadline import Deadline
+from quorumshift.adapters.connection import (
+    CONNECT_SECONDS,
+    MOST_BYTES,
+    PLAIN,
+    CallFailed,
+    Deadline,
+    Security,
+    awaiting_reply,
+    connect,
+    endpoint,
+    url_host,
+)
+from quorumshift.adapters.http import split_url
 from quorumshift.adapters.http_probe import HttpProbe, no_answer
 from quorumshift.config.settings import GRPC_TRIAL_METHOD
 from quorumshift.ports.traffic import Reply
 
-UNUSABLE = (OSError, ValueError, H2Error)
-"""What :func:`call` raises."""
-_MOST_BYTES = 1 << 20
-_HEAD = struct.Struct(">xI")
-"""Before each message: that it is not compressed, and its length."""
+UNIMPLEMENTED = "UNIMPLEMENTED"
+_CODES = {
+    "1": "CANCELLED",
+    "3": "INVALID_ARGUMENT",
+    "4": "DEADLINE_EXCEEDED",
+    "5": "NOT_FOUND",
+    "6": "ALREADY_EXISTS",
+    "7": "PERMISSION_DENIED",
+    "8": "RESOURCE_EXHAUSTED",
+    "9": "FAILED_PRECONDITION",
+    "10": "ABORTED",
+    "11": "OUT_OF_RANGE",
+    "12": UNIMPLEMENTED,
+    "13": "INTERNAL",
+    "14": "UNAVAILABLE",
+    "15": "DATA_LOSS",
+    "16": "UNAUTHENTICATED",
+}
+"""``google/rpc/code.proto``. Any other number is ``UNKNOWN``."""
+_PREFIX = struct.Struct(">?I")
+"""Precedes each message: whether it is compressed, and its length."""
+_TYPE_AT, _SETTINGS = 3, b"\x04"
+"""The type of a server's first frame, and its offset (RFC 9113, sections 3.4 and 4.1)."""
+_NOT_GRPC = "it does not speak gRPC"
 _STREAM = 1
 _WINDOW = 1 << 22
-"""Bytes that may be on their way. With HTTP/2's usual 64 kB, a snapshot would wait for each round
+"""Bytes that may be in flight. With HTTP/2's usual 64 kB, a snapshot would wait for each round
 trip."""
+_SERVING = b"\x08\x01"
+"""``HealthCheckResponse`` with the status ``SERVING`` (``grpc/health/v1/health.proto``)."""
 
 
-class Declined(ValueError):
-    """The call ended with a status other than OK. ``code``: gRPC's. ``http``: HTTP's, which is 200
-    if a gRPC server has answered."""
+class Declined(Exception):
+    """The call ended with a status other than OK. ``code``: its name. ``http``: the HTTP status,
+    which is 200 if a gRPC server has answered."""
 
     def __init__(self, headers: Mapping[Any, Any]) -> None:
         super().__init__(unquote(headers.get("grpc-message", "")))
-        self.code: str = headers["grpc-status"]
+        self.code = _CODES.get(headers["grpc-status"], "UNKNOWN")
         self.http: str = headers.get(":status", "")
 
 
-def call(
-    connection: socket.socket, headers: Mapping[str, str], request: bytes, deadline: Deadline
+def stream(
+    address: str,
+    port: int,
+    method: str,
+    request: bytes,
+    seconds: float,
+    security: Security = PLAIN,
+    authority: str = "",
 ) -> Iterator[bytes]:
-    """Send one message, and yield those of the answer as they come. ``headers``: ``:scheme``,
-    ``:authority`` and ``:path``, then any metadata. Raises one of ``UNUSABLE``."""
-    h2 = H2Connection(H2Configuration(header_encoding="utf-8"))
-    h2.initiate_connection()
-    sent = {":method": "POST", **headers, "content-type": "application/grpc", "te": "trailers"}
-    h2.send_headers(_STREAM, list(sent.items()))
-    h2.increment_flow_control_window(_WINDOW)
-    h2.increment_flow_control_window(_WINDOW, _STREAM)
-    h2.send_data(_STREAM, _HEAD.pack(len(request)) + request, end_stream=True)
-    return _messages(_body(connection, h2, deadline))
+    """Send one message, and yield those of the response as they arrive, all within ``seconds``.
+
+    ``method``: ``/package.Service/Method``. ``authority``: the host name to send; empty: the
+    address. Raises ``NotSent``, ``NoReply`` or :class:`Declined`.
+    """
+    host, port = endpoint(address, port)
+    headers = {
+        ":method": "POST",
+        ":scheme": "https" if security.tls else "http",
+        ":authority": authority or f"{url_host(host)}:{port}",
+        ":path": method,
+        "content-type": "application/grpc",
+        "te": "trailers",
+        **({"authorization": security.token} if security.token else {}),
+    }
+    if security.tls:  # a server speaks HTTP/2 over TLS only if the handshake asks for it
+        security.tls.set_alpn_protocols(["h2"])
+    deadline = Deadline(seconds)
+    with (
+        connect(host, port, min(seconds, CONNECT_SECONDS), security) as connection,
+        awaiting_reply(port, seconds, H2Error),
+    ):
+        h2 = H2Connection(H2Configuration(header_encoding="utf-8"))
+        h2.initiate_connection()
+        h2.send_headers(_STREAM, list(headers.items()))
+        h2.increment_flow_control_window(_WINDOW)
+        h2.increment_flow_control_window(_WINDOW, _STREAM)
+        h2.send_data(_STREAM, _PREFIX.pack(False, len(request)) + request, end_stream=True)
+        yield from _messages(_body(connection, h2, deadline))
+
+
+def call(
+    address: str, port: int, method: str, request: bytes, seconds: float, security: Security = PLAIN
+) -> bytes:
+    """Make a unary call, and return its one message. Raises as :func:`stream` does."""
+    with awaiting_reply(endpoint(address, port)[1], seconds):
+        messages = list(islice(stream(address, port, method, request, seconds, security), 2))
+        if len(messages) != 1:
+            raise ValueError("more than one message" if messages else "an empty one")
+        return messages[0]
 
 
 def _body(connection: socket.socket, h2: H2Connection, deadline: Deadline) -> Iterator[bytes]:
-    """The answer's bytes as they come. Raises ``Declined`` at its end."""
+    """Yield the response's bytes as they arrive. Raises ``Declined`` at their end."""
     headers: dict[Any, Any] = {}
+    first = b""
     while "grpc-status" not in headers:
-        connection.settimeout(deadline.left())
+        connection.settimeout(deadline.timeout())
         connection.sendall(h2.data_to_send())
-        if not (received := connection.recv(_MOST_BYTES)):
+        if not (received := connection.recv(MOST_BYTES)):
             raise ConnectionError("closed without an answer in gRPC")
-        for event in h2.receive_data(received):
+        # The first bytes of another protocol may look like the head of a frame that never comes.
+        first += received[: _TYPE_AT + 1 - len(first)]
+        if first[_TYPE_AT:] not in (b"", _SETTINGS):
+            raise ValueError(_NOT_GRPC)
+        try:
+            arrived = h2.receive_data(received)
+        except H2Error:
+            raise ValueError(_NOT_GRPC) from None
+        for event in arrived:
             if isinstance(event, events.ResponseReceived | events.TrailersReceived):
                 headers.update(event.headers)
-            elif isinstance(event, events.DataReceived):
+                if headers.get(":status") == "404":  # gRPC's http-grpc-status-mapping.md
+                    headers.setdefault("grpc-status", "12")
+            elif isinstance(event, events.DataReceived) and "grpc-status" not in headers:
                 h2.acknowledge_received_data(event.flow_controlled_length, _STREAM)
                 yield event.data
             elif (
@@ -84,66 +164,48 @@ def _body(connection: socket.socket, h2: H2Connection, deadline: Deadline) -> It
 
 
 def _messages(pieces: Iterator[bytes]) -> Iterator[bytes]:
-    known = b""
+    buffered = b""
     for piece in pieces:
-        known += piece
-        while len(known) >= _HEAD.size:
-            end = _HEAD.size + _HEAD.unpack_from(known)[0]
-            if end > _MOST_BYTES:
-                raise ValueError(f"a message of {end:,} bytes")
-            if end > len(known):
+        buffered += piece
+        while len(buffered) >= _PREFIX.size:
+            compressed, length = _PREFIX.unpack_from(buffered)
+            if compressed:  # we offer no compression
+                raise ValueError(f"{_NOT_GRPC}, or compresses its messages")
+            if (end := _PREFIX.size + length) > MOST_BYTES:
+                raise ValueError(f"a message of more than {MOST_BYTES:,} bytes")
+            if end > len(buffered):
                 break
-            yield known[_HEAD.size : end]
-            known = known[end:]
-
-
-# Tries green through a listener whose target groups speak gRPC, and so refuse HTTP/1.1.
-
-
-_UNIMPLEMENTED = "12"
-_SERVING = b"\x08\x01"
-"""``HealthCheckResponse`` with the status ``SERVING`` (``grpc/health/v1/health.proto``)."""
+            yield buffered[_PREFIX.size : end]
+            buffered = buffered[end:]
 
 
 class GrpcProbe(HttpProbe):
-    """Implements ``ports.Probe``. A path behind the URL ``listener`` is a gRPC method, which is
-    called with an empty message. A task's own health check stays HTTP."""
+    """Probes through a listener whose target groups speak gRPC, and so refuse HTTP/1.1.
+
+    A path under the URL ``listener`` is a gRPC method, which is called with an empty message. A
+    task's own health check stays HTTP.
+    """
 
     def __init__(self, listener: str, timeout: float = 5.0, host: str = "") -> None:
         super().__init__(timeout, host)
-        self._listener = urllib.parse.urlsplit(listener).netloc
+        self._listener = urlsplit(listener).netloc
 
     def get(self, url: str) -> Reply:
-        """Whether the call ends with OK. The standard health check must say ``SERVING``, or be
-        unknown to the server: that answer too has come from a task."""
-        where = urllib.parse.urlsplit(url)
-        if where.netloc != self._listener:
+        """Whether the call ends with OK. The standard health check must return ``SERVING``, or be
+        unknown to the server: that response too has come from a task."""
+        if urlsplit(url).netloc != self._listener:
             return super().get(url)
-        standard = where.path == GRPC_TRIAL_METHOD
+        host, port, method = split_url(url)
+        security, last = self._security(url), b""
+        standard = method == GRPC_TRIAL_METHOD
+        authority = security.name or self._listener
         try:
-            answer = self._call(where)
-        except Declined as error:
-            ok = standard and (error.http, error.code) == ("200", _UNIMPLEMENTED)
-            return Reply(ok, f"gRPC {url}: status {error.code} {str(error)[:80]!r}")
-        except UNUSABLE as error:
-            return Reply(False, f"gRPC {url}: {no_answer(error)}")
-        ok = not standard or answer == _SERVING
-        return Reply(ok, f"gRPC {url}: {'OK' if ok else 'not SERVING'}")
-
-    def _call(self, where: urllib.parse.SplitResult) -> bytes:
-        """The last message of the answer."""
-        deadline, last = Deadline(self._timeout), b""
-        authority = self._host_header(where).get("Host", where.netloc)
-        headers = {":scheme": where.scheme, ":authority": authority, ":path": where.path}
-        with contextlib.closing(self._connect(where, self._timeout)) as connection:
-            connection.connect()
-            for message in call(connection.sock, headers, b"", deadline):
+            for message in stream(host, port, method, b"", self._timeout, security, authority):
                 last = message
-        return last
-
-    @functools.cached_property
-    def _context(self) -> ssl.SSLContext:
-        """A load balancer speaks HTTP/2 only if the handshake asks for it."""
-        context = ssl.create_default_context()
-        context.set_alpn_protocols(["h2"])
-        return context
+        except Declined as error:
+            ok = standard and (error.http, error.code) == ("200", UNIMPLEMENTED)
+            return Reply(ok, f"gRPC {url}: status {error.code} {str(error)[:80]!r}")
+        except CallFailed as error:
+            return Reply(False, f"gRPC {url}: {no_answer(error)}")
+        ok = not standard or last == _SERVING
+        return Reply(ok, f"gRPC {url}: {'OK' if ok else 'not SERVING'}")

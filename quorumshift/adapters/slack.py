@@ -1,4 +1,4 @@
-"""Sends messages to people through an incoming webhook of Slack.
+"""Sends notifications through an incoming webhook of Slack.
 
 The webhook's URL is a secret, because everybody who has it can write to the channel. So it is never
 in an error, a log or the environment.
@@ -6,24 +6,24 @@ in an error, a log or the environment.
 
 from __future__ import annotations
 
-import http.client
-import json
 import re
 import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from urllib.parse import urlsplit
+from http.client import responses
 
+from quorumshift.adapters import http
+from quorumshift.adapters.connection import CallFailed, Security
 from quorumshift.domain.errors import MessageRefused, Transient
 from quorumshift.domain.messages.slack import as_slack
 from quorumshift.ports.system import Clock
 
 TIMEOUT = 5.0
-"""Seconds for a connection, and for each part of a reply."""
+"""Seconds for one request."""
 RETRY_SECONDS = 30.0
-"""Tries begin within this time. After it the caller has to try again."""
+"""No retry begins after this time. Then the caller has to try again."""
 _LONGEST_PAUSE = 15.0
-_PASSING = (429, 500, 502, 503, 504)
+_RETRYABLE = (429, 500, 502, 503, 504)
 _WORD = re.compile(r"[a-z_]{1,60}")
 """Slack's form of an error: ``no_service``, ``invalid_payload``. No other text is repeated."""
 
@@ -33,16 +33,16 @@ class _SlackResponse:
     """What Slack answered.
 
     ``status``: of HTTP; 0 if there was no response.
-    ``said``: Slack's word, or why there was no response.
+    ``text``: Slack's word, or why there was no response.
     ``pause``: the seconds that Slack asks us to wait.
     """
 
     status: int
-    said: str
+    text: str
     pause: float | None = None
 
     def __str__(self) -> str:
-        return f"{self.status} {self.said}" if self.status else self.said
+        return f"{self.status} {self.text}" if self.status else self.text
 
 
 class SlackNotifier:
@@ -62,7 +62,7 @@ class SlackNotifier:
         Raises ``Transient`` if Slack did not accept the message in time, ``MessageRefused`` if it
         never will, and ``MissingResource`` without a webhook.
         """
-        body = json.dumps(as_slack(subject, message)).encode()
+        body = as_slack(subject, message)
         self._url = self._url or self._webhook()
         try:
             self._post(body)
@@ -72,14 +72,14 @@ class SlackNotifier:
                 raise
             self._post(body)
 
-    def _post(self, body: bytes) -> None:
+    def _post(self, body: Mapping[str, object]) -> None:
         deadline = self._clock.now() + RETRY_SECONDS
         pause = 1.0
         while True:
             response = self._send(body)
-            if 200 <= response.status < 300:
+            if response.status in http.SUCCESS:
                 return
-            if response.status and response.status not in _PASSING:
+            if response.status and response.status not in _RETRYABLE:
                 raise MessageRefused(
                     f"Slack refused a message: {response}. If its channel or app was deleted, "
                     f"create another webhook and put its URL into the secret {self._secret}; the "
@@ -94,34 +94,24 @@ class SlackNotifier:
             self._clock.sleep(wait)
             pause *= 2
 
-    def _send(self, body: bytes) -> _SlackResponse:
-        """Redirects are not followed and no proxy is used, because others would learn the URL."""
-        where = urlsplit(self._url)
-        path = f"{where.path or '/'}{'?' if where.query else ''}{where.query}"
-        connection = http.client.HTTPSConnection(
-            where.hostname or "",
-            where.port,
-            timeout=TIMEOUT,
-            context=ssl.create_default_context(),
-        )
+    def _send(self, body: Mapping[str, object]) -> _SlackResponse:
+        """The client follows no redirect and uses no proxy, so nobody else learns the URL."""
+        security = Security(ssl.create_default_context())
         try:
-            connection.request("POST", path, body, {"Content-Type": "application/json"})
-            reply = connection.getresponse()
-            said = reply.read(100).decode(errors="replace").strip()
-        except (OSError, http.client.HTTPException) as error:
-            return _SlackResponse(0, _reason(error))
-        finally:
-            connection.close()
-        asked = reply.getheader("Retry-After") or ""
+            with http.request(*http.split_url(self._url), body, TIMEOUT, security) as reply:
+                text = reply.read(100).decode(errors="replace").strip()
+        except CallFailed as error:
+            return _SlackResponse(0, _reason(error.cause))
+        retry_after = reply.getheader("Retry-After") or ""
         return _SlackResponse(
             reply.status,
-            said if _WORD.fullmatch(said) else http.client.responses.get(reply.status, ""),
-            float(asked) if asked.isascii() and asked.isdigit() else None,
+            text if _WORD.fullmatch(text) else responses.get(reply.status, ""),
+            float(retry_after) if retry_after.isascii() and retry_after.isdigit() else None,
         )
 
 
-def _reason(error: Exception) -> str:
-    """Only the operating system's text: a library's text may contain the URL."""
+def _reason(error: Exception | None) -> str:
+    """Quote only the operating system's text: a library's text may contain the URL."""
     if isinstance(error, TimeoutError):
         return f"no answer within {TIMEOUT:g} s"
     words = getattr(error, "strerror", None)

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from urllib.parse import SplitResult, urlsplit
 
-from quorumshift.adapters.nodes.calls import LOCALHOST, url_host
+from quorumshift.adapters.connection import LOCALHOST, url_host
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.statuses import ip_address
 

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 from quorumshift.config.keys import LEARNERS, TRANSFER, OwnKeys
 
 if TYPE_CHECKING:
+    from quorumshift.adapters.access import Access
     from quorumshift.adapters.aws.client import Client
-    from quorumshift.adapters.nodes.security import Access
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
     from quorumshift.domain.cluster.policy import Capabilities

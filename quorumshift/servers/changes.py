@@ -8,11 +8,21 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from quorumshift.adapters.nodes.calls import LOOK_AGAIN, NoReply, NotSent, stalls
-from quorumshift.adapters.nodes.http import JsonResponse
-from quorumshift.domain.cluster.observation import RaftView
-from quorumshift.domain.errors import QuorumshiftError, Transient
-from quorumshift.servers.statuses import NodeStatus, NoStatus, find, leader_of, no_leader, voters_of
+from quorumshift.adapters.connection import NoReply, NotSent
+from quorumshift.adapters.http import JsonResponse
+from quorumshift.domain.cluster.observation import (
+    Membership,
+    RaftMember,
+    RaftView,
+)
+from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
+from quorumshift.servers.statuses import (
+    NodeStatus,
+    NoStatus,
+    find,
+    leader_of,
+    voters_of,
+)
 
 _FAILED = 500
 """From this HTTP status on, a node may have begun the change before it failed."""
@@ -113,3 +123,41 @@ class Changes(ABC):
             raise Transient(stalls(what, silence.why))
         change = Change(what, path, body, lambda view: leader_of(view) == raft_id)
         self._make(change, [leads_at], look_at=via)
+
+
+LOOK_AGAIN = "Look again, then repeat the step"
+
+READ_THE_LOG = "Read that node's log, then plan anew"
+
+
+def stalls(what: str, why: str) -> str:
+    """Why leadership is not moved to a node that does not answer. ``what``: the change, as a verb;
+    ``why``: what came instead of an answer."""
+    return (
+        f"Cannot {what}: {why}. A leader that does not answer would stop all writes; wait for the "
+        "node or choose another one"
+    )
+
+
+def no_leader(view: RaftView) -> str:
+    """Why no leader can be asked."""
+    _, address = find(leader_of(view), view)
+    silent = f"{address} leads and does not answer." if address else "No member leads."
+    return " ".join(view.unknown) or silent
+
+
+def refuse_if_leader(what: str, raft_id: str, view: RaftView) -> None:
+    """Before a removal: the member may have been elected since that was planned. Raises
+    ``ChangeRefused`` if it leads, and ``Transient`` if only others say so: it may have ended."""
+    if leader_of(view) != raft_id:
+        return
+    report, _ = find(raft_id, view)
+    if report and report.leader == raft_id:
+        raise ChangeRefused(f"Cannot {what}: it leads. Look again, then plan anew")
+    raise Transient(f"Cannot {what}: the others still follow it. {LOOK_AGAIN}")
+
+
+def shows(done: Callable[[tuple[RaftMember, ...]], bool]) -> Callable[[RaftView], bool]:
+    """Whether a view proves a change of the members. Only a confirmed list does: any other list may
+    be older than the change."""
+    return lambda view: view.membership is Membership.CONFIRMED and done(view.members)

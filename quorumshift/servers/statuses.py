@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from quorumshift.adapters.nodes.calls import LONGEST_TEXT, LOOK_AGAIN, has_port
+from quorumshift.adapters.connection import LONGEST_TEXT, has_port
 from quorumshift.domain.cluster.observation import (
     Membership,
     RaftMember,
@@ -15,7 +15,7 @@ from quorumshift.domain.cluster.observation import (
     RaftView,
     Report,
 )
-from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
+from quorumshift.domain.errors import MissingResource, Transient
 
 
 def voters_of(members: Iterable[RaftMember]) -> frozenset[str]:
@@ -42,30 +42,6 @@ def find(raft_id: str | None, view: RaftView) -> tuple[Report | None, str]:
         if report.raft_id == raft_id:
             return report, address
     return None, next((m.address for m in view.members if m.raft_id == raft_id), "")
-
-
-def no_leader(view: RaftView) -> str:
-    """Why no leader can be asked."""
-    _, address = find(leader_of(view), view)
-    silent = f"{address} leads and does not answer." if address else "No member leads."
-    return " ".join(view.unknown) or silent
-
-
-def refuse_if_leader(what: str, raft_id: str, view: RaftView) -> None:
-    """Before a removal: the member may have been elected since that was planned. Raises
-    ``ChangeRefused`` if it leads, and ``Transient`` if only others say so: it may have ended."""
-    if leader_of(view) != raft_id:
-        return
-    report, _ = find(raft_id, view)
-    if report and report.leader == raft_id:
-        raise ChangeRefused(f"Cannot {what}: it leads. Look again, then plan anew")
-    raise Transient(f"Cannot {what}: the others still follow it. {LOOK_AGAIN}")
-
-
-def shows(done: Callable[[tuple[RaftMember, ...]], bool]) -> Callable[[RaftView], bool]:
-    """Whether a view proves a change of the members. Only a confirmed list does: any other list may
-    be older than the change."""
-    return lambda view: view.membership is Membership.CONFIRMED and done(view.members)
 
 
 def own_list(address: str, because: str) -> str:
@@ -160,7 +136,7 @@ def reports(statuses: Sequence[NodeStatus]) -> dict[str, Report]:
 
 def unasked(addresses: Sequence[str], refresh: Callable[[float], None]) -> RaftView | None:
     """The view when no node can be asked; ``None``: they can. ``refresh``: gets the credentials for
-    so many seconds, as :meth:`~quorumshift.adapters.nodes.security.Access.refresh` does."""
+    so many seconds, as :meth:`~quorumshift.adapters.access.Access.refresh` does."""
     if not addresses:
         return RaftView((), Membership.UNKNOWN, {}, ("No address to ask.",))
     try:

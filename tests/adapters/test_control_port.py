@@ -2,8 +2,8 @@
 
 import pytest
 
-from quorumshift.adapters.nodes import launcher as bootstrap_port
-from quorumshift.adapters.nodes.http import JsonResponse
+from quorumshift.adapters import control_port as bootstrap_port
+from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.recovery.bootstrap import TaskStatus
 
 

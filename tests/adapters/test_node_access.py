@@ -8,7 +8,7 @@ import pytest
 import trustme
 from cryptography.hazmat.primitives import serialization
 
-from quorumshift.adapters.nodes.security import Access, NodeCredentials, context
+from quorumshift.adapters.access import Access, NodeCredentials, context
 from quorumshift.domain.errors import MissingResource
 
 

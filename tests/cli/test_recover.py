@@ -51,7 +51,7 @@ def restart(world, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> MemoryRes
     monkeypatch.setenv("QUORUMSHIFT_CONFIG", str(file))
     world.configure(recovery_port=2381)
     restart = MemoryRestart(SimpleNamespace(cluster=world.cluster, clock=Clock(world.functions)))
-    monkeypatch.setattr("quorumshift.adapters.nodes.launcher.RecoveryPort", lambda _: restart)
+    monkeypatch.setattr("quorumshift.adapters.control_port.RecoveryPort", lambda _: restart)
     monkeypatch.setattr("quorumshift.adapters.aws.account.Account.client", lambda *_: Lambda())
     world.lose(B2, B3)
     world.sleep(20)

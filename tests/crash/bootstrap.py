@@ -25,8 +25,8 @@ from unittest import mock
 
 import botocore.exceptions
 
-from quorumshift.adapters.nodes.calls import NoReply, NotSent
-from quorumshift.adapters.nodes.http import JsonResponse
+from quorumshift.adapters.connection import NoReply, NotSent
+from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.data import from_json
 from quorumshift.domain.recovery.lone_restart import Recovered
@@ -234,7 +234,7 @@ class BootstrapWorld(World):
 
     def run(self) -> tuple[str, ...]:
         """Everything; returns what was wrong, a sentence each."""
-        adapter = "quorumshift.adapters.nodes.launcher"
+        adapter = "quorumshift.adapters.control_port"
         with (
             self._wired(),
             mock.patch(f"{adapter}.post", self._post),

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.adapters.nodes.launcher import RecoveryPort
+from quorumshift.adapters.control_port import RecoveryPort
 from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots

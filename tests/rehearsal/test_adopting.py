@@ -14,8 +14,8 @@ import pytest
 
 from awsstage.cloudformation.provision import provision
 from awsstage.core.world import ACCOUNT, REGION, World
-from quorumshift.adapters.nodes.http import post
-from quorumshift.adapters.nodes.launcher import BootstrapPort
+from quorumshift.adapters.control_port import BootstrapPort
+from quorumshift.adapters.http import post
 from quorumshift.config import load
 from quorumshift_rehearsal import run
 from quorumshift_rehearsal.instances import read_instances

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.adapters.nodes.http import post
+from quorumshift.adapters.http import post
 from quorumshift.servers.etcd.launcher.client import Gateway
 from quorumshift_rehearsal.service.members_api import MembersApi
 from tests.servers.bench import ids, leader, persist

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 
 from awsstage.core.block import take_block
-from quorumshift.adapters.nodes.calls import NoReply
-from quorumshift.adapters.nodes.http import MOST_BYTES, OpenConnections, post
+from quorumshift.adapters.connection import MOST_BYTES, NoReply
+from quorumshift.adapters.http import ConnectionPool, post
 from quorumshift.domain.cluster.observation import Membership
 from quorumshift.servers.etcd.control import EtcdRaft
 from tests.servers.etcd.cluster import EtcdBench
@@ -34,38 +34,38 @@ def test_a_look_shakes_hands_with_a_real_etcd_once(
 
 
 @contextlib.contextmanager
-def answering(*answers: Answer) -> Iterator[tuple[str, OpenConnections]]:
+def answering(*answers: Answer) -> Iterator[tuple[str, ConnectionPool]]:
     block, left = take_block(), iter(answers)
     with (
         contextlib.closing(block.lock),
         serve(block.task(0), lambda *_: next(left)) as server,
-        contextlib.closing(OpenConnections()) as kept,
+        contextlib.closing(ConnectionPool()) as pool,
     ):
         vars(server)["handle_error"] = lambda *_: None  # it would print that we have hung up
         try:
-            yield block.task(0), kept
+            yield block.task(0), pool
         finally:
             server.shutdown()
 
 
 def test_only_a_used_connection_that_was_closed_is_made_anew() -> None:
-    with answering(None, (200, {"n": 1}), None, (200, {"n": 2})) as (at, kept):
+    with answering(None, (200, {"n": 1}), None, (200, {"n": 2})) as (at, pool):
         with pytest.raises(NoReply):
-            post(at, PORT, "/", {}, PATIENCE, kept=kept)
-        assert [post(at, PORT, "/", {}, PATIENCE, kept=kept).body["n"] for _ in "12"] == [1, 2]
+            post(at, PORT, "/", {}, PATIENCE, pool=pool)
+        assert [post(at, PORT, "/", {}, PATIENCE, pool=pool).body["n"] for _ in "12"] == [1, 2]
 
 
 def test_the_rest_of_an_answer_is_never_taken_for_the_next_one() -> None:
-    with answering((200, "x" * MOST_BYTES)) as (at, kept):
-        post(at, PORT, "/", {}, PATIENCE, strict=False, kept=kept)
-        assert kept.take(at) is None
+    with answering((200, "x" * MOST_BYTES)) as (at, pool):
+        post(at, PORT, "/", {}, PATIENCE, strict=False, pool=pool)
+        assert pool.take(at) is None
 
 
 def test_a_second_connection_and_a_late_one_are_closed() -> None:
-    kept = OpenConnections()
+    pool = ConnectionPool()
     first, second, late = sockets = [socket.socket() for _ in range(3)]
-    kept.keep("a", first)
-    kept.keep("a", second)
-    kept.close()
-    kept.keep("a", late)
+    pool.keep("a", first)
+    pool.keep("a", second)
+    pool.close()
+    pool.keep("a", late)
     assert [one.fileno() for one in sockets] == [-1, -1, -1]

@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorumshift.adapters.nodes.http import JsonResponse, Upload
-from quorumshift.adapters.nodes.launcher import RecoveryPort
+from quorumshift.adapters.control_port import RecoveryPort
+from quorumshift.adapters.http import JsonResponse, Upload
 from quorumshift.domain.cluster.observation import Membership, RaftRole
 from quorumshift.domain.errors import (
     ChangeRefused,
@@ -324,7 +324,7 @@ def test_a_restore_gets_the_time_that_the_function_has_left(
         MemoryRestart(lost).restore(address, body.size, body.pieces, seconds)
         return JsonResponse(202, {})
 
-    monkeypatch.setattr("quorumshift.adapters.nodes.launcher.post", post)
+    monkeypatch.setattr("quorumshift.adapters.control_port.post", post)
     monkeypatch.setattr(tasks, "restore", RecoveryPort(2381).restore)
     way = recovering(lost, tasks, snapshots=MemorySnapshots({"s3://kept/one.db": b"data"}))
     monkeypatch.setattr(recover, "wiring", lambda: SimpleNamespace(recovery=way))

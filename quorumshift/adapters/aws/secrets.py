@@ -8,8 +8,8 @@ from urllib.parse import urlsplit
 
 from botocore.exceptions import ClientError
 
+from quorumshift.adapters.access import SECRET_CONTENT, NodeCredentials, read_credentials
 from quorumshift.adapters.aws.client import code, message
-from quorumshift.adapters.nodes.security import SECRET_CONTENT, NodeCredentials, read_credentials
 from quorumshift.domain.errors import MissingResource
 
 

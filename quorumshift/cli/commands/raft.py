@@ -19,7 +19,7 @@ from quorumshift.servers.etcd.config import ETCD_PEER_PORT
 from quorumshift.servers.http.config import PAGE, AdminApi
 
 if TYPE_CHECKING:
-    from quorumshift.adapters.nodes.security import Access
+    from quorumshift.adapters.access import Access
     from quorumshift.probe.nodes import Nodes
 
 FIT = 0
@@ -174,7 +174,7 @@ def _refuse_ambiguous(
     options: argparse.Namespace, nodes: Nodes, api: AdminApi | None, raft: Any
 ) -> None:
     """Raise ``InvalidRequest`` if a change could hit another node than the one that is meant."""
-    from quorumshift.adapters.nodes.calls import has_port
+    from quorumshift.adapters.connection import has_port
 
     own = "an address of its own, such as 127.0.0.4"
     calls = [api.table.get(kind, "") for kind in ("promote", "remove", "transfer")] if api else []
@@ -211,7 +211,7 @@ def _api(options: argparse.Namespace) -> AdminApi:
 
 def _access(options: argparse.Namespace, nodes: Nodes) -> Access:
     """How the nodes let us in. Raises ``InvalidRequest``."""
-    from quorumshift.adapters.nodes.security import Access, NodeCredentials, read_credentials
+    from quorumshift.adapters.access import Access, NodeCredentials, read_credentials
 
     file = options.secret_file
     known = read_credentials(_secret(file), _refuse_secret) if file else NodeCredentials()

@@ -20,10 +20,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.adapters.nodes import http as json_http
-from quorumshift.adapters.nodes.calls import NoReply, NotSent
-from quorumshift.adapters.nodes.http import JsonResponse, OpenConnections, TooSlow
-from quorumshift.adapters.nodes.security import Access, Security
+from quorumshift.adapters import http as json_http
+from quorumshift.adapters.access import Access
+from quorumshift.adapters.connection import NoReply, NotSent, Security, TimedOut
+from quorumshift.adapters.http import ConnectionPool, JsonResponse
 from quorumshift.domain.errors import SnapshotFailed, Transient
 
 _NO_USER = "user name is empty"
@@ -63,7 +63,7 @@ class EtcdClient:
         self._wire: Any = json_http
         if grpc:  # only then do the functions have its libraries
             self._wire = _grpc()
-        self._kept: OpenConnections | None = None
+        self._pool: ConnectionPool | None = None
         self.port = port
         self._access = access or Access()
         self.speaks_tls = self._access.speaks_tls
@@ -84,15 +84,15 @@ class EtcdClient:
     @contextlib.contextmanager
     def for_one_look(self) -> Iterator[EtcdClient]:
         """The same client, only to read with. It shakes hands with each node's gateway once."""
-        with contextlib.closing(OpenConnections()) as kept:
+        with contextlib.closing(ConnectionPool()) as pool:
             reader = copy.copy(self)
-            reader._kept = kept if self.speaks_tls and self._wire is json_http else None
+            reader._pool = pool if self.speaks_tls and self._wire is json_http else None
             yield reader
 
     def post(
         self, address: str, path: str, body: Mapping[str, object], seconds: float
     ) -> JsonResponse:
-        """One request; see :func:`~quorumshift.adapters.nodes.http.post`. If somebody has to
+        """One request; see :func:`~quorumshift.adapters.http.post`. If somebody has to
         sign in first, it takes a few seconds more."""
         self.refresh()
         used = self._access.security
@@ -109,7 +109,7 @@ class EtcdClient:
         return self._send(address, path, body, seconds, self._access.security)
 
     def stream(self, address: str, path: str, seconds: float) -> Iterator[Mapping[str, Any]]:
-        """See :func:`~quorumshift.adapters.nodes.http.stream`."""
+        """See :func:`~quorumshift.adapters.http.stream`."""
         self.refusal(address, _SIGNS_IN_SECONDS)  # signs in if etcd wants that
         yield from self._wire.stream(address, self.port, path, seconds, self._access.security)
 
@@ -138,7 +138,7 @@ class EtcdClient:
         return said.message if refuses_us(said.message) else ""
 
     def _send(self, address: str, *request: Any) -> JsonResponse:
-        more = {"kept": self._kept} if self._kept else {}
+        more = {"pool": self._pool} if self._pool else {}
         return self._wire.post(address, self.port, *request, **more)
 
     def _sign_in(self, address: str, used: Security) -> JsonResponse | None:
@@ -214,10 +214,11 @@ class EtcdSnapshots:
         """See ``ports.SnapshotSource``."""
         try:
             yield from self._checked(address, seconds)
-        except TooSlow as error:
+        except TimedOut:
             raise SnapshotFailed(
-                f"no snapshot was saved: {address} sends its data too slowly, {error}. Compact and "
-                "defragment etcd, or set raft.snapshot_days to 0 and save the data in another way"
+                f"no snapshot was saved: {address} had not sent all its data after "
+                f"{seconds:.0f} s. Compact and defragment etcd, or set raft.snapshot_days to 0 and "
+                "save the data in another way"
             ) from None
         except (NotSent, NoReply) as error:
             raise Transient(f"no snapshot was saved: {address}: {error}; try again") from None

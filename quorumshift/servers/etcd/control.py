@@ -23,17 +23,24 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from quorumshift.adapters.nodes.calls import LOOK_AGAIN, READ_THE_LOG, endpoint, has_port, url_host
-from quorumshift.adapters.nodes.http import JsonResponse
+from quorumshift.adapters.connection import endpoint, has_port, url_host
+from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.servers.changes import Change, Changes
+from quorumshift.servers.changes import (
+    LOOK_AGAIN,
+    READ_THE_LOG,
+    Change,
+    Changes,
+    refuse_if_leader,
+    shows,
+)
 from quorumshift.servers.etcd import KIND
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.config import ETCD_PEER_PORT, ETCD_PORT
 from quorumshift.servers.etcd.nodes import EtcdNodes
 from quorumshift.servers.etcd.view import EtcdStatus, Peers, read_members
-from quorumshift.servers.statuses import NoStatus, refuse_if_leader, shows, voters_of
+from quorumshift.servers.statuses import NoStatus, voters_of
 
 _TRANSFER = "/v3/maintenance/transfer-leadership"
 _ADD = "/v3/cluster/member/add"

@@ -1,29 +1,16 @@
-"""The calls of etcd's JSON gateway, made over gRPC. So everything above is the same for both.
-
-A call is one request of HTTP/2 on a connection of its own (gRPC's ``PROTOCOL-HTTP2.md``), with the
-TLS, the deadlines and the errors of :mod:`~quorumshift.adapters.nodes.http`.
-"""
+"""Makes the calls of etcd's JSON gateway over gRPC, so that the rest is the same for both."""
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 from google.protobuf.json_format import MessageToDict, ParseDict
 from google.protobuf.message import DecodeError
 
-from quorumshift.adapters.deadline import Deadline
-from quorumshift.adapters.grpc import UNUSABLE, Declined, call
-from quorumshift.adapters.nodes.calls import endpoint, url_host
-from quorumshift.adapters.nodes.http import (
-    CONNECTS_SECONDS,
-    JsonResponse,
-    TooSlow,
-    connected,
-    no_reply,
-)
-from quorumshift.adapters.nodes.security import Security
+from quorumshift.adapters import grpc
+from quorumshift.adapters.connection import Security, awaiting_reply, endpoint
+from quorumshift.adapters.http import JsonResponse
 from quorumshift.servers.etcd import wire_pb2 as wire
 
 _CALLS: Mapping[str, tuple[str, Any, Any]] = {
@@ -38,10 +25,18 @@ _CALLS: Mapping[str, tuple[str, Any, Any]] = {
     "/v3/maintenance/status": ("Maintenance/Status", wire.Nothing, wire.Status),
     "/v3/maintenance/transfer-leadership": ("Maintenance/MoveLeader", wire.Transfer, wire.Nothing),
 }
-"""The gateway's path → the method, what it takes, and what it gives."""
-_HTTP = {"3": 400, "5": 404, "6": 409, "7": 403, "8": 429, "9": 400, "14": 503, "16": 401}
+"""The gateway's path → the method, its request and its response."""
+_HTTP = {
+    "INVALID_ARGUMENT": 400,
+    "FAILED_PRECONDITION": 400,
+    "UNAUTHENTICATED": 401,
+    "PERMISSION_DENIED": 403,
+    "NOT_FOUND": 404,
+    "ALREADY_EXISTS": 409,
+    "RESOURCE_EXHAUSTED": 429,
+    "UNAVAILABLE": 503,
+}
 """gRPC's status → HTTP's (``google/rpc/code.proto``). Any other is 500: it may have been done."""
-_UNUSABLE = (*UNUSABLE, DecodeError)
 
 
 def post(
@@ -52,48 +47,28 @@ def post(
     seconds: float,
     security: Security,
 ) -> JsonResponse:
-    """See :func:`~quorumshift.adapters.nodes.http.post`."""
-    address, port = endpoint(address, port)
+    """See :func:`~quorumshift.adapters.http.post`."""
     try:
-        (answer,) = _call(address, port, path, body, seconds, security)
-    except Declined as error:
+        message = grpc.call(address, port, *_request(path, body), seconds, security)
+    except grpc.Declined as error:
         return JsonResponse(_HTTP.get(error.code, 500), {"message": str(error)})
-    except _UNUSABLE as error:
-        raise no_reply(port, error) from None
-    return JsonResponse(200, answer)
+    with awaiting_reply(endpoint(address, port)[1], seconds, DecodeError):
+        return JsonResponse(200, _response(path, message))
 
 
 def stream(
     address: str, port: int, path: str, seconds: float, security: Security
 ) -> Iterator[Mapping[str, Any]]:
-    """See :func:`~quorumshift.adapters.nodes.http.stream`."""
-    try:
-        yield from _call(address, port, path, {}, seconds, security)
-    except TimeoutError:
-        raise TooSlow(seconds) from None
-    except _UNUSABLE as error:
-        raise no_reply(port, error) from None
+    """See :func:`~quorumshift.adapters.http.stream`."""
+    with awaiting_reply(port, seconds, grpc.Declined, DecodeError):
+        for message in grpc.stream(address, port, *_request(path, {}), seconds, security):
+            yield _response(path, message)
 
 
-def _call(
-    address: str,
-    port: int,
-    path: str,
-    body: Mapping[str, object],
-    seconds: float,
-    security: Security,
-) -> Iterator[dict[str, Any]]:
-    method, takes, gives = _CALLS[path]
-    request = ParseDict(dict(body), takes()).SerializeToString()
-    headers = {
-        ":scheme": "https" if security.tls else "http",
-        ":authority": f"{url_host(address)}:{port}",
-        ":path": f"/etcdserverpb.{method}",
-        **({"authorization": security.token} if security.token else {}),
-    }
-    if security.tls:
-        security.tls.set_alpn_protocols(["h2"])
-    deadline, connects = Deadline(seconds), Deadline(min(seconds, CONNECTS_SECONDS))
-    with contextlib.closing(connected(address, port, connects, security)) as connection:
-        for message in call(connection.sock, headers, request, deadline):
-            yield MessageToDict(gives.FromString(message), preserving_proto_field_name=True)
+def _request(path: str, body: Mapping[str, object]) -> tuple[str, bytes]:
+    name, request_type, _ = _CALLS[path]
+    return f"/etcdserverpb.{name}", ParseDict(dict(body), request_type()).SerializeToString()
+
+
+def _response(path: str, message: bytes) -> dict[str, Any]:
+    return MessageToDict(_CALLS[path][2].FromString(message), preserving_proto_field_name=True)

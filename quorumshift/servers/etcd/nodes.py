@@ -21,15 +21,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import replace
 
-from quorumshift.adapters.nodes.calls import NoReply, NotSent
-from quorumshift.adapters.nodes.http import (
-    COMMON_NAME,
-    NO_PAGE,
-    Closed,
-    JsonResponse,
-    Untrusted,
-    speaks_tls,
-)
+from quorumshift.adapters.connection import Closed, NoReply, NotSent, Untrusted, speaks_tls
+from quorumshift.adapters.http import COMMON_NAME, NO_PAGE, JsonResponse
 from quorumshift.domain.cluster.observation import Membership, RaftMember, RaftView
 from quorumshift.servers.etcd.client import EtcdClient, lacks_token, refuses_us
 from quorumshift.servers.etcd.view import (

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
-from quorumshift.adapters.nodes.calls import LOCALHOST, LONGEST_TEXT
+from quorumshift.adapters.connection import LOCALHOST, LONGEST_TEXT
 from quorumshift.domain.cluster.observation import RaftMember, RaftRole, Report
 from quorumshift.servers.statuses import NodeStatus, ip_address, voters_of
 

@@ -9,7 +9,7 @@ from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.servers.base import ServerKind
 
 if TYPE_CHECKING:
-    from quorumshift.adapters.nodes.security import Access
+    from quorumshift.adapters.access import Access
     from quorumshift.config.settings import Settings
     from quorumshift.ports.raft import RaftControl
     from quorumshift.servers.base import AwsClients

@@ -21,18 +21,19 @@ from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import quote
 
-from quorumshift.adapters.nodes.calls import (
+from quorumshift.adapters.access import Access
+from quorumshift.adapters.connection import (
     LOCALHOST,
     LONGEST_TEXT,
-    LOOK_AGAIN,
-    READ_THE_LOG,
+    Closed,
     NoReply,
     NotSent,
+    Untrusted,
     endpoint,
     has_port,
+    speaks_tls,
 )
-from quorumshift.adapters.nodes.http import Closed, JsonResponse, Untrusted, post, speaks_tls
-from quorumshift.adapters.nodes.security import Access
+from quorumshift.adapters.http import JsonResponse, post
 from quorumshift.domain.cluster.observation import (
     Membership,
     RaftMember,
@@ -43,7 +44,14 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.servers.changes import Change, Changes
+from quorumshift.servers.changes import (
+    LOOK_AGAIN,
+    READ_THE_LOG,
+    Change,
+    Changes,
+    refuse_if_leader,
+    shows,
+)
 from quorumshift.servers.http import KIND
 from quorumshift.servers.statuses import (
     NodeStatus,
@@ -52,10 +60,8 @@ from quorumshift.servers.statuses import (
     founders,
     ip_address,
     leader_of,
-    refuse_if_leader,
     reports,
     several_clusters,
-    shows,
     tls_troubles,
     unasked,
     unconfirmed,

@@ -13,17 +13,17 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.parse import urlsplit
 
-from quorumshift.adapters.nodes.calls import (
-    LONGEST_TEXT,
-    LOOK_AGAIN,
-    READ_THE_LOG,
-    NoReply,
-    NotSent,
-    stalls,
-)
-from quorumshift.adapters.nodes.security import Access
+from quorumshift.adapters.access import Access
+from quorumshift.adapters.connection import LONGEST_TEXT, NoReply, NotSent
 from quorumshift.domain.cluster.observation import Membership, RaftView
 from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.servers.changes import (
+    LOOK_AGAIN,
+    READ_THE_LOG,
+    no_leader,
+    refuse_if_leader,
+    stalls,
+)
 from quorumshift.servers.http.config import FACTS, AdminApi
 from quorumshift.servers.http.control import (
     STRANGERS,
@@ -34,15 +34,7 @@ from quorumshift.servers.http.control import (
     left,
     read_status,
 )
-from quorumshift.servers.statuses import (
-    NoStatus,
-    find,
-    ip_address,
-    leader_of,
-    no_leader,
-    refuse_if_leader,
-    voters_of,
-)
+from quorumshift.servers.statuses import NoStatus, find, ip_address, leader_of, voters_of
 
 _ROLES = {
     **dict.fromkeys(("true", "voter"), "voter"),

@@ -16,7 +16,7 @@ from typing import Any
 
 import pg8000.native
 
-from quorumshift.adapters.deadline import Deadline, DeadlineReader
+from quorumshift.adapters.connection import Deadline, DeadlineReader
 from quorumshift.domain.errors import MissingResource, QuorumshiftError, Transient
 from quorumshift.servers.snaketron.secret import Credentials
 
@@ -80,7 +80,7 @@ class Session:
     def read(self, query: str, **values: str) -> list[list[Any]]:
         """The rows of one query, in a transaction that cannot write and ends with the session. Its
         time zone is UTC, whatever the role's is."""
-        milliseconds = max(1, int(self._deadline.left() * 1000 * _SERVERS_PART))
+        milliseconds = max(1, int(self._deadline.timeout() * 1000 * _SERVERS_PART))
         self._connection.run(
             "START TRANSACTION READ ONLY; SET LOCAL TIME ZONE 'UTC'; "
             f"SET LOCAL statement_timeout = {milliseconds}"
@@ -92,7 +92,7 @@ def _connect(
     credentials: Credentials, context: ssl.SSLContext | None, deadline: Deadline
 ) -> socket.socket:
     connection = socket.create_connection(
-        (credentials.host, credentials.port), timeout=deadline.left()
+        (credentials.host, credentials.port), timeout=deadline.timeout()
     )
     try:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -146,7 +146,7 @@ class _Wire:
         """Send the bytes. A failure is ignored: the server may have sent a reason, which is read
         next, and reading raises if there is none."""
         with contextlib.suppress(OSError):
-            self._connection.settimeout(self._deadline.left())
+            self._connection.settimeout(self._deadline.timeout())
             self._connection.sendall(self._unsent)
         self._unsent.clear()
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from quorumshift.adapters.deadline import Deadline
+from quorumshift.adapters.connection import Deadline
 from quorumshift.config.keys import TLS
 from quorumshift.domain.errors import InvalidConfiguration, MissingResource
 from quorumshift.servers.snaketron.postgres import Session, SignInRefused, translated

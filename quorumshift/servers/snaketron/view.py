@@ -7,7 +7,6 @@ no leader, an empty ``node_id`` that it speaks the first contract. A status that
 
 from __future__ import annotations
 
-import asyncio
 import functools
 import ipaddress
 from collections import Counter
@@ -16,7 +15,8 @@ from dataclasses import dataclass
 from typing import Protocol
 from urllib.parse import urlsplit
 
-from quorumshift.adapters.nodes.calls import NoReply, NotSent
+from quorumshift.adapters.connection import LONGEST_TEXT, NoReply, NotSent, in_parallel
+from quorumshift.adapters.grpc import UNIMPLEMENTED, Declined
 from quorumshift.domain.cluster.observation import (
     Membership,
     NodeCapabilities,
@@ -28,7 +28,7 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.errors import Transient
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift.servers.snaketron import relay
-from quorumshift.servers.snaketron.relay import Call, ChangeReply, Declined
+from quorumshift.servers.snaketron.relay import Call, ChangeReply
 from quorumshift.servers.statuses import own_list, voters_of
 
 
@@ -335,7 +335,6 @@ def _same_ids(answers: Round) -> list[str]:
 # Asks all nodes at once for their status.
 
 
-UNIMPLEMENTED = "UNIMPLEMENTED"
 _HINTS = {
     "UNAVAILABLE": "its Raft has not started",
     UNIMPLEMENTED: "it does not know the call: it is not SnakeTron, or another version of it",
@@ -359,17 +358,16 @@ class SnaketronNodes:
 
     @functools.cached_property
     def table(self) -> Table:
-        """The table of servers. Reading it blocks the event loop, on which nothing else runs
-        then."""
+        """The table of servers."""
         return read_table(self._registry)
 
-    async def observe(self) -> RaftView:
+    def observe(self) -> RaftView:
         """Ask all at once. Silent nodes cost one timeout together."""
         rows = (row.address for row in self.table.servers)
         asked = tuple(dict.fromkeys((*self.via, *rows)))
         if not asked:
             return RaftView((), Membership.UNKNOWN, {}, (*self.table.doubts, "No address to ask."))
-        answers = await asyncio.gather(*(self.ask(address) for address in asked))
+        answers = in_parallel(self.ask, asked)
         statuses = [answer for answer in answers if isinstance(answer, NodeStatus)]
         silent = {
             address: answer
@@ -378,10 +376,10 @@ class SnaketronNodes:
         }
         return view_of(Round(statuses, silent, self.table))
 
-    async def ask(self, address: str) -> NodeStatus | str:
+    def ask(self, address: str) -> NodeStatus | str:
         """The node's status, or why there is none."""
         try:
-            status = await relay.status(address, self.port, self.timeout)
+            status = relay.status(address, self.port, self.timeout)
             return read_status(address, status)
         except Declined as error:
             return declined(address, error)
@@ -397,15 +395,15 @@ class SnaketronNodes:
         ids = ", ".join(self.table.ids(address)) or "none"
         return " ".join(self.table.doubts) or f"ids in the table of servers: {ids}"
 
-    async def change(self, address: str, call: Call) -> ChangeReply:
+    def change(self, address: str, call: Call) -> ChangeReply:
         """Ask one node for a change. Raises ``NotSent``, ``NoReply`` or ``Declined``."""
-        return await relay.change(address, self.port, call, self.timeout)
+        return relay.change(address, self.port, call, self.timeout)
 
 
 def declined(address: str, error: Declined) -> str:
     """A gRPC status other than OK, for a person."""
-    hint = _HINTS.get(error.code)
-    return f"{address} answered {error}" + (f" ({hint})" if hint else "")
+    hint = f" ({_HINTS[error.code]})" if error.code in _HINTS else ""
+    return f"{address} answered {error.code} {str(error)[:LONGEST_TEXT]!r}{hint}"
 
 
 @dataclass(frozen=True, slots=True)

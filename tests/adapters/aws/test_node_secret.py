@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
+from quorumshift.adapters.access import NodeCredentials
 from quorumshift.adapters.aws.secrets import NodeSecret
-from quorumshift.adapters.nodes.security import NodeCredentials
 from quorumshift.domain.errors import MissingResource
 from tests.adapters.aws.api import Api
 

@@ -17,8 +17,8 @@ import trustme
 
 from awsstage.core.block import take_block
 from awsstage.core.processes import Spawner
-from quorumshift.adapters.nodes.calls import NoReply, NotSent
-from quorumshift.adapters.nodes.security import Access, NodeCredentials
+from quorumshift.adapters.access import Access, NodeCredentials
+from quorumshift.adapters.connection import NoReply, NotSent
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift_rehearsal.programs.etcd import BUNDLED

@@ -14,7 +14,7 @@ from h2.config import H2Configuration
 from h2.connection import H2Connection
 from h2.events import RequestReceived
 
-from quorumshift.adapters.nodes.calls import NoReply, NotSent
+from quorumshift.adapters.connection import NoReply, NotSent
 from quorumshift.servers.etcd.client import EtcdClient
 
 PORT = 2379

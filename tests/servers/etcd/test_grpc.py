@@ -11,7 +11,7 @@ from unittest import mock
 import pytest
 
 from awsstage.core.block import take_block
-from quorumshift.adapters.nodes.security import Access, NodeCredentials
+from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.domain.cluster.observation import Membership
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.servers.etcd.control import EtcdRaft

@@ -31,7 +31,7 @@ def test_a_real_etcd_passes_the_trial(tmp_path):
         refused = probe.get(f"{url}/etcdserverpb.KV/Range")
         assert (refused.ok, "key is not provided" in refused.text) == (False, True)
         unknown = probe.get(url + GRPC_HEALTH_METHOD)
-        assert (unknown.ok, "status 12" in unknown.text) == (False, True)
+        assert (unknown.ok, "UNIMPLEMENTED" in unknown.text) == (False, True)
         of_a_task = GrpcProbe("https://listener.example:9090", timeout=30).get(f"{url}/version")
         assert of_a_task.text == f"GET {url}/version: 200"
 
@@ -39,11 +39,11 @@ def test_a_real_etcd_passes_the_trial(tmp_path):
 @pytest.mark.parametrize(
     ("headers", "message", "ok", "said"),
     [
-        (GRPC | {"grpc-status": "12"}, None, True, "status 12"),
+        (GRPC | {"grpc-status": "12"}, None, True, "UNIMPLEMENTED"),
         (GRPC, b"\x08\x01", True, "OK"),
         (GRPC, b"\x08\x02", False, "not SERVING"),
-        (GRPC | {"grpc-status": "14"}, None, False, "status 14"),
-        ({":status": "404", "grpc-status": "12"}, None, False, "status 12"),
+        (GRPC | {"grpc-status": "14"}, None, False, "UNAVAILABLE"),
+        ({":status": "404", "grpc-status": "12"}, None, False, "UNIMPLEMENTED"),
         ({":status": "464"}, None, False, "but with HTTP 464"),
     ],
 )

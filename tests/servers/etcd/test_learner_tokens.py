@@ -14,9 +14,9 @@ from typing import Any
 import pytest
 
 from awsstage.core.block import take_block
-from quorumshift.adapters.nodes import http as json_http
-from quorumshift.adapters.nodes.calls import NoReply
-from quorumshift.adapters.nodes.security import Access, NodeCredentials
+from quorumshift.adapters import http as json_http
+from quorumshift.adapters.access import Access, NodeCredentials
+from quorumshift.adapters.connection import NoReply
 from quorumshift.servers.etcd.client import EtcdClient
 from tests.servers.http.cluster import PATIENCE, PORT, Answer, serve
 

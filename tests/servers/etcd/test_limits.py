@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 from awsstage.core.block import take_block
-from quorumshift.adapters.nodes.http import JsonResponse, post
-from quorumshift.adapters.nodes.security import Access, NodeCredentials
+from quorumshift.adapters.access import Access, NodeCredentials
+from quorumshift.adapters.http import JsonResponse, post
 from quorumshift.domain.cluster.health import Decision, assess, termination_guard
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from awsstage.core.block import Block, take_block
-from quorumshift.adapters.nodes.http import post
+from quorumshift.adapters.http import post
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.health import Decision, assess
 from quorumshift.domain.cluster.matching import combine

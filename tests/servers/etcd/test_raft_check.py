@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.adapters.nodes.security import NodeCredentials
+from quorumshift.adapters.access import NodeCredentials
 from quorumshift.cli.main import main
 from quorumshift.servers.etcd.control import EtcdRaft
 from tests.servers.bench import persist, until

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.adapters.nodes.http import JsonResponse
+from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.etcd.control import is_done
 from quorumshift.servers.etcd.view import read_status

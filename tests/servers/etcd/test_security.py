@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
+from quorumshift.adapters import http as json_http
+from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.adapters.aws.client import Client
-from quorumshift.adapters.nodes import http as json_http
-from quorumshift.adapters.nodes.calls import NoReply
-from quorumshift.adapters.nodes.security import Access, NodeCredentials
+from quorumshift.adapters.connection import NoReply
 from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView
 from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots

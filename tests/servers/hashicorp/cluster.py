@@ -12,8 +12,8 @@ from pathlib import Path
 
 from awsstage.core.block import take_block
 from awsstage.core.processes import Spawner
-from quorumshift.adapters.nodes.calls import NoReply, NotSent
-from quorumshift.adapters.nodes.http import JsonResponse, post
+from quorumshift.adapters.connection import NoReply, NotSent
+from quorumshift.adapters.http import JsonResponse, post
 from quorumshift.domain.cluster.observation import Membership
 from quorumshift.servers.http.control import STATUS, HttpRaft
 from quorumshift_rehearsal.samples import ROOT

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from awsstage.core.block import take_block
-from quorumshift.adapters.nodes.security import Access, NodeCredentials
+from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.domain.cluster.health import Decision, assess
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import Colour, Membership, RaftView, Task

@@ -13,14 +13,14 @@ from awsstage.core.block import take_block
 from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftView, Report
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
-from quorumshift.servers.snaketron.changes import (
+from quorumshift.servers.snaketron.control import (
     NO_SUCH_MEMBER,
     NOT_THE_LEADER,
     NOT_YET,
     ONLY_A_VOTER,
     TOO_MANY_LEARNERS,
+    SnaketronRaft,
 )
-from quorumshift.servers.snaketron.control import SnaketronRaft
 from quorumshift.servers.snaketron.view import Registered, Server
 from tests.servers.memory_raft import MemoryBench
 from tests.servers.snaketron.nodes import RelayNodes

@@ -15,7 +15,7 @@ from grpclib.exceptions import GRPCError
 from benchmarks.verify import blackhole
 from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
-from quorumshift.servers.snaketron.changes import NOT_THE_LEADER
+from quorumshift.servers.snaketron.control import NOT_THE_LEADER
 from tests.servers.snaketron.nodes import FIRST, Script
 from tests.servers.snaketron.world import NOT_UP, SILENT, TIMEOUT, World, new, old
 
@@ -221,7 +221,7 @@ def test_an_address_without_an_answer_is_one_of_several(
     with blackhole(world.at(8), world.nodes.port):
         change(world, PROMOTE, [world.at(8), world.at(1)], timeout=SILENT)
         assert len(leader.asked) == 1
-        with pytest.raises(Transient, match=r"no connection to port \d+ \(nothing within 0.5 s\)"):
+        with pytest.raises(Transient, match=r"no connection to port \d+ \(timed out after 0.5 s\)"):
             change(world, PROMOTE, [world.at(8)], timeout=SILENT)
     with pytest.raises(Transient, match="no address to ask"):
         change(world, PROMOTE, [])

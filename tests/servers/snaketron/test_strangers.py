@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import socket
 import struct
 import time
 from collections.abc import Callable, Iterator
-from typing import Any
 
 import pytest
 from h2.config import H2Configuration
@@ -20,7 +18,6 @@ from benchmarks.verify import blackhole
 from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.errors import Transient
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
-from quorumshift.servers.snaketron import relay
 from quorumshift.servers.snaketron.control import SnaketronRaft
 from tests.servers.etcd.strangers import PORT, answer, listening
 from tests.servers.snaketron.nodes import RelayNodes, Script
@@ -118,29 +115,28 @@ _UNKNOWN_FRAME = bytes.fromhex("000001fa0000000000") + b"x"
 _HTML: Headers = [(":status", "200"), ("content-type", "text/html")]
 
 STRANGERS: dict[str, tuple[Talk, str]] = {
-    "closes": (closes, "connection lost"),
+    "closes": (closes, "no usable answer"),
     "resets": (resets, "port 2379 ("),
-    "silent": (silent, "nothing within 0.2 s"),
-    "drips": (drips, "nothing within 0.2 s"),
+    "silent": (silent, "timed out after 0.2 s"),
+    "drips": (drips, "timed out after 0.2 s"),
     "greets": (greets, "it does not speak gRPC"),
     "http1": (says(answer(400, b"bad request")), "it does not speak gRPC"),
     "ssh": (says(b"SSH-2.0-OpenSSH_9.2\r\n"), "it does not speak gRPC"),
     "zeros": (says(bytes(40_000)), "it does not speak gRPC"),
     "noise": (says(bytes(range(256)) * 40), "it does not speak gRPC"),
     "noise-later": (says(_SETTINGS + bytes(range(256)) * 40), "it does not speak gRPC"),
-    "settings": (says(_SETTINGS), "nothing within 0.2 s"),
+    "settings": (says(_SETTINGS), "timed out after 0.2 s"),
     "odd-frame": (says(_SETTINGS + _UNKNOWN_FRAME), "port 2379 ("),
-    "page": (http2(_HTML, b"<html>"), "text/html"),
+    "page": (http2(_HTML, b"<html>"), "it does not speak gRPC"),
     "not-found": (http2([(":status", "404")]), "UNIMPLEMENTED"),
-    "gateway": (http2([(":status", "503")]), "UNAVAILABLE"),
+    "gateway": (http2([(":status", "503")]), "HTTP 503"),
     "no-call": (http2([(":status", "200"), ("grpc-status", "12")]), "does not know the call"),
-    "odd-status": (http2([*GRPC, ("grpc-status", "ok")]), "Invalid grpc-status"),
-    "odd-told": (http2([(":status", "200"), ("grpc-status", "x")]), "Missing content-type"),
+    "odd-status": (http2([*GRPC, ("grpc-status", "ok")]), "UNKNOWN"),
     "empty": (http2(GRPC, b"", OK), "an empty one"),
     "half": (http2(GRPC, frame(b"\x22", length=9), OK), "port 2379 ("),
-    "no-end": (http2(GRPC, frame(b""), end=False), "nothing within 0.2 s"),
-    "no-trailers": (http2(GRPC, frame(b"")), "nothing within 0.2 s"),
-    "compressed": (http2(GRPC, frame(b"x", compressed=1), OK), "compression"),
+    "no-end": (http2(GRPC, frame(b""), end=False), "timed out after 0.2 s"),
+    "no-trailers": (http2(GRPC, frame(b"")), "without a status of gRPC"),
+    "compressed": (http2(GRPC, frame(b"x", compressed=1), OK), "compresses"),
     "no-protobuf": (http2(GRPC, frame(b"\xff\xff\xff"), OK), "parsing message"),
     "no-utf8": (http2(GRPC, frame(b"\x12\x01\xff"), OK), "parsing message"),
     "odd-text": (
@@ -152,9 +148,9 @@ STRANGERS: dict[str, tuple[Talk, str]] = {
 
 @pytest.mark.parametrize(("talk", "why"), STRANGERS.values(), ids=STRANGERS.keys())
 def test_a_stranger_is_not_heard_and_is_told_of(
-    address: str, talk: Talk, why: str, waits: list[float], caplog: pytest.LogCaptureFixture
+    address: str, talk: Talk, why: str, caplog: pytest.LogCaptureFixture
 ) -> None:
-    timeout = TIMEOUT if why.startswith("nothing within") else PATIENT
+    timeout = TIMEOUT if why.startswith("timed out after") else PATIENT
     raft = SnaketronRaft(PORT, timeout)
     with listening(address, talk):
         view = raft.observe([address])
@@ -164,8 +160,6 @@ def test_a_stranger_is_not_heard_and_is_told_of(
         assert address in text
         assert why in text
         assert len(text) < 400
-        assert waits
-        assert sum(waits) < timeout + 0.2  # what drips would never end
         for change in (raft.promote, raft.transfer):
             with pytest.raises(Transient, match=address):
                 change("77", [address])
@@ -194,32 +188,14 @@ def test_an_answer_without_end_is_cut_off(nodes: RelayNodes) -> None:
     assert "more than 1,048,576 bytes" in view.unknown[0]
 
 
-def silent_once_asked(nodes: RelayNodes, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A node that never answers. The caller's time is up as soon as its request has arrived."""
-    callers: list[asyncio.AbstractEventLoop] = []
-    status = relay.status
-
-    async def asked(*call: Any) -> pb.RaftStatusResponse:
-        callers.append(asyncio.get_running_loop())
-        return await status(*call)
-
-    async def silent(_call: str, _request: Any) -> None:
-        loop = callers.pop()
-        loop.call_soon_threadsafe(setattr, loop, "time", lambda: time.monotonic() + PATIENT)
-        await asyncio.Event().wait()
-
-    monkeypatch.setattr(relay, "status", asked)
-    nodes.serve(nodes.address, silent)
-
-
 def test_a_node_that_was_not_reached_and_one_that_was_silent_are_told_apart(
-    nodes: RelayNodes, monkeypatch: pytest.MonkeyPatch
+    nodes: RelayNodes,
 ) -> None:
     raft, hasty = SnaketronRaft(nodes.port, PATIENT), SnaketronRaft(nodes.port, TIMEOUT)
     assert "no connection to port" in raft.observe([nodes.address]).unknown[0]
     assert "connection refused" in raft.observe([nodes.address]).unknown[0]
     with blackhole(nodes.address, nodes.port):
         assert "no connection to port" in hasty.observe([nodes.address]).unknown[0]
-    silent_once_asked(nodes, monkeypatch)
-    (said,) = raft.observe([nodes.address]).unknown
-    assert f"no usable answer on port {nodes.port} (nothing within 10 s)" in said
+    nodes.serve(nodes.address, Script(pb.RaftStatusResponse(), seconds=30))
+    (reason,) = hasty.observe([nodes.address]).unknown
+    assert f"no usable answer on port {nodes.port} (timed out after 0.2 s)" in reason

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import contextlib
-import time
+import threading
 from collections.abc import Callable, Iterator
+from typing import Any
 
 import pytest
 
@@ -24,10 +25,11 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import MissingResource, Transient
+from quorumshift.servers.snaketron import relay
 from quorumshift.servers.snaketron.control import SnaketronRaft
 from tests.servers.bench import ids, standings
 from tests.servers.snaketron.nodes import Script, member
-from tests.servers.snaketron.world import NOT_UP, SILENT, World, new, old
+from tests.servers.snaketron.world import NOT_UP, SILENT, TIMEOUT, World, new, old
 
 LEARNER, VOTER = RaftRole.LEARNER, RaftRole.VOTER
 
@@ -326,20 +328,23 @@ def test_nothing_rests_on_a_status_that_makes_no_sense(
 
 
 def test_the_silent_cost_one_deadline_however_many_and_however_silent(
-    world: World, answering: Callable[..., None], waits: list[float]
+    world: World, answering: Callable[..., None], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    status, together = relay.status, threading.Barrier(5, timeout=TIMEOUT)
+
+    def when_all_are_called(*call: Any) -> Any:
+        together.wait()
+        return status(*call)
+
+    monkeypatch.setattr(relay, "status", when_all_are_called)
     answering(world.at(1))
     world.serve(1, Script(new("1", "1", world.members(1, 2, 3, 4, 5))))
     for number in (2, 3):
         world.serve(number, Script(new(str(number), "1", []), seconds=30))
     with blackhole(world.at(4), world.nodes.port), blackhole(world.at(5), world.nodes.port):
-        began = time.monotonic()
         view = world.raft(timeout=SILENT).observe([world.at(n) for n in range(1, 6)])
-        took = time.monotonic() - began
     assert view.membership is Membership.CONFIRMED
     assert set(view.reports) == {world.at(1)}
-    assert took >= SILENT
-    assert sum(waits) < 2 * SILENT  # four of them, one after another, would take twice that
 
 
 def test_an_address_that_is_none_is_not_looked_up(world: World) -> None:

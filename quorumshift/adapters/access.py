@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any, NoReturn
 
+from quorumshift.adapters.connection import PLAIN, Security
 from quorumshift.domain.errors import MissingResource, Transient
 
 _FRESH_SECONDS = 300.0
@@ -60,21 +61,6 @@ def read_credentials(
     return NodeCredentials(**known)
 
 
-@dataclass(frozen=True, slots=True)
-class Security:
-    """``tls``: verifies the nodes; ``None``: plain HTTP.
-    ``name``: what the nodes' certificates must name; empty: their addresses.
-    ``token``: the header ``Authorization``; empty: none is sent.
-    """
-
-    tls: ssl.SSLContext | None = None
-    name: str = ""
-    token: str = field(default="", repr=False)
-
-
-NONE = Security()
-
-
 class Access:
     """How the nodes of one service let us in.
 
@@ -93,7 +79,7 @@ class Access:
         speak TLS. ``name``: what their certificates must name; empty: their addresses."""
         self.speaks_tls = tls
         self.known = NodeCredentials()
-        self.security = NONE
+        self.security = PLAIN
         self._read = credentials
         self._name = name
         self._fresh_until = 0.0
