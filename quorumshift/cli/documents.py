@@ -160,7 +160,7 @@ def _text(written: str | None) -> str:
     return " ".join(plain.replace("`None`", "`null`").split())
 
 
-# What each verb prints with `--output json`, as types (`quorumshift schema` shows them).
+# What each command prints with `--output json`, as types (`quorumshift schema` shows them).
 #
 # What is not here is a dataclass of the domain. Tests hold real outputs against the schemas.
 
@@ -410,8 +410,8 @@ DOCUMENTS: Mapping[str, Any] = {
 """Verb → the type of what it prints."""
 
 
-def schema(verb: str, document: Any) -> Schema:
-    """The JSON Schema of what a verb prints. ``document``: the type of that."""
-    title = f"quorumshift {verb} --output json"
+def schema(command: str, document: Any) -> Schema:
+    """The JSON Schema of what a command prints. ``document``: the type of that."""
+    title = f"quorumshift {command} --output json"
     about = "A later version may add keys, and values to an enum. Ignore what you do not know."
     return schema_of(document, title, about)

@@ -23,6 +23,7 @@ class ExitCode(IntEnum):
     ``LOST``: a rehearsal lost data or the quorum, whatever became of its deployment."""
 
     DEPLOYED = 0
+    OK = 0
     BROKEN = 1
     USAGE = 2
     ROLLED_BACK = 3
@@ -55,39 +56,41 @@ LONGEST = 600
 """Characters of an error that nobody thought of."""
 
 
-def add_debug(verb: Any) -> None:
+def add_debug(command: Any) -> None:
     """Add what shows an error as Python does."""
-    verb.add_argument("--debug", action="store_true", help="show the traceback of an error")
+    command.add_argument("--debug", action="store_true", help="show the traceback of an error")
 
 
-def say(verb: str, what: object, code: ExitCode) -> int:
+def say(command: str, what: object, code: ExitCode) -> int:
     """One line on standard error."""
-    print(one_line(f"quorumshift {verb}: {what}"), file=sys.stderr, flush=True)
+    print(one_line(f"quorumshift {command}: {what}"), file=sys.stderr, flush=True)
     return code
 
 
-def broke(verb: str, error: Exception) -> int:
+def broke(command: str, error: Exception) -> int:
     """One line for what nobody thought of."""
     text = " ".join(str(error).split())
     what = f"{type(error).__name__}: {text[:LONGEST]}"
-    return say(verb, f"broke: {what}; run it again with --debug", ExitCode.BROKEN)
+    return say(command, f"broke: {what}; run it again with --debug", ExitCode.BROKEN)
 
 
-def ended(verb: str, options: argparse.Namespace, act: Callable[[argparse.Namespace], int]) -> int:
-    """The exit code of a verb that needs no deployed service. What it raises becomes a line and a
-    code."""
+def ended(
+    command: str, options: argparse.Namespace, act: Callable[[argparse.Namespace], int]
+) -> int:
+    """The exit code of a command that needs no deployed service. What it raises becomes a line and
+    a code."""
     try:
         return act(options)
     except InvalidRequest as error:
-        return say(verb, error, ExitCode.USAGE)
+        return say(command, error, ExitCode.USAGE)
     except QuorumshiftError as error:
-        return say(verb, error, ExitCode.BROKEN)
+        return say(command, error, ExitCode.BROKEN)
     except KeyboardInterrupt:
-        return say(verb, "interrupted", ExitCode.INTERRUPTED)
+        return say(command, "interrupted", ExitCode.INTERRUPTED)
     except Exception as error:
         if options.debug:
             raise
-        return broke(verb, error)
+        return broke(command, error)
 
 
 def tracebacks_made_safe(line: Callable[[str], str] = str) -> None:

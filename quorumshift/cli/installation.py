@@ -58,12 +58,12 @@ def how_to_add(extra: str) -> str:
 CODES = "exit codes: 0 written; 1 it broke, or the libraries could not be fetched; 2 bad usage."
 
 
-def run_module(verb: str, module: str, *arguments: str) -> int:
-    """Run a module of ``infra`` for ``verb``; return its exit code."""
+def run_module(command: str, module: str, *arguments: str) -> int:
+    """Run a module of ``infra`` for ``command``; return its exit code."""
     if importlib.util.find_spec("aws_cdk") is None:
-        return say(verb, f"the CDK is not installed here; {how_to_add('cdk')}", ExitCode.USAGE)
+        return say(command, f"the CDK is not installed here; {how_to_add('cdk')}", ExitCode.USAGE)
     known = [str(bundle.root()), str(bundle.sources()), *filter(None, sys.path)]
     variables = {**os.environ, "PYTHONPATH": os.pathsep.join(dict.fromkeys(known))}
     # -P: many projects have a folder infra/ of their own.
-    command = [sys.executable, "-P", "-m", module, *arguments]
-    return subprocess.run(command, env=variables, check=False).returncode
+    argv = [sys.executable, "-P", "-m", module, *arguments]
+    return subprocess.run(argv, env=variables, check=False).returncode

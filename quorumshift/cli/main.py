@@ -1,6 +1,6 @@
 """The command ``quorumshift``.
 
-Only what the chosen verb needs is imported, so that ``--help`` answers at once.
+Only what the chosen command needs is imported, so that ``--help`` answers at once.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from quorumshift.cli.output import put_out
 from quorumshift.domain.text import one_line
 
 REHEARSE = "rehearse"
-VERBS = {
+COMMANDS = {
     "init": "write a first quorumshift.toml, for a new service or one that runs",
     "doctor": "check everything that a deployment needs, and say how to fix it",
     "deploy": "deploy an image, a commit or a task definition, and follow it",
@@ -36,12 +36,20 @@ VERBS = {
     "raft": "test whether a Raft of your own can be handed over",
     "synth": "write the CloudFormation templates",
     "package": "write the packages for Lambda",
-    "schema": "print the JSON Schema of what a verb prints as JSON",
-    "complete": "have your shell complete verbs and options",
+    "schema": "print the JSON Schema of what a command prints as JSON",
+    "complete": "have your shell complete commands and options",
     REHEARSE: "run a whole deployment on this machine, under load",
 }
-"""What each verb does, in the order in which a person needs them. All but ``rehearse`` are modules
-of :mod:`quorumshift.cli.commands`."""
+"""The summary of each command, in the order in which an operator needs them."""
+_SHARED_MODULES = {
+    "approval": ("approve", "reject"),
+    "build": ("synth", "package"),
+    "status": ("status", "verify", "history", "report"),
+    "tooling": ("schema", "complete"),
+    "undo": ("stop", "rollback"),
+}
+"""Module of :mod:`quorumshift.cli.commands` → the commands that it defines, each with a function
+``add_NAME``. Every other command has a module of its own name, with a function ``add_to``."""
 _ELSEWHERE = {
     "abort": "stop",
     "apply": "deploy",
@@ -52,7 +60,7 @@ _ELSEWHERE = {
     "undo": "rollback",
     "wait": "watch",
 }
-"""What other tools call a verb (Argo Rollouts, ecspresso, Terraform), and what we do."""
+"""What other tools call a command (Argo Rollouts, ecspresso, Terraform), and what we do."""
 _WEAKENING = frozenset(
     {
         *("--confirm", "--ignore-alarms", "--no-approval", "--no-irreversible", "--no-snapshot"),
@@ -60,7 +68,7 @@ _WEAKENING = frozenset(
     }
 )
 """Options that switch a safeguard off. They are never suggested: a guess is pasted unread."""
-_ALL = "`quorumshift --help` lists all verbs"
+_ALL = "`quorumshift --help` lists all commands"
 
 
 class Parser(argparse.ArgumentParser):
@@ -71,23 +79,25 @@ class Parser(argparse.ArgumentParser):
 
 
 def parser(only: str | None = None) -> argparse.ArgumentParser:
-    """The command line; with ``only`` just this verb has its options, as each takes time to
+    """The command line; with ``only`` just this command has its options, as each takes time to
     import."""
     top = Parser(
         prog="quorumshift",
-        usage="%(prog)s VERB [options]",
+        usage="%(prog)s COMMAND [options]",
         description="Blue/green deployments on Amazon ECS for services whose tasks form a Raft "
         "cluster.",
-        epilog="`quorumshift VERB --help` lists the options and exit codes of a verb.",
+        epilog="`quorumshift COMMAND --help` lists the options and exit codes of a command.",
         allow_abbrev=False,
     )
     top.add_argument("--version", action="store_true", help="show the version and exit")
-    verbs = top.add_subparsers(title="verbs", dest="verb", metavar="VERB", parser_class=Parser)
-    for verb, does in VERBS.items():
-        added = verbs.add_parser(
-            verb, prog=f"quorumshift {verb}", help=does, description=does, allow_abbrev=False
+    commands = top.add_subparsers(
+        title="commands", dest="verb", metavar="COMMAND", parser_class=Parser
+    )
+    for command, does in COMMANDS.items():
+        added = commands.add_parser(
+            command, prog=f"quorumshift {command}", help=does, description=does, allow_abbrev=False
         )
-        if only in (None, verb) and (add := _adds(verb)):
+        if only in (None, command) and (add := _adds(command)):
             add(added)
     return top
 
@@ -97,50 +107,54 @@ def main(arguments: Sequence[str] | None = None) -> int:
     given = sys.argv[1:] if arguments is None else list(arguments)
     if given[:1] == ["continue"]:  # AWS's word for it, with both engines
         given[0] = "approve"
-    verb = given[0] if given else ""
-    if verb == "--version":
+    command = given[0] if given else ""
+    if command == "--version":
         from importlib.metadata import version  # reading it takes time
 
         put_out(f"quorumshift {version('quorumshift')}")
         return ExitCode.DEPLOYED
-    if verb not in VERBS and verb not in ("-h", "--help"):
-        print(one_line(f"quorumshift: {_no_verb(verb)}"), file=sys.stderr, flush=True)
+    if command not in COMMANDS and command not in ("-h", "--help"):
+        print(one_line(f"quorumshift: {_no_command(command)}"), file=sys.stderr, flush=True)
         return ExitCode.USAGE
-    if verb == REHEARSE and _adds(REHEARSE) is None:
+    if command == REHEARSE and _adds(REHEARSE) is None:
         from quorumshift.cli.installation import why_no_rehearsals
 
         return say(REHEARSE, why_no_rehearsals(), ExitCode.USAGE)
-    top = parser(verb)
+    top = parser(command)
     options, unknown = top.parse_known_args(given)
     if unknown:
-        return say(verb, _no_option(verb, unknown[0], _options(top, verb)), ExitCode.USAGE)
+        return say(command, _no_option(command, unknown[0], _options(top, command)), ExitCode.USAGE)
     return int(options.run(options))
 
 
-def _adds(verb: str) -> Any:
-    """What adds a verb's description and options to its parser; nothing if it is not installed."""
-    if verb != REHEARSE:
-        return import_module(f"quorumshift.cli.commands.{verb}").add_to
+def _adds(command: str) -> Any:
+    """What adds a command's description and options to its parser; nothing if it is not
+    installed."""
+    for module, commands in _SHARED_MODULES.items():
+        if command in commands:
+            return getattr(import_module(f"quorumshift.cli.commands.{module}"), f"add_{command}")
+    if command != REHEARSE:
+        return import_module(f"quorumshift.cli.commands.{command}").add_to
     from quorumshift.cli.installation import why_no_rehearsals
 
     return None if why_no_rehearsals() else import_module("quorumshift_rehearsal.verb").add_to
 
 
-def _options(top: argparse.ArgumentParser, verb: str) -> list[str]:
-    (verbs,) = (one for one in top._actions if isinstance(one, argparse._SubParsersAction))
-    return [text for action in verbs.choices[verb]._actions for text in action.option_strings]
+def _options(top: argparse.ArgumentParser, command: str) -> list[str]:
+    (commands,) = (one for one in top._actions if isinstance(one, argparse._SubParsersAction))
+    return [text for action in commands.choices[command]._actions for text in action.option_strings]
 
 
-def _no_verb(word: str) -> str:
+def _no_command(word: str) -> str:
     if not word:
-        return f"name a verb, as in `quorumshift doctor`. {_ALL}"
+        return f"name a command, as in `quorumshift doctor`. {_ALL}"
     if word.startswith("-"):
-        return f"name a verb before {word}, as in `quorumshift status {word}`. {_ALL}"
-    return f"there is no verb {word!r}.{_nearest(_ELSEWHERE.get(word, word), VERBS)} {_ALL}"
+        return f"name a command before {word}, as in `quorumshift status {word}`. {_ALL}"
+    return f"there is no command {word!r}.{_nearest(_ELSEWHERE.get(word, word), COMMANDS)} {_ALL}"
 
 
-def _no_option(verb: str, word: str, known: Iterable[str]) -> str:
-    every = f"`quorumshift {verb} --help` lists all options"
+def _no_option(command: str, word: str, known: Iterable[str]) -> str:
+    every = f"`quorumshift {command} --help` lists all options"
     if not word.startswith("-"):
         return f"{word!r} is one word too many. {every}"
     option = word.partition("=")[0]

@@ -1,4 +1,4 @@
-"""What all commands for a deployed service share: options, wiring, and errors in one line."""
+"""What all commands about a deployed service share: options, clients, errors in one line."""
 
 from __future__ import annotations
 
@@ -46,33 +46,35 @@ class NotThere(QuorumshiftError):
     """What the operator named does not exist."""
 
 
-def add_options(verb: Any) -> None:
-    """Add the options that every command for a deployed service takes: which it is, where, the form
-    of the answer, and of errors."""
-    verb.add_argument(
+def add_options(command: Any) -> None:
+    """Add the options that every command about a deployed service takes: which it is, where, the
+    form of the answer, and of errors."""
+    command.add_argument(
         "--output",
         choices=("text", "json"),
         default="text",
         help="form of the result (default: text)",
     )
-    add_config(verb)
-    verb.add_argument(
+    add_config(command)
+    command.add_argument(
         "--region",
         metavar="NAME",
         help="AWS region (default: $AWS_REGION, else $AWS_DEFAULT_REGION, else the profile's)",
     )
-    verb.add_argument("--profile", metavar="NAME", help="AWS profile (default: as for AWS's tools)")
-    add_debug(verb)
+    command.add_argument(
+        "--profile", metavar="NAME", help="AWS profile (default: as for AWS's tools)"
+    )
+    add_debug(command)
 
 
 def default_configuration() -> Path:
-    """The configuration that a command reads without ``--config``; it may not be there."""
+    """The description that a command reads without ``--config``; it may not be there."""
     return Path(os.environ.get("QUORUMSHIFT_CONFIG") or "quorumshift.toml")
 
 
-def add_config(verb: Any) -> None:
+def add_config(command: Any) -> None:
     """Add where the service is described."""
-    verb.add_argument(
+    command.add_argument(
         "--config",
         type=Path,
         default=default_configuration(),
@@ -81,9 +83,9 @@ def add_config(verb: Any) -> None:
     )
 
 
-def add_wait(verb: Any, what: str) -> None:
+def add_wait(command: Any, what: str) -> None:
     """Add ``--wait`` and ``--no-wait``."""
-    verb.add_argument(
+    command.add_argument(
         "--wait",
         action=argparse.BooleanOptionalAction,
         default=True,
@@ -91,18 +93,18 @@ def add_wait(verb: Any, what: str) -> None:
     )
 
 
-def add_web(verb: Any) -> None:
+def add_web(command: Any) -> None:
     """Add the page in a browser."""
-    verb.add_argument(
+    command.add_argument(
         "--web",
         action="store_true",
         help="show it on a page in the browser too, served on this machine alone",
     )
 
 
-def add_execution(verb: Any) -> None:
+def add_execution(command: Any) -> None:
     """Add the execution that is meant."""
-    verb.add_argument(
+    command.add_argument(
         "execution",
         nargs="?",
         default="latest",
@@ -202,7 +204,14 @@ def somebody() -> str:
     return f"{user}@{socket.gethostname()}"
 
 
-def explained(verb: str, options: argparse.Namespace, act: Callable[[Service], int]) -> int:
+def with_service(
+    command: str, run: Callable[[Service, argparse.Namespace], int]
+) -> Callable[[argparse.Namespace], int]:
+    """Wrap a command that needs a deployed service; see :func:`explained`."""
+    return lambda options: explained(command, options, lambda service: run(service, options))
+
+
+def explained(command: str, options: argparse.Namespace, act: Callable[[Service], int]) -> int:
     """The exit code of ``act``; what it raises becomes a line on standard error and a code."""
     from quorumshift.adapters.aws.account import readable_errors
 
@@ -214,13 +223,13 @@ def explained(verb: str, options: argparse.Namespace, act: Callable[[Service], i
         with readable_errors(service.names):
             return act(service)
     except (InvalidConfiguration, InvalidRequest) as error:
-        return say(verb, error, ExitCode.USAGE)
+        return say(command, error, ExitCode.USAGE)
     except QuorumshiftError as error:
-        return say(verb, error, ExitCode.BROKEN)
+        return say(command, error, ExitCode.BROKEN)
     except KeyboardInterrupt:
-        return say(verb, "interrupted", ExitCode.INTERRUPTED)
+        return say(command, "interrupted", ExitCode.INTERRUPTED)
     except Exception as error:  # noqa: BLE001 # one line for whatever we did not think of
-        return broke(verb, error)
+        return broke(command, error)
 
 
 def tell(text: str) -> None:

@@ -1,6 +1,6 @@
 """How signals end a command: an interrupt is answered from the first moment on.
 
-Until a verb has begun something (:func:`heed`), a signal ends the process at once. An exception
+Until a command has begun something (:func:`heed`), a signal ends the process at once. An exception
 would strike in the middle of an import instead, and end as a traceback or be swallowed there.
 """
 
@@ -27,7 +27,7 @@ def interrupt(_signal: int, _frame: FrameType | None) -> NoReturn:
 
 
 def leave(_signal: int, _frame: FrameType | None) -> NoReturn:
-    """For every signal before a verb has begun."""
+    """For every signal before a command has begun."""
     os.write(2, b"quorumshift: interrupted before anything had started\n")
     os._exit(_INTERRUPTED)
 

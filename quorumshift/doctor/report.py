@@ -12,7 +12,7 @@ from typing import Any
 
 from quorumshift.doctor.checks import Check, CheckState, Group
 from quorumshift.domain.data import to_json
-from quorumshift.report.terminal import folded
+from quorumshift.report.wrapping import folded
 
 _COLOURS = {CheckState.OK: "32", CheckState.SKIP: "33", CheckState.FAIL: "31;1"}
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from quorumshift.probe.questions import Finding, Left, Question
-from quorumshift.report.terminal import folded
+from quorumshift.report.wrapping import folded
 
 
 def questions_as_text(questions: Iterable[Question]) -> str:

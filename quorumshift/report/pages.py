@@ -20,7 +20,7 @@ from quorumshift.domain.text import one_line
 from quorumshift.report.findings import cluster_line, short, stop_request
 from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
 from quorumshift.report.record import HEADS, clock, what
-from quorumshift.report.terminal import WIDTH, folded
+from quorumshift.report.wrapping import WIDTH, folded
 
 _HEADS = {
     Decision.PROCEED: "Healthy",

@@ -21,8 +21,8 @@ from quorumshift.report.findings import (
     traffic,
     waits_for_approval,
 )
-from quorumshift.report.terminal import folded
 from quorumshift.report.timeline import TimelineEntry
+from quorumshift.report.wrapping import folded
 from quorumshift.states import SKIPPED, STATES
 
 HEADS = {

@@ -1,4 +1,4 @@
-"""A real bash completes verbs, options and values."""
+"""A real bash completes commands, options and values."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.cli.main import VERBS, main
+from quorumshift.cli.main import COMMANDS, main
 
 COMPLETES = r"""
 source "$1"; shift
@@ -23,7 +23,7 @@ printf '%s\n' "${COMPREPLY[@]}"
 def script(tmp_path_factory: pytest.TempPathFactory) -> Path:
     file = tmp_path_factory.mktemp("shell") / "quorumshift"
     with pytest.MonkeyPatch.context() as patched:
-        patched.setattr("quorumshift.cli.commands.complete.put_out", file.write_text)
+        patched.setattr("quorumshift.cli.commands.tooling.put_out", file.write_text)
         assert main(["complete", "bash"]) == 0
     return file
 
@@ -42,4 +42,4 @@ def test_what_bash_completes(script: Path, typed: list[str], found: set[str]) ->
     ran = subprocess.run(command, capture_output=True, text=True, check=True)
     told = set(ran.stdout.split())
     assert found <= told
-    assert typed != [""] or told >= set(VERBS)
+    assert typed != [""] or told >= set(COMMANDS)

@@ -1,4 +1,4 @@
-"""``--help`` answers at once, whatever a verb needs to do its work, and fits 80 columns."""
+"""``--help`` answers at once, whatever a command needs to do its work, and fits 80 columns."""
 
 from __future__ import annotations
 
@@ -7,20 +7,20 @@ import sys
 
 import pytest
 
-from quorumshift.cli.main import REHEARSE, VERBS, main, parser
+from quorumshift.cli.main import COMMANDS, REHEARSE, main, parser
 from quorumshift.domain.deployment.strategy import parse_strategy
 
 WITHOUT_A_RESULT = {"init", "synth", "package", "complete", "schema"}
 """They write files or a script, so they have no form of the result."""
 SLOW = ("boto3", "botocore", "rich", "quorumshift.config", "quorumshift_rehearsal")
 SLOW_FOR_THE_LIST = (*SLOW, "dataclasses", "importlib.metadata", "quorumshift.cli.commands")
-"""Half of what the list of verbs took was these three."""
+"""Half of what the list of commands took was these three."""
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "slow"),
-    [((), SLOW_FOR_THE_LIST), *(((verb,), SLOW) for verb in VERBS if verb != REHEARSE)],
+    [((), SLOW_FOR_THE_LIST), *(((command,), SLOW) for command in COMMANDS if command != REHEARSE)],
 )
 def test_nothing_slow_is_imported_for_it(arguments: tuple[str, ...], slow: tuple[str, ...]) -> None:
     code = (
@@ -35,37 +35,37 @@ def test_nothing_slow_is_imported_for_it(arguments: tuple[str, ...], slow: tuple
     assert ran.stdout.splitlines()[-1] == "[]"
 
 
-@pytest.mark.parametrize("verb", VERBS)
-def test_every_verb_tells_its_options_and_exit_codes(
-    verb: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+@pytest.mark.parametrize("command", COMMANDS)
+def test_every_command_tells_its_options_and_exit_codes(
+    command: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     with pytest.raises(SystemExit) as exit:
-        main([verb, "--help"])
+        main([command, "--help"])
     assert exit.value.code == 0
     page = capsys.readouterr().out
     assert max(map(len, page.splitlines())) < 80
     said = " ".join(page.split())
     assert "exit codes: 0 " in said
-    assert ("--output {text,json}" in said) is (verb not in WITHOUT_A_RESULT)
+    assert ("--output {text,json}" in said) is (command not in WITHOUT_A_RESULT)
 
 
-def test_the_list_of_verbs_fits_80_columns(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_list_of_commands_fits_80_columns(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     page = parser("").format_help()
     assert max(map(len, page.splitlines())) < 80
-    assert all(f"\n    {verb} " in page for verb in VERBS)
+    assert all(f"\n    {command} " in page for command in COMMANDS)
 
 
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [
-        ("", "name a verb, as in `quorumshift doctor`. `quorumshift --help` lists all verbs"),
-        ("statsu", "there is no verb 'statsu'. Did you mean status? `quorumshift --help`"),
-        ("xyz", "there is no verb 'xyz'. `quorumshift --help` lists all verbs"),
-        ("promote", "there is no verb 'promote'. Did you mean approve?"),
-        ("undo", "there is no verb 'undo'. Did you mean rollback?"),
-        ("--region eu", "name a verb before --region, as in `quorumshift status --region`."),
+        ("", "name a command, as in `quorumshift doctor`. `quorumshift --help` lists all commands"),
+        ("statsu", "there is no command 'statsu'. Did you mean status? `quorumshift --help`"),
+        ("xyz", "there is no command 'xyz'. `quorumshift --help` lists all commands"),
+        ("promote", "there is no command 'promote'. Did you mean approve?"),
+        ("undo", "there is no command 'undo'. Did you mean rollback?"),
+        ("--region eu", "name a command before --region, as in `quorumshift status --region`."),
         ("deploy --imgae v2", "there is no option --imgae. Did you mean --image? `quorumshift dep"),
         ("watch --otput=json", "there is no option --otput. Did you mean --output?"),
         ("rehearse --falt stop", "there is no option --falt. Did you mean --fault?"),

@@ -57,7 +57,7 @@ def scene(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Scene:
     made = Scene()
     now = made.service.clock.now
     monkeypatch.setattr(Service, "observe", made)
-    monkeypatch.setattr(Service, "replacing", made.use)
+    monkeypatch.setattr(Service, "replacer", made.use)
     monkeypatch.setattr(verb, "time", SimpleNamespace(time=now, monotonic=now, sleep=made.sleep))
     return made
 

@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.cli.main import VERBS, parser
+from quorumshift.cli.main import COMMANDS, parser
 from tests.pages.blocks import ROOT
 
 CDK = {
@@ -40,10 +40,10 @@ def refusal(words: Sequence[str]) -> str:
 
 
 def _quorumshift(words: list[str]) -> str:
-    if words[0] in ("--help", "--version") or words[0] == "VERB":
+    if words[0] in ("--help", "--version") or words[0] == "COMMAND":
         return ""
-    if words[0] not in VERBS:
-        return f"there is no verb {words[0]!r}"
+    if words[0] not in COMMANDS:
+        return f"there is no command {words[0]!r}"
     return _parsed(lambda: _without_unknown(words))
 
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from jsonschema import Draft202012Validator
 
-from quorumshift.cli.commands.schema import document_of_another
+from quorumshift.cli.commands.tooling import document_of_another
 from quorumshift.cli.documents import DOCUMENTS, schema
 
 

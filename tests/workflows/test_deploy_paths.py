@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorumshift.cli.commands.rollback import _request as rollback_request
+from quorumshift.cli.commands.undo import _request as rollback_request
 from quorumshift.cli.main import parser
 from quorumshift.domain.deployment.budgets import MOST_FAILED
 from quorumshift.domain.errors import ClusterUnsettled, SnapshotFailed, Transient

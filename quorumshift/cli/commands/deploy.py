@@ -42,20 +42,20 @@ _NAME = re.compile(r"(?!-)[A-Za-z0-9_-]{1,80}")
 """With a hyphen first, the commands that we print would take it for an option."""
 
 
-def add_to(verb: Any) -> None:
-    """Add what the verb does, and its options."""
+def add_to(command: Any) -> None:
+    """Define the command's description and options."""
     # argparse would write the three targets into one line, too long for 80 columns.
-    verb.usage = (
+    command.usage = (
         "%(prog)s [--image IMAGE | --source REPO@COMMIT]\n"
         "                          [--task-definition REVISION|FILE] [options]"
     )
-    verb.description = (
+    command.description = (
         "Show what will change and what would refuse it now, ask you, start the deployment, and "
         "follow it to its end. Without an image, a source or a task definition, deploy the current "
         "revision again."
     )
-    verb.epilog = CODES
-    target = verb.add_mutually_exclusive_group()
+    command.epilog = CODES
+    target = command.add_mutually_exclusive_group()
     target.add_argument(
         "--image",
         metavar="IMAGE",
@@ -64,31 +64,31 @@ def add_to(verb: Any) -> None:
     target.add_argument(
         "--source", metavar="REPO@COMMIT", help="build owner/name at this commit, then deploy it"
     )
-    verb.add_argument(
+    command.add_argument(
         "--task-definition",
         metavar="REVISION|FILE",
         help="current or previous; or an ARN, family:revision or a JSON file to register, each "
         "with --image if you like",
     )
-    verb.add_argument(
+    command.add_argument(
         "--irreversible",
         action=argparse.BooleanOptionalAction,
         help="the old version cannot read what the new one stores, so there is no way back "
         "(default: as configured)",
     )
-    add_approval(verb, "as configured")
-    verb.add_argument(
+    add_approval(command, "as configured")
+    command.add_argument(
         "--replace",
         action="store_true",
         help="if another deployment is under way, stop it, wait for its rollback, then deploy",
     )
-    add_start_options(verb)
-    verb.set_defaults(run=run)
+    add_start_options(command)
+    command.set_defaults(run=run)
 
 
-def add_approval(verb: Any, default: str) -> None:
+def add_approval(command: Any, default: str) -> None:
     """Add whether a person must approve the deployment. ``default``: in words."""
-    either = verb.add_mutually_exclusive_group()
+    either = command.add_mutually_exclusive_group()
     either.add_argument(
         "--approval",
         action=argparse.BooleanOptionalAction,
@@ -104,14 +104,14 @@ def add_approval(verb: Any, default: str) -> None:
     )
 
 
-def add_start_options(verb: Any, *, goes_back: bool = False) -> None:
+def add_start_options(command: Any, *, goes_back: bool = False) -> None:
     """Add what holds for everything that starts a deployment."""
-    verb.add_argument(
+    command.add_argument(
         "--description",
         metavar="TEXT",
         help="why you deploy, such as a commit message; up to 200 characters of its first line",
     )
-    traffic = verb.add_mutually_exclusive_group()
+    traffic = command.add_mutually_exclusive_group()
     if goes_back:
         traffic.add_argument(
             "--now",
@@ -124,32 +124,32 @@ def add_start_options(verb: Any, *, goes_back: bool = False) -> None:
         help="how the traffic moves: a configuration of CodeDeploy, or, if ECS deploys the "
         "service, blue-green, linear:10%%/1m or canary:10%%/5m (default: the service's own)",
     )
-    verb.add_argument(
+    command.add_argument(
         "--initiator", metavar="TEXT", help="who asks for it (default: user@host of this machine)"
     )
-    verb.add_argument(
+    command.add_argument(
         "--execution-name",
         metavar="NAME",
         help="the execution's name; with a name that was used before, follow that execution "
         "(default: time and initiator)",
     )
-    verb.add_argument(
+    command.add_argument(
         "--override-freeze",
         metavar="WHY",
         help="deploy although nothing new should be deployed now (deployment.freeze)",
     )
-    verb.add_argument("--yes", action="store_true", help="do not ask")
-    verb.add_argument(
+    command.add_argument("--yes", action="store_true", help="do not ask")
+    command.add_argument(
         "--dry-run",
         action="store_true",
         help="show the preview and change nothing; exit with 4 if it would be refused, else 0",
     )
-    wait = verb.add_mutually_exclusive_group()
+    wait = command.add_mutually_exclusive_group()
     add_wait(wait, "follow the deployment to its end")
     add_wait_until(wait)
-    add_timeout(verb)
-    add_web(verb)
-    add_options(verb)
+    add_timeout(command)
+    add_web(command)
+    add_options(command)
 
 
 def run(options: argparse.Namespace) -> int:
@@ -176,7 +176,9 @@ Target = Callable[["Service", "Execution | None"], dict[str, Any]]
 """Tells what to deploy, in the request's words; the execution is the one that has the name."""
 
 
-def start(verb: str, options: argparse.Namespace, target: Target, file: str | None = None) -> int:
+def start(
+    command: str, options: argparse.Namespace, target: Target, file: str | None = None
+) -> int:
     """Preview, ask, start and follow. ``file``: the path of a task definition to register."""
     initiator = options.initiator if options.initiator is not None else somebody()
     words = {
@@ -191,17 +193,19 @@ def start(verb: str, options: argparse.Namespace, target: Target, file: str | No
             f"--execution-name {name!r}: write 1 to {LONGEST_NAME} letters, digits, '-' and '_', "
             "and do not begin with '-'"
         )
-        return say(verb, what, ExitCode.USAGE)
+        return say(command, what, ExitCode.USAGE)
     if not (options.yes or options.dry_run) and not (sys.stdin.isatty() and sys.stderr.isatty()):
         what = "there is no terminal to ask you on; add --yes to deploy without a question"
-        return say(verb, what, ExitCode.USAGE)
+        return say(command, what, ExitCode.USAGE)
     return explained(
-        verb, options, lambda service: _start(verb, service, options, name, target, words, file)
+        command,
+        options,
+        lambda service: _start(command, service, options, name, target, words, file),
     )
 
 
 def _start(
-    verb: str,
+    command: str,
     service: Service,
     options: argparse.Namespace,
     name: str,
@@ -218,8 +222,8 @@ def _start(
     asked = {**words, **target(service, known)}
     request = {key: value for key, value in asked.items() if value is not None}
     if not known:
-        preview = _previewed(verb, service, options, request, file)
-        ended = _ended(verb, preview, options, unwatched="ignoreAlarms" in request)
+        preview = _previewed(command, service, options, request, file)
+        ended = _ended(command, preview, options, unwatched="ignoreAlarms" in request)
         if ended is not None:
             return ended
         if preview.as_served:  # only then: older stacks refuse the key
@@ -234,7 +238,7 @@ def _start(
     tell(f"{'started' if new else 'was started before'}: {execution.id}")
     if link := execution_page(execution.id):
         tell(f"console: {link}")
-    return _followed(verb, service, execution, options)
+    return _followed(command, service, execution, options)
 
 
 def _registered(
@@ -259,7 +263,7 @@ def _registered(
 
 
 def _previewed(
-    verb: str,
+    command: str,
     service: Service,
     options: argparse.Namespace,
     request: dict[str, Any],
@@ -276,7 +280,7 @@ def _previewed(
             f"--wait-until {options.wait_until}: nobody is asked before {pause.then}; add "
             f"--approval-at {pause.name}"
         )
-    goes_back = verb == "rollback"
+    goes_back = command == "rollback"
     preview = gather(service, replace(checked, as_served=goes_back), file)
     if not preview.refusals:
         too_old = requests.fitted(service, request)[1]
@@ -291,12 +295,12 @@ def _previewed(
 
 
 def _ended(
-    verb: str, preview: Preview, options: argparse.Namespace, *, unwatched: bool
+    command: str, preview: Preview, options: argparse.Namespace, *, unwatched: bool
 ) -> int | None:
     """The exit code if it is not started."""
     from quorumshift.domain.data import to_json
 
-    code = _refused(verb, preview, options, unwatched=unwatched)
+    code = _refused(command, preview, options, unwatched=unwatched)
     if code is not None and options.output == "json":
         ending = "refused" if code else "skipped"
         put("json", {"execution": None, "ending": ending, "preview": to_json(preview)}, str)
@@ -304,26 +308,26 @@ def _ended(
 
 
 def _refused(
-    verb: str, preview: Preview, options: argparse.Namespace, *, unwatched: bool
+    command: str, preview: Preview, options: argparse.Namespace, *, unwatched: bool
 ) -> int | None:
     """The exit code if it must not be started: something refuses it, or a person does."""
     if preview.refusals:
-        return say(verb, f"nothing was started: {preview.refusals[0]}", ExitCode.REFUSED)
+        return say(command, f"nothing was started: {preview.refusals[0]}", ExitCode.REFUSED)
     if options.dry_run:
-        return say(verb, "nothing was started, because this is a dry run", ExitCode.DEPLOYED)
+        return say(command, "nothing was started, because this is a dry run", ExitCode.DEPLOYED)
     risk = ", though no alarm will stop it" if unwatched else ""
     risk = ", though it cannot be undone" if preview.irreversible else risk
     stops = " and stop the one under way" if preview.replaces else ""
-    if options.yes or confirmed(f"{verb} this{stops}{risk}? [y/N] "):
+    if options.yes or confirmed(f"{command} this{stops}{risk}? [y/N] "):
         return None
-    return say(verb, "nothing was started, because you said no", ExitCode.REFUSED)
+    return say(command, "nothing was started, because you said no", ExitCode.REFUSED)
 
 
 def _followed(
-    verb: str, service: Service, execution: Execution, options: argparse.Namespace
+    command: str, service: Service, execution: Execution, options: argparse.Namespace
 ) -> int:
     if options.wait:
-        return follow(verb, service, execution, options, until=options.wait_until)
+        return follow(command, service, execution, options, until=options.wait_until)
     code = conclude(service, execution, options.output)
     if execution.running:
         tell(f"follow it with: quorumshift watch {execution.name}")

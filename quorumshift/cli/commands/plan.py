@@ -10,7 +10,7 @@ from quorumshift.cli.errors import ExitCode, broke, say
 from quorumshift.cli.output import put_out
 from quorumshift.cli.service import Service, add_options
 from quorumshift.domain.errors import InvalidConfiguration, ObservationFailed
-from quorumshift.report.terminal import width
+from quorumshift.report.wrapping import width
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.state import ClusterState
@@ -20,18 +20,18 @@ SAFE = 0
 """There is something safe to do, or nothing left to do. Other exit codes: ``ExitCode``."""
 
 
-def add_to(verb: Any) -> None:
-    """Add what the verb does, and its options."""
-    verb.description = (
+def add_to(command: Any) -> None:
+    """Define the command's description and options."""
+    command.description = (
         "Show the path of the handover from now on, and what would happen if any one node died at "
         "any step. Nothing changes. The command asks the deployed service (or a rehearsal that "
         "runs with --keep), or reads an observation from a file."
     )
-    verb.epilog = (
+    command.epilog = (
         "exit codes: 0 a step is safe, a wait ends by itself, or everything is done; 1 the state "
         "of the cluster could not be found out; 2 bad usage; 4 nothing is safe to do."
     )
-    source = verb.add_mutually_exclusive_group()
+    source = command.add_mutually_exclusive_group()
     source.add_argument(
         "--observation",
         metavar="FILE",
@@ -42,13 +42,13 @@ def add_to(verb: Any) -> None:
         metavar="ID",
         help="the deployment to plan for (default: the one under way, if there is one)",
     )
-    verb.add_argument(
+    command.add_argument(
         "--goal",
         choices=("green", "blue"),
         help="who should hold the votes (default: green, or blue once the deployment has stopped)",
     )
-    add_options(verb)
-    verb.set_defaults(run=run)
+    add_options(command)
+    command.set_defaults(run=run)
 
 
 def run(options: argparse.Namespace) -> int:

@@ -82,7 +82,7 @@ def _list(options: argparse.Namespace) -> int:
 def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.data import to_json
     from quorumshift.probe.report import finding_as_text
-    from quorumshift.report.terminal import folded
+    from quorumshift.report.wrapping import folded
 
     cluster = options.cluster or service.names.cluster
     name = f"{PREFIX}-{secrets.token_hex(3)}"

@@ -21,32 +21,32 @@ _LONGEST_SECONDS = 900
 """As long as a function may run."""
 
 
-def add_to(verb: Any) -> None:
-    """Add what the verb does, and its options."""
-    verb.description = (
+def add_to(command: Any) -> None:
+    """Define the command's description and options."""
+    command.description = (
         "Show what is left after a lost quorum, the way back, and what may be lost on it. If one "
         "voter can start again as a cluster of its own, or none is left and there is a snapshot, "
         "ask you twice, do it, and have the other tasks join. If no data are left at all, offer a "
         "new, empty cluster (`raft.bootstrap_port`). Nothing changes while a quorum may still be "
         "there."
     )
-    verb.epilog = (
+    command.epilog = (
         "exit codes: 0 there is a quorum, again or still; 1 the state of the cluster could not be "
         "found out, or the voter did not start; 2 bad usage; 4 nothing was done, and the page says "
         "why; 130 interrupted."
     )
-    verb.add_argument(
+    command.add_argument(
         "--confirm",
         metavar="SERVICE",
         help="answer both questions with yes: the service's name, as in quorumshift.toml",
     )
-    verb.add_argument(
+    command.add_argument(
         "--no-snapshot",
         action="store_true",
         help="start the voter again without saving its data before",
     )
-    add_options(verb)
-    verb.set_defaults(run=run)
+    add_options(command)
+    command.set_defaults(run=run)
 
 
 def run(options: argparse.Namespace) -> int:

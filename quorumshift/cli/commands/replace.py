@@ -18,41 +18,41 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation, Node, Replacement
     from quorumshift.domain.cluster.state import ClusterState
 
-VERB = "replace"
+COMMAND = "replace"
 REPLACED = 0
 PAUSE_SECONDS = 2.0
 """Between two looks."""
 
 
-def add_to(verb: Any) -> None:
-    """Add what the verb does, and its options."""
-    verb.description = (
+def add_to(command: Any) -> None:
+    """Define the command's description and options."""
+    command.description = (
         "Replace a node that misbehaves. The service gets one more task; when that one votes, the "
         "node hands leadership over, gives up its vote, and is stopped. Then the service wants as "
         "many tasks as before. Ctrl-C ends the command, not the replacement."
     )
-    verb.epilog = (
+    command.epilog = (
         "exit codes: 0 replaced, or begun with --no-wait; 1 the command broke, or the node could "
         "not leave in time and stays; 2 bad usage; 4 refused or declined, nothing was touched; 130 "
         "interrupted."
     )
-    verb.add_argument(
+    command.add_argument(
         "node",
         metavar="NODE",
         help="its address, the id of its task, or its short name in `quorumshift status`",
     )
-    verb.add_argument("--yes", action="store_true", help="do not ask")
-    add_wait(verb, "follow the replacement to its end")
-    add_options(verb)
-    verb.set_defaults(run=run)
+    command.add_argument("--yes", action="store_true", help="do not ask")
+    add_wait(command, "follow the replacement to its end")
+    add_options(command)
+    command.set_defaults(run=run)
 
 
 def run(options: argparse.Namespace) -> int:
     """Replace it; return the exit code."""
     if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
         what = "there is no terminal to ask you on; add --yes to replace without a question"
-        return say(VERB, what, ExitCode.USAGE)
-    return explained(VERB, options, lambda service: _run(service, options))
+        return say(COMMAND, what, ExitCode.USAGE)
+    return explained(COMMAND, options, lambda service: _run(service, options))
 
 
 def _run(service: Service, options: argparse.Namespace) -> int:
@@ -62,27 +62,27 @@ def _run(service: Service, options: argparse.Namespace) -> int:
 
     cluster = Cluster(service)
     look = cluster.look(None)
-    if look.release and VERB in look.release.cannot:
-        return say(VERB, f"nothing was changed: {look.release.lacks(VERB)}", ExitCode.REFUSED)
+    if look.release and COMMAND in look.release.cannot:
+        return say(COMMAND, f"nothing was changed: {look.release.lacks(COMMAND)}", ExitCode.REFUSED)
     found = look.cluster.replacement
     if found is None or not _is_meant(found, look.cluster, options):
         node = _find(look.cluster, options)
         if refusal := _refusal(look, node, cluster):
-            return say(VERB, f"nothing was changed: {refusal}", ExitCode.REFUSED)
+            return say(COMMAND, f"nothing was changed: {refusal}", ExitCode.REFUSED)
         tell(_preview(look.cluster, node, cluster))
         if not options.yes and (why := _asked(look, node, cluster)):
-            return say(VERB, f"nothing was changed, because {why}", ExitCode.REFUSED)
+            return say(COMMAND, f"nothing was changed, because {why}", ExitCode.REFUSED)
         found = Replacement(task_id(node.task), look.cluster.desired, time.time())
         _begin(service, found)
     elif look.busy and look.cluster.desired <= found.tasks:
         text = f"no task was added, because deployment {look.busy} is under way; if the node is "
-        return say(VERB, f"{text}still there afterwards, try again", ExitCode.REFUSED)
+        return say(COMMAND, f"{text}still there afterwards, try again", ExitCode.REFUSED)
     elif (
         not look.busy
         and progress_of(found, look.cluster, cluster.policy) is ReplacementProgress.MOVING
     ):
         _begin(service, found)  # the command before may have ended after the first step
-    again = f"quorumshift {VERB} {found.task}"
+    again = f"quorumshift {COMMAND} {found.task}"
     if not options.wait:
         text = f"The replacement has begun, and ends by itself. Follow it with `{again}`."
         put(options.output, _document(found, "running"), lambda: text)
@@ -91,7 +91,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         return _follow(service, cluster, found, options)
     except KeyboardInterrupt:
         text = f"the replacement goes on, and ends by itself; to follow it again: {again}"
-        return say(VERB, text, ExitCode.INTERRUPTED)
+        return say(COMMAND, text, ExitCode.INTERRUPTED)
 
 
 def _is_meant(found: Replacement, seen: ClusterObservation, options: argparse.Namespace) -> bool:
@@ -107,7 +107,7 @@ def _begin(service: Service, found: Replacement) -> None:
     except ChangeRefused:  # of the first step
         raise
     except BaseException:
-        again = f"quorumshift {VERB} {found.task}"
+        again = f"quorumshift {COMMAND} {found.task}"
         tell(f"the replacement may have begun only in part; to complete it: {again}")
         raise
 
@@ -151,7 +151,7 @@ def _refusal(look: ClusterState, node: Node, cluster: Cluster) -> str:
         return "with [raft] reconcile = false the votes do not follow the tasks"
     if other := seen.replacement:
         return (
-            f"the task {other.task} is being replaced; follow it with `quorumshift {VERB} "
+            f"the task {other.task} is being replaced; follow it with `quorumshift {COMMAND} "
             f"{other.task}`, and then try again"
         )
     later = imagine_replacement(seen, node.address, policy)
@@ -179,7 +179,7 @@ def _asked(look: ClusterState, node: Node, cluster: Cluster) -> str:
 def _preview(seen: ClusterObservation, node: Node, cluster: Cluster) -> str:
     """What will happen, line by line."""
     from quorumshift.domain.cluster.health import health_of
-    from quorumshift.report.terminal import folded
+    from quorumshift.report.wrapping import folded
 
     leads = health_of(seen, cluster.policy).leader is node
     zone = f" in {node.zone}" if node.zone else ""
@@ -206,7 +206,7 @@ def _follow(
         look = _look(cluster)
         if look.busy:
             text = f"deployment {look.busy} has begun, and replaces every node"
-            return say(VERB, text, ExitCode.BROKEN)
+            return say(COMMAND, text, ExitCode.BROKEN)
         text = _standing(look.cluster, cluster)
         if text != told:
             tell(f"{clock(time.time() - found.since):>8}  {text}")
@@ -214,7 +214,7 @@ def _follow(
         progress = service.replacer.follow(found, look.cluster, cluster.policy)
         if progress is ReplacementProgress.LATE:
             text = "it could not leave in time and stays; `quorumshift plan` says what is wrong"
-            return say(VERB, text, ExitCode.BROKEN)
+            return say(COMMAND, text, ExitCode.BROKEN)
         if progress is ReplacementProgress.LEFT:  # we have finished it, or the keeper has
             break
         time.sleep(PAUSE_SECONDS)

@@ -1,42 +1,48 @@
-"""``quorumshift status``: what serves, what is being deployed, how the cluster stands."""
+"""The read-only commands ``status``, ``verify``, ``history`` and ``report``."""
 
 from __future__ import annotations
 
 import argparse
 import time
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.service import Service, add_options, explained, put
-from quorumshift.domain.errors import ObservationFailed
-from quorumshift.report.terminal import width
+from quorumshift.cli.errors import ExitCode, say
+from quorumshift.cli.service import (
+    Service,
+    add_execution,
+    add_options,
+    put,
+    tell,
+    with_service,
+)
+from quorumshift.domain.errors import ObservationFailed, QuorumshiftError
+from quorumshift.report.findings import table
+from quorumshift.report.wrapping import width
 
 if TYPE_CHECKING:
+    from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.deployment.progress import Deployment
     from quorumshift.report.nodes import NodeRow
 
-TOLD = 0
+
+_MOST_LISTED = 1000
 
 
-def add_to(verb: Any) -> None:
-    """Add what the verb does, and its options."""
-    verb.description = (
+def add_status(command: Any) -> None:
+    """Define ``quorumshift status``."""
+    command.description = (
         "Show what serves, the deployment under way, the health of the Raft cluster, and each node "
         "with its zone, its vote and its lock. Nothing changes."
     )
-    verb.epilog = (
+    command.epilog = (
         "exit codes: 0 shown, whatever it is; 1 something could not be found out; 2 bad usage."
     )
-    add_options(verb)
-    verb.set_defaults(run=run)
+    add_options(command)
+    command.set_defaults(run=with_service("status", _status))
 
 
-def run(options: argparse.Namespace) -> int:
-    """Tell it; return the exit code."""
-    return explained("status", options, lambda service: _run(service, options))
-
-
-def _run(service: Service, options: argparse.Namespace) -> int:
+def _status(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.report.pages import status_page
 
     rollout = _under_way(service)
@@ -55,7 +61,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         **cluster,
     }
     put(options.output, found, lambda: status_page(found, nodes, width()))
-    return ExitCode.BROKEN if found["trouble"] else TOLD
+    return ExitCode.BROKEN if found["trouble"] else ExitCode.OK
 
 
 def _under_way(service: Service) -> Deployment | None:
@@ -107,3 +113,144 @@ def _cluster(
         "trouble": "",
     }
     return found, nodes, look.busy
+
+
+def add_verify(command: Any) -> None:
+    """Define ``quorumshift verify``."""
+    command.description = (
+        "Check the Raft cluster by the rules of a deployment: it must be healthy in two looks, a "
+        "stabilisation time apart, with the tolerance that the policy requires. During an election "
+        "the command waits. Nothing changes."
+    )
+    command.epilog = (
+        "exit codes: 0 healthy; 1 the health could not be found out; 2 bad usage; 4 unhealthy, so "
+        "a deployment would be refused; 130 interrupted."
+    )
+    add_options(command)
+    command.set_defaults(run=with_service("verify", _verify))
+
+
+def _verify(service: Service, options: argparse.Namespace) -> int:
+    from quorumshift.adapters.clock import SystemClock
+    from quorumshift.cli.service import Cluster
+    from quorumshift.domain.cluster.health import Decision
+    from quorumshift.domain.data import to_json
+    from quorumshift.report.pages import verdict_as_text
+    from quorumshift.usecases.observer import HealthWait
+
+    cluster = Cluster(service)
+    seconds = cluster.policy.stabilisation_seconds
+    tell(f"looking at the cluster twice, {seconds:g} s apart")
+    busy = ""
+
+    def look(deployment: str | None) -> ClusterObservation:
+        nonlocal busy
+        seen = cluster.look(deployment)
+        busy = seen.busy
+        return seen.cluster
+
+    settling = HealthWait(look, cluster.dialect.limited_contract, SystemClock(), cluster.policy)
+    verdict = settling.wait_until_steady(None).verdict
+    document = {**to_json(verdict), "busy": busy}
+    put(options.output, document, lambda: verdict_as_text(verdict, busy))
+    return ExitCode.OK if verdict.decision is Decision.PROCEED else ExitCode.REFUSED
+
+
+def add_history(command: Any) -> None:
+    """Define ``quorumshift history``."""
+    command.description = "List the last deployments, newest first."
+    command.epilog = "exit codes: 0 listed; 1 AWS could not be asked; 2 bad usage."
+    command.add_argument(
+        "--limit",
+        type=_limit,
+        default=10,
+        metavar="N",
+        help=f"how many, 1 to {_MOST_LISTED} (default 10)",
+    )
+    add_options(command)
+    command.set_defaults(run=with_service("history", _history))
+
+
+def _limit(text: str) -> int:
+    if not text.isdigit() or not 1 <= int(text) <= _MOST_LISTED:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number from 1 to {_MOST_LISTED}")
+    return int(text)
+
+
+def _history(service: Service, options: argparse.Namespace) -> int:
+    from quorumshift.report.pages import history_page
+    from quorumshift.report.record import record
+
+    now = time.time()
+    records = [
+        record(one, service.executions.place(one.id), now)
+        for one in service.executions.newest(options.limit)
+    ]
+    put(options.output, records, lambda: history_page(records))
+    return ExitCode.OK
+
+
+def add_report(command: Any) -> None:
+    """Define ``quorumshift report``."""
+    command.description = (
+        "Write what happened in a deployment as one HTML file: move through time, and see the "
+        "traffic, the Raft cluster, the path of the votes, and what each hook found."
+    )
+    command.epilog = (
+        "exit codes: 0 written; 1 AWS could not be asked, or the file could not be written; 2 bad "
+        "usage."
+    )
+    add_execution(command)
+    command.add_argument(
+        "-o",
+        "--file",
+        type=Path,
+        metavar="FILE",
+        help="where to write it (default: the execution's name with .html, in this folder)",
+    )
+    command.add_argument(
+        "--share",
+        action="store_true",
+        help="leave out account ids, addresses, and who asked for the deployment",
+    )
+    add_options(command)
+    command.set_defaults(run=with_service("report", _report))
+
+
+def _report(service: Service, options: argparse.Namespace) -> int:
+    from quorumshift.report.web.page import as_html
+    from quorumshift.report.web.reading import read_page_model
+    from quorumshift.report.web.sharing import shared
+
+    execution = service.execution(options.execution)
+    policy = service.configuration.raft.policy
+    story = read_page_model(service.executions, service.handover_histories, execution.id, policy)
+    document = story.whole(execution, time.time())
+    if document["tasks"] and not options.share:
+        revision = str(table(story.document, "revision").get("to") or "")
+        document["tasks"] = _with_logs(service, revision, document["tasks"])
+    if options.share:
+        document = shared(document)
+    file = options.file or Path(f"{document['execution']}.html")
+    try:
+        file.write_text(as_html(document), encoding="utf-8")
+    except OSError as error:
+        return say("report", f"cannot write {file}: {error.strerror}", ExitCode.BROKEN)
+    written = {"file": str(file), "execution": execution.name, "ending": document["ending"]}
+    put(options.output, written, lambda: f"{document['title']}: {file}")
+    return ExitCode.OK
+
+
+def _with_logs(
+    service: Service, revision: str, tasks: list[dict[str, Any]]
+) -> list[dict[str, Any]]:
+    """The tasks of this revision, with what each of them wrote. Whoever may not read it gets the
+    rest of the report."""
+    from quorumshift.adapters.aws.account import readable_errors
+
+    try:
+        with readable_errors(service.names):
+            logs = service.task_logs(revision)
+            return [{**one, "log": logs.last(one["task"])} for one in tasks]
+    except QuorumshiftError as error:
+        return [{**one, "log": f"(its log could not be read: {error})"} for one in tasks]

@@ -35,24 +35,24 @@ PATIENCE_SECONDS = 120.0
 """How long AWS may not answer before the watching is given up."""
 
 
-def add_to(verb: Any) -> None:
-    """Add what the verb does, and its options."""
-    verb.description = (
+def add_to(command: Any) -> None:
+    """Define the command's description and options."""
+    command.description = (
         "Follow a deployment to its end: one picture on a terminal, one line an event elsewhere. "
         "Then say how it ended. Ctrl-C ends the command, not the deployment."
     )
-    verb.epilog = CODES
-    add_execution(verb)
-    add_wait_until(verb)
-    add_timeout(verb)
-    add_web(verb)
-    add_options(verb)
-    verb.set_defaults(run=run)
+    command.epilog = CODES
+    add_execution(command)
+    add_wait_until(command)
+    add_timeout(command)
+    add_web(command)
+    add_options(command)
+    command.set_defaults(run=run)
 
 
-def add_wait_until(verb: Any) -> None:
+def add_wait_until(command: Any) -> None:
     """Add the part of the deployment that is waited for."""
-    verb.add_argument(
+    command.add_argument(
         "--wait-until",
         choices=POINTS,
         metavar="STAGE",
@@ -61,9 +61,9 @@ def add_wait_until(verb: Any) -> None:
     )
 
 
-def add_timeout(verb: Any) -> None:
+def add_timeout(command: Any) -> None:
     """Add how long the command follows."""
-    verb.add_argument(
+    command.add_argument(
         "--timeout",
         type=_seconds,
         metavar="TIME",
@@ -91,7 +91,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
 
 
 def follow(
-    verb: str,
+    command: str,
     service: Service,
     execution: Execution,
     options: argparse.Namespace,
@@ -112,10 +112,10 @@ def follow(
         with _view(service, execution, options, from_now) as (chronicle, view):
             execution = _to_the_end(service, execution, chronicle, view, until, timeout)
     except KeyboardInterrupt:
-        return say(verb, goes_on, ExitCode.INTERRUPTED)
+        return say(command, goes_on, ExitCode.INTERRUPTED)
     if execution.running and not (until and has_reached(chronicle.document, until)):
         conclude(service, execution, options.output, chronicle.news)
-        return say(verb, f"--timeout has passed after {timeout} s; {goes_on}", ExitCode.BROKEN)
+        return say(command, f"--timeout has passed after {timeout} s; {goes_on}", ExitCode.BROKEN)
     if execution.running:
         tell(f"{until}: reached. Follow the rest with: quorumshift watch {execution.name}")
     return conclude(service, execution, options.output, chronicle.news)

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from quorumshift.domain import text as shown
 from quorumshift.domain.data import to_json
-from quorumshift.report.terminal import folded, width
+from quorumshift.report.wrapping import folded, width
 from quorumshift_rehearsal.counting.failures import Overwrites
 from quorumshift_rehearsal.result import (
     INITIATOR,

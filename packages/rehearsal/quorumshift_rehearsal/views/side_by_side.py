@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 
 from quorumshift.domain import text as shown
 from quorumshift.domain.data import to_json
-from quorumshift.report.terminal import folded
+from quorumshift.report.wrapping import folded
 from quorumshift_rehearsal.result import PlayersFound, Result
 from quorumshift_rehearsal.views.outcome import COLUMNS, KINDLY, lost, without_quorum
 

@@ -1,0 +1,158 @@
+"""``quorumshift stop`` undoes a running deployment, and ``rollback`` a finished one."""
+
+from __future__ import annotations
+
+import argparse
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.cli.commands.deploy import add_approval, add_start_options, start
+from quorumshift.cli.commands.watch import follow
+from quorumshift.cli.errors import ExitCode
+from quorumshift.cli.service import (
+    CODES,
+    Service,
+    add_execution,
+    add_options,
+    add_wait,
+    add_web,
+    put,
+    tell,
+    with_service,
+)
+from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.request.request import PREVIOUS
+
+if TYPE_CHECKING:
+    from quorumshift.domain.messages.execution import Execution
+    from quorumshift.usecases.stopping import StopResult
+
+
+def add_stop(command: Any) -> None:
+    """Define ``quorumshift stop``."""
+    command.description = (
+        "Stop a deployment and roll it back. The execution follows the rollback, moves the votes "
+        "back and ends as rolled back. If no deployment exists yet, stop the execution itself. "
+        "The result says which of the two was done."
+    )
+    command.epilog = f"with --wait, {CODES} With --no-wait: 0 as soon as the stop is acknowledged."
+    add_execution(command)
+    command.add_argument(
+        "--reason", "--comment", metavar="TEXT", default="", help="why; everybody can read it"
+    )
+    command.add_argument(
+        "--initiator",
+        metavar="TEXT",
+        default="",
+        help="who stops it (default: user@host of this machine)",
+    )
+    add_wait(command, "follow the rollback to its end")
+    add_web(command)
+    add_options(command)
+    command.set_defaults(run=with_service("stop", _stop))
+
+
+def _stop(service: Service, options: argparse.Namespace) -> int:
+    from quorumshift.domain.data import to_json
+
+    execution = service.execution(options.execution)
+    stopping = service.stopping(tell, options.initiator, options.reason)
+    done = _with_what_goes_on(service, stopping.stop(execution))
+    execution = service.executions.describe(execution.id)
+    if options.wait and execution.running:
+        tell(done.text)
+        return follow("stop", service, execution, options, from_now=True)
+    put(options.output, {"execution": execution.name, **to_json(done)}, lambda: done.text)
+    return ExitCode.OK
+
+
+def _with_what_goes_on(service: Service, done: StopResult) -> StopResult:
+    """Whoever reads that there was nothing to stop must not think that nothing is deployed."""
+    from quorumshift.adapters.aws.account import readable_errors
+    from quorumshift.usecases.stopping import StopEffect
+
+    if done.deed is StopEffect.STOPPED_DEPLOYMENT:
+        return done
+    try:
+        with readable_errors(service.names):
+            other = service.deployments.active()
+            if other in (None, done.deployment, done.replaces):
+                return done
+            if service.deployments.describe(other).undoes:
+                return done
+    except ObservationFailed as error:  # what was done must still be told
+        text = f"{done.text}. It is not known whether another deployment is under way: {error}"
+        return replace(done, text=text)
+    text = (
+        f"{done.text}. Deployment {other} is under way, and was not stopped: name its execution "
+        "(`quorumshift history` lists them), or stop it in the AWS console if it has none"
+    )
+    return replace(done, text=text)
+
+
+def add_rollback(command: Any) -> None:
+    """Define ``quorumshift rollback``."""
+    command.description = (
+        "Deploy an earlier revision of the task definition, with all the checks of a deployment, "
+        "and with the image that it served, even if its tag has moved. "
+        "If an alarm of the deployment group rings now, it would stop the rollback too, so this "
+        "one deployment runs without the group's alarms. A deregistered revision is copied. "
+        "To undo a deployment that is still under way, use `quorumshift stop`."
+    )
+    command.epilog = CODES
+    command.add_argument(
+        "--to",
+        metavar="REVISION",
+        help="an ARN, family:revision or previous (default: the last revision that was deployed "
+        "successfully before the current one)",
+    )
+    command.add_argument(
+        "--ignore-alarms",
+        action="store_true",
+        help="no alarm stops this deployment; the default if one rings now",
+    )
+    command.add_argument(
+        "--no-snapshot",
+        action="store_true",
+        help="go back without saving the cluster's data before",
+    )
+    add_approval(command, "--no-approval")
+    add_start_options(command, goes_back=True)
+    command.set_defaults(run=_rollback)
+
+
+def _rollback(options: argparse.Namespace) -> int:
+    if options.description is None:
+        options.description = f"rollback to {options.to or 'what served before'}"
+    if options.override_freeze is None:
+        options.override_freeze = "a rollback"
+    return start("rollback", options, lambda service, known: _request(options, service, known))
+
+
+def _request(
+    options: argparse.Namespace, service: Service, known: Execution | None
+) -> dict[str, Any]:
+    """An alarm of what serves is a reason to go back, and would stop the way back. ``known``: was
+    started by this name before."""
+    from quorumshift.cli.preview import ringing
+
+    target = {
+        **_target(options.to, service, known),
+        "approval": options.approval_at or bool(options.approval),
+        "skipSnapshot": options.no_snapshot or None,
+    }
+    if options.now:
+        target["deploymentConfig"] = service.engine.all_at_once
+    if known is not None:
+        return target | {key: known.request.get(key) for key in ("ignoreAlarms", "asServed")}
+    return {**target, "ignoreAlarms": True if options.ignore_alarms or ringing(service) else None}
+
+
+def _target(to: str | None, service: Service, known: Execution | None) -> dict[str, Any]:
+    """``previous`` as the revision that it is now, so that what was shown is what is deployed.
+    ``known``: was started by this name before."""
+    if known is not None and to in (None, PREVIOUS):
+        return {"taskDefinition": known.request.get("taskDefinition")}
+    if to in (None, PREVIOUS):
+        return {"taskDefinition": service.definitions.resolve(PREVIOUS)}
+    return {"taskDefinition": to}
