@@ -78,7 +78,7 @@ _ROLLBACK = "Rollback"
 _AFTER = "Raft cluster after"
 _END = "End"
 _WOKEN = "An event ends the wait early. Without one it ends with a timeout, which is normal."
-_PAUSE = "Waits until the next look, and no event ends this wait: Lambda or SQS is out of order."
+_PAUSE = "Waits until the next poll, and no event ends this wait: Lambda or SQS is out of order."
 
 DEPLOY = (
     State(
@@ -97,14 +97,14 @@ DEPLOY = (
     State(
         "ReplaceOrNot",
         StateType.CHOICE,
-        "Is a deployment that is under way to be stopped, so that this one can take its place?",
+        "Does the request ask to preempt a running deployment?",
         _REQUEST,
     ),
     State(
         "MakeRoom",
         StateType.TASK,
-        "Stops the deployment that is under way, and follows its rollback and its handover to "
-        "their end. A deployment that cannot be undone any more goes on to its end.",
+        "Stops the deployment that is in progress, and follows its rollback and its handover to "
+        "their end. A deployment that cannot be undone any more runs to its end.",
         _ROOM,
         repeats=True,
     ),
@@ -117,22 +117,22 @@ DEPLOY = (
     State(
         "WaitForRoom",
         StateType.WAIT,
-        "Waits until the next look at the other deployment.",
+        "Waits until the next poll of the other deployment.",
         _ROOM,
     ),
     State(
         "BuildOrNot",
         StateType.CHOICE,
-        "Ends here if another deployment is under way, or nothing new is deployed now, and the "
+        "Ends here if another deployment is in progress, or nothing new is deployed now, and the "
         "request asked to be skipped in that case. Otherwise: is there a commit to build first?",
         _REQUEST,
     ),
     State("StartBuild", StateType.TASK, "Starts the build of the commit.", _BUILD),
-    State("WaitForBuild", StateType.WAIT, "Waits until the next look at the build.", _BUILD),
+    State("WaitForBuild", StateType.WAIT, "Waits until the next poll of the build.", _BUILD),
     State(
         "PollBuild",
         StateType.TASK,
-        "Looks at the build. If the build fails or takes longer than an hour, the execution ends. "
+        "Observes the build. If the build fails or takes longer than an hour, the execution ends. "
         "Its cause names the phase and links to the log.",
         _BUILD,
         repeats=True,
@@ -170,20 +170,20 @@ DEPLOY = (
     State(
         CREATE_DEPLOYMENT,
         StateType.TASK,
-        "Starts the deployment in CodeDeploy or ECS. If an earlier try of this state has started "
-        "it, the execution goes on with that one.",
+        "Starts the deployment in CodeDeploy or ECS. If an earlier attempt of this state has "
+        "started it, the execution continues with that one.",
         DEPLOYMENT,
     ),
     State(
         NOTIFY_STARTED,
         StateType.TASK,
-        "Tells people what is deployed, who asked for it, and how to follow and stop it.",
+        "Reports what is deployed, who requested it, and how to follow and stop it.",
         DEPLOYMENT,
     ),
     State(
         "WaitForDeployment",
         StateType.WAIT,
-        "Waits until the next look. Meanwhile CodeDeploy or ECS starts green beside blue, moves "
+        "Waits until the next poll. Meanwhile CodeDeploy or ECS starts green beside blue, moves "
         "the traffic, and calls our hooks at each stage. The last hook starts the state machine "
         f"handover. {_WOKEN}",
         DEPLOYMENT,
@@ -192,29 +192,29 @@ DEPLOY = (
     State(
         POLL_DEPLOYMENT,
         StateType.TASK,
-        "Looks at the deployment: stages, traffic, alarms, tasks, answers of the hooks, Raft "
-        "cluster. Everything that reports show comes from these looks. If AWS does not answer, "
-        "the look says so.",
+        "Observes the deployment: stages, traffic, alarms, tasks, hook results, Raft cluster. "
+        "Everything that reports show comes from these polls. If AWS does not respond, the poll "
+        "says so.",
         DEPLOYMENT,
         repeats=True,
     ),
     State(
         "HowIsItGoing",
         StateType.CHOICE,
-        "The deployment goes on, has succeeded, or has to be stopped: it failed, the deadline has "
-        "passed, green does not start, or the Raft cluster is in danger.",
+        "The deployment continues, has succeeded, or has to be stopped: it failed, the deadline "
+        "has passed, green does not start, or the Raft cluster is in danger.",
         DEPLOYMENT,
     ),
     State(
         "CountFailedPoll",
         StateType.PASS,
-        "Counts a look that failed because the function did not run, or died.",
+        "Counts a poll that failed because the function did not run, or crashed.",
         DEPLOYMENT,
     ),
     State(
         "PollAgain",
         StateType.CHOICE,
-        "Looks again, unless too many looks have failed. Then the deployment is stopped.",
+        "Polls again, unless too many polls have failed. Then the deployment is stopped.",
         DEPLOYMENT,
     ),
     State(
@@ -232,13 +232,13 @@ DEPLOY = (
     State(
         "NotifyRollingBack",
         StateType.TASK,
-        "Tells people that the deployment is being rolled back, and why.",
+        "Notifies the operator that the deployment is being rolled back, and why.",
         _ROLLBACK,
     ),
     State(
         "WaitForRollback",
         StateType.WAIT,
-        f"Waits until the next look at the rollback. {_WOKEN}",
+        f"Waits until the next poll of the rollback. {_WOKEN}",
         _ROLLBACK,
     ),
     State("PauseForRollback", StateType.WAIT, _PAUSE, _ROLLBACK),
@@ -246,7 +246,7 @@ DEPLOY = (
         "PollRollback",
         StateType.TASK,
         "Follows the rollback until it has ended. If green holds votes, they go back to blue "
-        "first; until then locks keep the green tasks alive. If AWS does not answer, this state "
+        "first; until then locks keep the green tasks alive. If AWS does not respond, this state "
         "waits.",
         _ROLLBACK,
         repeats=True,
@@ -254,25 +254,25 @@ DEPLOY = (
     State(
         "IsItUndone",
         StateType.CHOICE,
-        "The rollback goes on, has ended well, or came too late: the deployment had succeeded.",
+        "The rollback continues, has ended well, or came too late: the deployment had succeeded.",
         _ROLLBACK,
     ),
     State(
         "CountFailedRollbackPoll",
         StateType.PASS,
-        "Counts a look at the rollback that failed because the function did not run, or died.",
+        "Counts a poll of the rollback that failed because the function did not run, or crashed.",
         _ROLLBACK,
     ),
     State(
         "PollRollbackAgain",
         StateType.CHOICE,
-        "Looks again, unless too many looks have failed. Then a person has to look.",
+        "Polls again, unless too many polls have failed. Then the operator must act.",
         _ROLLBACK,
     ),
     State(
         "GiveUpRollback",
         StateType.PASS,
-        "Makes the error of the last failed look the failure that people are told.",
+        "Makes the error of the last failed poll the failure that is reported.",
         _ROLLBACK,
     ),
     State(
@@ -289,24 +289,29 @@ DEPLOY = (
         "revision. Voters stay locked, unless raft.reconcile is off.",
         _AFTER,
     ),
-    State("NotifySucceeded", StateType.TASK, "Tells people that the revision is deployed.", _END),
+    State(
+        "NotifySucceeded",
+        StateType.TASK,
+        "Notifies the operator that the revision is deployed.",
+        _END,
+    ),
     State(
         "NotifyRolledBack",
         StateType.TASK,
-        "Tells people that the deployment was rolled back, and why.",
+        "Notifies the operator that the deployment was rolled back, and why.",
         _END,
     ),
     State(
         "NotifyFailed",
         StateType.TASK,
-        "Leaves everything safe and tells people how things stand. If there was no deployment "
-        "yet, nothing was touched. If there was one, a person has to look.",
+        "Leaves everything safe and reports the current state. If there was no deployment yet, "
+        "nothing was touched. If there was one, the operator must act.",
         _END,
     ),
     State(
         "SkipOrFail",
         StateType.CHOICE,
-        "Another deployment started after ValidateRequest had looked. The request is skipped if "
+        "Another deployment started after ValidateRequest had checked. The request is skipped if "
         "it asked for that. Otherwise it fails.",
         _END,
     ),
@@ -325,19 +330,19 @@ DEPLOY = (
     State(
         "Failed",
         StateType.FAIL,
-        "The deployment could not go on. The cause says why, how things stand and what to do.",
+        "The deployment could not continue. The cause says why, the current state and what to do.",
         _END,
     ),
     State(
         "FailedUnheard",
         StateType.FAIL,
-        "As Failed, but people could not be told. The cause is that of the first failure.",
+        "As Failed, but the notification could not be sent. The cause is the first failure's.",
         _END,
     ),
     State(
         SKIPPED,
         StateType.SUCCEED,
-        "Another deployment was under way, or nothing new is deployed at this time, and the "
+        "Another deployment was in progress, or nothing new is deployed at this time, and the "
         "request asked to be skipped in that case.",
         _END,
     ),
@@ -348,8 +353,8 @@ HANDOVER = (
     State(
         OBSERVE,
         StateType.TASK,
-        "Looks at all nodes: who votes, who leads, who lags behind, which tasks are locked. "
-        "Nothing is remembered from the turn before.",
+        "Observes all nodes: who votes, who leads, who lags behind, which tasks are locked. "
+        "Nothing is remembered from the iteration before.",
         repeats=True,
     ),
     State(
@@ -357,7 +362,7 @@ HANDOVER = (
         StateType.TASK,
         "Chooses the next step on the safest path. If the way to green is blocked before the "
         "quorum needs it, or somebody has stopped the deployment, the votes go back to blue. "
-        "Tells people if the way back is blocked.",
+        "Notifies the operator if the reverse handover is blocked.",
         repeats=True,
     ),
     State(
@@ -371,31 +376,31 @@ HANDOVER = (
         StateType.TASK,
         "Does this one step: locks a task, adds, promotes or removes a member, moves the "
         "leadership, or removes a lock. Repeating a step does no harm. After a step that got no "
-        "answer the next look comes first.",
+        "answer the next poll comes first.",
         repeats=True,
     ),
     State(
         "Settle",
         StateType.WAIT,
-        "Waits until the next look if the plan waits for something. After a step it does not wait.",
+        "Waits until the next poll if the plan waits for something. After a step it does not wait.",
     ),
     State("WhichGoal", StateType.CHOICE, "The votes are where they should be: with green or blue?"),
     State(
         "AnswerSucceeded",
         StateType.TASK,
-        "Looks once more and locks every vote. If blue may end, it answers the hook with yes.",
+        "Observes once more and locks every vote. If blue may end, it passes the hook.",
     ),
     State(
         "MayBlueEnd",
         StateType.CHOICE,
-        "The hook was told that blue may end, or the last look showed that there is more to do.",
+        "The hook was told that blue may end, or the last poll showed that there is more to do.",
     ),
     State(
         "Conclude",
         StateType.TASK,
-        "Ends the handover. It answers the hook with no, if a hook asked and green does not hold "
+        "Ends the handover. It fails the hook if a hook asked and green does not hold "
         "the votes. Between deployments it removes the locks that are not needed any more, or "
-        "tells people what is wrong.",
+        "reports what is wrong.",
     ),
     State(
         "WasItAskedFor",
@@ -412,8 +417,8 @@ HANDOVER = (
     State(
         "Overtaken",
         StateType.SUCCEED,
-        "The votes no longer belong to this deployment: it has succeeded, or another one is under "
-        "way. No vote and no lock was touched.",
+        "The votes no longer belong to this deployment: it has succeeded, or another one is in "
+        "progress. No vote and no lock was touched.",
     ),
     State("NotHandedOver", StateType.FAIL, "Green does not hold the votes. The cause says why."),
     State(

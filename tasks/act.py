@@ -15,7 +15,7 @@ from tasks.wiring import answers_ping, wiring
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.act``: ``{"refused"}``: why the step was refused, or empty if it was done. The next
-    look shows the result."""
+    poll shows the result."""
     state = HandoverState.read(event)
     planned, look = state.section(Iteration, "plan"), state.section(ClusterState, "observation")
     asked = HandoverInput.read(event)

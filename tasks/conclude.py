@@ -1,5 +1,5 @@
-"""State ``Conclude`` of the handover: ends it, unless green has the votes. Whoever asked for green
-hears no."""
+"""State ``Conclude`` of the handover: ends a handover that did not move the votes to green, and
+fails the hook that waits for it."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.answer``: ``{"answered", "error", "cause", "handedBack"}``.
 
     ``handedBack``: the votes are with blue, as was asked for. If they are, and CodeDeploy does not
-    wait for an answer (it did not ask, or the rollout was stopped), the locks are removed here,
+    wait for an answer (it did not ask, or the deployment was stopped), the locks are removed here,
     because the execution that would do it later may have ended. A handover that belongs to no
-    deployment tells people if it has failed. One that brings the votes to blue before ECS goes on
-    with a deployment has nothing to refuse.
+    deployment notifies the operator if it has failed. One that brings the votes to blue before ECS
+    continues with a deployment has nothing to refuse.
     """
     state = HandoverState.read(event)
     plan, failure = state.plan, state.failure
@@ -36,20 +36,20 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         reasons = [plan.turned, "" if done else plan.reason]
         reason = "; ".join(filter(None, reasons)) or plan.reason or "it was asked for"
     asked = HandoverInput.read(event)
-    question = HookInvocation(asked.deployment, asked.hook)
+    invocation = HookInvocation(asked.deployment, asked.hook)
     if awaits_answer(asked):
         where = "the votes are with blue" if done else "the votes were not handed back"
         seen = {"goal": plan.goal, "plan": plan.reason or None}
         because = plan.turned.startswith(WAS_STOPPED)
         check = HookResult(HANDOVER_STAGE, False, f"{reason} ({where})", seen, consequence=because)
-        answer(question, check, hook_answers(), evidence, patience(None))
-    if not question.deployment:
+        answer(invocation, check, hook_answers(), evidence, patience(None))
+    if not invocation.deployment:
         _between(state, done, reason)
-    elif done and (state.observation.stopped or not question.execution):
-        left = wiring().finalizer.give_back_locks(question.deployment)
+    elif done and (state.observation.stopped or not invocation.execution):
+        left = wiring().finalizer.give_back_locks(invocation.deployment)
         print(one_line(left or "the locks were removed"))
     return {
-        "answered": bool(question.execution),
+        "answered": bool(invocation.execution),
         "error": error,
         "cause": reason,
         "handedBack": done and asked.goal is Colour.BLUE,

@@ -1,4 +1,4 @@
-"""The keeper: every ten minutes, it looks after what no execution looks after any more."""
+"""The periodic reconciler: every ten minutes, it repairs what no execution is responsible for."""
 
 from __future__ import annotations
 
@@ -30,8 +30,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         raise
     _count(len(found.gaps))
     if found.messages:
-        notice = kept(w.settings.service, found.messages)
-        w.notifier.publish(notice.subject, notice.message)
+        notification = kept(w.settings.service, found.messages)
+        w.notifier.publish(notification.subject, notification.message)
     print(page("\n".join((*found.actions, *found.failed))))
     return dict(to_json(found))
 

@@ -1,4 +1,5 @@
-"""State ``NotifyRolledBack``: tells people that the deployment was rolled back, and why."""
+"""State ``NotifyRolledBack``: notifies the operator that the deployment was rolled back, and
+why."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""State ``NotifySucceeded``: tells people that the revision is deployed."""
+"""State ``NotifySucceeded``: notifies the operator that the revision is deployed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""State ``Observe`` of the handover: looks at nodes, votes and locks."""
+"""State ``Observe`` of the handover: observes the nodes, votes and locks."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     if asked.goal is None:  # a command asks, which may be of another release
         look = replace(look, release=StackRelease(VERSION, KEYS))
     if asked.deployment and asked.goal is None:  # for ``status`` and ``doctor``
-        rollout = w.deployments.brief(asked.deployment)
-        if needs_hooks(rollout, look.cluster) and not evidence().read(rollout.id):
-            look = replace(look, unguarded=rollout.id)
+        deployment = w.deployments.brief(asked.deployment)
+        if needs_hooks(deployment, look.cluster) and not evidence().read(deployment.id):
+            look = replace(look, unguarded=deployment.id)
     return dict(to_json(look))

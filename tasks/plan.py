@@ -1,5 +1,5 @@
-"""State ``Plan`` of the handover: chooses the next step, and tells people if the way back is
-blocked."""
+"""State ``Plan`` of the handover: chooses the next step, and notifies the operator if the reverse
+handover is blocked."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tasks.wiring import answers_ping, wiring
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.plan``: a ``Planned``, whose ``decision`` and ``goal`` say what is next. If the last
-    step got no answer, ``$.act`` holds the error that a Catch put there. The look shows whether the
+    step got no answer, ``$.act`` holds the error that a Catch put there. The poll shows whether the
     step was done."""
     # The planner takes most of the time that this function needs to load.
     from quorumshift.domain.cluster.state import ClusterState
@@ -41,11 +41,11 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 
 
 def _tell(deployment: str, reason: str) -> None:
-    """Tell people once. If the message cannot be sent, the handover goes on: its end is told
+    """Tell operators once. If the message cannot be sent, the handover continues: its end is told
     anyway."""
     from quorumshift.domain.messages.notice import still_waiting
 
     w = wiring()
-    notice = still_waiting(w.settings.service, deployment, reason)
+    notification = still_waiting(w.settings.service, deployment, reason)
     with contextlib.suppress(QuorumshiftError):
-        w.notifier.publish(notice.subject, notice.message)
+        w.notifier.publish(notification.subject, notification.message)

@@ -21,7 +21,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     reconciling = Reconciler(w.handover, w.handovers, w.dialect, w.policy, w.bootstrapper)
     found = patience(context).call(reconciling.reconcile)
     if found.alarming:
-        notice = unreconciled(w.settings.service, found.reason)
-        w.notifier.publish(notice.subject, notice.message)
+        notification = unreconciled(w.settings.service, found.reason)
+        w.notifier.publish(notification.subject, notification.message)
     print(one_line(found.reason))
     return {"started": found.started, "reason": found.reason}

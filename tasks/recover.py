@@ -12,8 +12,8 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
-    """Takes ``{"way"}``, which a person has agreed to (``RecoveryPlan.way``). Without it nothing
-    changes. → a ``Recovered``."""
+    """Takes ``{"way"}``, which the operator has agreed to (``RecoveryPlan.way``). Without it
+    nothing changes. → a ``Recovered``."""
     recovering, way = wiring().recovery, event.get("way")
     seconds = context.get_remaining_time_in_millis() / 1000
     found = recovering.recover(str(way), seconds) if way else Recovered(recovering.plan())

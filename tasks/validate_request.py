@@ -28,7 +28,7 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """``{"input", "execution": {"id", "name", "startTime"}}`` → ``{"request", "execution",
     "timing", "missed", "missedOfRollback"}``; ``"skipped"``: why it ends here, if another
-    deployment is under way or nothing new is deployed now, and the request asked for that; and
+    deployment is in progress or nothing new is deployed now, and the request asked for that; and
     ``"snapshot"``, if one must be saved. Raises ``InvalidRequest`` and ``DeploymentsFrozen``."""
     w = wiring()
     settings = w.settings

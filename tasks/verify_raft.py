@@ -17,7 +17,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     had looked.
 
     The function itself waits for an election to end, until the deadline of the policy. A Retry of
-    the state machine could not do that: a stable cluster takes two looks some time apart, and a new
+    the state machine could not do that: a stable cluster takes two polls some time apart, and a new
     invocation would begin with the first one again.
     """
     w = wiring()

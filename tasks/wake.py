@@ -1,4 +1,4 @@
-"""The function ``Wake``: something has happened to the deployment, so look at it now."""
+"""The function ``Wake``: ends the execution's wait when the deployment has changed."""
 
 from __future__ import annotations
 
@@ -9,6 +9,6 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``{"woken"}``. The event is not read: the look finds out what is true. If this fails, the
-    look comes at its usual time."""
+    """→ ``{"woken"}``. The event is not read: the poll finds out what has changed. If this fails,
+    the poll runs at its usual time."""
     return {"woken": wiring().waits.wake()}

@@ -1,9 +1,9 @@
 """The state machine ``deploy``: one deployment, from the request to its end.
 
 Validate the request. Build the commit if the request names one. Register the task definition,
-verify the Raft cluster, and create the deployment. Poll until it has succeeded, then
-verify the outcome and tell people. If it fails, takes too long or endangers the cluster: stop it,
-poll until the rollback has ended, verify the cluster again and tell people why.
+verify the Raft cluster, and create the deployment. Poll until it has succeeded, then verify the
+outcome and notify the operator. If it fails, takes too long or endangers the cluster: stop it, poll
+until the rollback has ended, verify the cluster again and notify the operator why.
 
 What each state does stands in ``quorumshift/states.py``.
 """
@@ -15,29 +15,27 @@ from typing import Any
 from workflows import sdk
 
 TIMEOUT_SECONDS = 12 * 24 * 3600
-"""Longer than the longest possible deployment: a build, 120 h for the rollout and 120 h for the
-rollback. The deadline that people configure is checked at each poll."""
+"""Longer than the longest possible deployment: a build, 120 h for the deployment and 120 h for the
+rollback. The deadline that operators configure is checked at each poll."""
 
 _COMMENT = (
     "Deploys one revision of the service, blue/green, without ever costing its Raft cluster the "
-    "quorum: new tasks (green) start beside the tasks that serve (blue), get the traffic, then the "
-    "votes, and only then blue ends. Whatever goes wrong before that is rolled back. "
-    "Start it with {}, which deploys the current revision again, or with a request, such as "
-    '{"image": "v2", "description": "why"}. What to deploy, at most one of: image (a tag or a '
-    'digest); source ({"repository": "owner/name", "commit": "0a1b2c3"}, which is built first); '
+    "quorum: new tasks (green) start beside the tasks that serve (blue), get the traffic, then "
+    "the votes, and only then blue ends. Whatever goes wrong before that is rolled back. Start it "
+    'with {}, which deploys the current revision again, or with a request, such as {"image": '
+    '"v2", "description": "why"}. What to deploy, at most one of: image (a tag or a digest); '
+    'source ({"repository": "owner/name", "commit": "0a1b2c3"}, which is built first); '
     "taskDefinition (current, previous, family:revision or an ARN; the last two also with image). "
     "How: asServed (true: the digest that the revision served, even if its tag has moved); "
-    "deploymentConfig (the "
-    "CodeDeploy configuration, or the strategy of ECS, that moves the traffic); whenBusy (while "
-    "another deployment is under way: fail; skip, which ends quietly; or replace, which stops that "
-    "one first); ignoreAlarms (true: no alarm stops it; to go back to a revision that served); "
-    "skipSnapshot (true: the data are not saved first; also only to go back); "
-    "irreversible (true: the old version cannot read what the new one stores); approval (true: a "
-    "person must approve it; or a list: before-traffic, before-handover); "
-    "overrideFreeze (why it cannot wait "
-    "for the end of a freeze). For people: description, initiator (who asks for it). "
-    "To end a deployment, run `quorumshift stop`, or stop it in the console with rollback. This "
-    "execution then follows the rollback."
+    "deploymentConfig (the CodeDeploy configuration, or the strategy of ECS, that moves the "
+    "traffic); whenBusy (while another deployment is in progress: fail; skip, which ends quietly; "
+    "or replace, which stops that one first); ignoreAlarms (true: no alarm stops it; to go back "
+    "to a revision that served); skipSnapshot (true: the data are not saved first; also only to "
+    "go back); irreversible (true: the old version cannot read what the new one stores); approval "
+    "(true: the operator must approve it; or a list: before-traffic, before-handover); "
+    "overrideFreeze (why it cannot wait for the end of a freeze). For the operator: description, "
+    "initiator (who asks for it). To end a deployment, run `quorumshift stop`, or stop it in the "
+    "console with rollback. This execution then follows the rollback."
 )
 """Shown in the AWS console, also to somebody who sees the state machine for the first time."""
 

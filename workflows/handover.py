@@ -1,8 +1,8 @@
 """The state machine ``handover``: moves the votes from the old tasks to the new ones.
 
-Observe, plan, act, and observe again: one change a turn, planned anew from what is seen, until the
-votes are where they should be. Then answer CodeDeploy: yes, if ending every blue task now keeps the
-quorum; no, if the handover cannot be done and the votes are back with blue.
+Observe, plan, act, and observe again: one change an iteration, planned anew from what is seen,
+until the votes are where they should be. Then answer CodeDeploy: yes, if ending every blue task now
+keeps the quorum; no, if the handover cannot be done and the votes are back with blue.
 
 What each state does stands in ``quorumshift/states.py``.
 """
@@ -49,7 +49,7 @@ def handover() -> dict[str, Any]:
     machine.chain("Conclude", "WasItAskedFor")
     machine.when("WasItAskedFor", "$.answer.handedBack", True, "VotesInPlace")
     machine.otherwise("WasItAskedFor", "NotHandedOver")
-    # No member refused the step, so the next look shows whether it was done.
+    # No member refused the step, so the next poll shows whether it was done.
     machine.catch_transient("Act", "Settle", "$.act")
     machine.catch(("Observe", "Plan", "Act", "AnswerSucceeded"), "Conclude")
     machine.catch(("Conclude",), "Unanswered")

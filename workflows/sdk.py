@@ -48,24 +48,24 @@ TRANSIENT = (
     *INACTIVE,
     "Transient",
 )
-"""Errors that another try may cure: those of Lambda itself, which AWS advises to retry for every
-Lambda task, those of an inactive function, and our own."""
+"""Errors that another attempt may cure: those of Lambda itself, which AWS advises to retry for
+every Lambda task, those of an inactive function, and our own."""
 
 DIED = ("Lambda.Unknown", "Runtime.ExitError", "Sandbox.Timedout", "States.Timeout")
 """The function ended without an answer, so nobody knows what it did. Every task may be repeated.
-These get fewer tries than ``TRANSIENT``, because each try may take as long as the function may
-run."""
+These get fewer attempts than ``TRANSIENT``, because each attempt may take as long as the function
+may run."""
 
 _WOKEN = "$.woken"
 """How a wait for an event has ended (``quorumshift/domain/deployment/budgets.py``)."""
 
 UNSETTLED = "ClusterUnsettled"
-"""An election, or a member that catches up. It passes, but may take longer than one try."""
+"""An election, or a member that catches up. It passes, but may take longer than one attempt."""
 
 
 @dataclass(frozen=True, slots=True)
 class RetryPolicy:
-    """How often a state is tried again. Each try adds three events to the execution's history.
+    """How often a state is retried. Each attempt adds three events to the execution's history.
 
     ``transient``: retries after one of ``TRANSIENT``.
     ``died``: retries after one of ``DIED``.
@@ -78,10 +78,10 @@ class RetryPolicy:
 
 
 FOR_A_MINUTE = RetryPolicy(transient=6, died=2)
-"""While nothing depends on the state yet."""
+"""The policy for states before a deployment exists."""
 FOR_AN_HOUR = RetryPolicy(transient=120, died=20, longest=60)
-"""For what must be done once a deployment exists. Jitter halves the pauses on average. After an
-hour the scheduled keeper does it."""
+"""The policy for what must be done once a deployment exists. Jitter halves the pauses on average.
+After an hour the periodic reconciler takes over."""
 OFTEN_FOR_AN_HOUR = RetryPolicy(transient=300, died=40)
 """The same with short pauses, for the handover, which ends by its own timeout."""
 
@@ -96,7 +96,7 @@ class Retry(steps.Retry):
         self.longest = longest
 
     def to_dict(self) -> dict[str, Any]:
-        """With the two fields that the SDK refuses."""
+        """Render the retrier, with the two fields that the SDK lacks."""
         return {**super().to_dict(), "MaxDelaySeconds": self.longest, "JitterStrategy": "FULL"}
 
 
@@ -108,7 +108,7 @@ class Fail(steps.Fail):
         self.paths = {"ErrorPath": error_path, "CausePath": cause_path}
 
     def to_dict(self) -> dict[str, Any]:
-        """With the two fields that the SDK refuses."""
+        """Render the state, with the two fields that the SDK lacks."""
         return {**super().to_dict(), **self.paths}
 
 
@@ -124,7 +124,7 @@ def task(name: str, result: str, *, seconds: int = 60, policy: RetryPolicy = FOR
 
 def verification(name: str, result: str, *, seconds: int) -> Any:
     """A :func:`task` at the end of an execution. It is retried for most of an hour, also while the
-    cluster does not settle: each try waits as long as the policy allows."""
+    cluster does not settle: each attempt waits as long as the policy allows."""
     unsettled = Retry((UNSETTLED,), most=30, longest=60)
     return _task(name, result, seconds, [*_retries(FOR_AN_HOUR), unsettled])
 
@@ -137,7 +137,8 @@ def poll(name: str, result: str, *, seconds: int) -> Any:
 
 def poll_with_retries(name: str, result: str, *, seconds: int = 60) -> Any:
     """A :func:`task` in a loop that counts no failed polls. It is tried three times at most,
-    because each try adds events to the history (``quorumshift/domain/deployment/budgets.py``)."""
+    because each attempt adds events to the history
+    (``quorumshift/domain/deployment/budgets.py``)."""
     return _task(name, result, seconds, [Retry((*TRANSIENT, *DIED), most=2, longest=20)])
 
 
@@ -222,20 +223,20 @@ def succeed(name: str) -> Any:
 
 
 class Machine:
-    """States and the ways between them. Every method takes states by name, and raises ``KeyError``
-    for one that was not given."""
+    """Connects states. Every method takes states by name, and raises ``KeyError`` for an unknown
+    one."""
 
     def __init__(self, *states: Any) -> None:
         self._states = {state.state_id: state for state in states}
 
     def chain(self, *names: str) -> None:
-        """One after the other."""
+        """Connect the states in this order."""
         for name, following in itertools.pairwise(names):
             self._states[name].next(self._states[following])
 
     def wait_before(self, then: str, waits: str, pauses: str) -> None:
-        """``then`` follows the :func:`wait_for_event` ``waits``, with an event or without. If it
-        cannot wait, the plain :func:`wait` ``pauses`` does."""
+        """Go from the ``wait_for_event`` state ``waits`` to ``then``, with or without an event. If
+        that state cannot wait, the plain wait ``pauses`` replaces it."""
         self.chain(waits, then)
         self._catch(waits, ("States.Timeout",), then, _WOKEN)
         self._catch(waits, ("States.ALL",), pauses, _WOKEN)
@@ -265,8 +266,8 @@ class Machine:
             self._catch(name, ("States.ALL",), then, "$.failure")
 
     def catch_transient(self, name: str, then: str, result: str) -> None:
-        """An error that another try may cure goes to ``then``, with the error at ``result``. Call
-        it before :meth:`catch`, which takes the rest."""
+        """An error that another attempt may cure goes to ``then``, with the error at ``result``.
+        Call it before :meth:`catch`, which takes the rest."""
         self._catch(name, (*TRANSIENT, *DIED), then, result)
 
     def catch_busy(self, names: Iterable[str], then: str) -> None:
@@ -276,8 +277,8 @@ class Machine:
             self._catch(name, ("DeploymentActive",), then, "$.failure")
 
     def catch_quietly(self, name: str, then: str) -> None:
-        """A failure of this state changes nothing: the execution goes on at ``then``. The error is
-        kept at ``$.unheard``."""
+        """A failure of this state changes nothing: the execution continues at ``then``. The error
+        is kept at ``$.unheard``."""
         self._catch(name, ("States.ALL",), then, "$.unheard")
 
     def definition(self, comment: str, start: str, timeout_seconds: int) -> dict[str, Any]:

@@ -44,7 +44,7 @@ _FIELD = re.compile(rf"^({_NAMES})(.*?)(?=^{_NAMES}|\Z|\n\n)", re.M | re.S)
 
 Schema = dict[str, Any]
 _NONE = object()
-"""Nothing follows from the absence of the key."""
+"""Marks a key whose absence has no default meaning."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,7 +106,7 @@ def _member(kind: type[enum.Enum]) -> Schema:
 
 
 def _object(kind: Any, defs: dict[str, Schema]) -> Schema:
-    """Of a dataclass or a ``TypedDict``."""
+    """Build the schema of a dataclass or a ``TypedDict``."""
     hints, said = typing.get_type_hints(kind, include_extras=True), _about_fields(kind)
     optional = _defaults(kind)
     fields = dataclasses.fields(kind) if dataclasses.is_dataclass(kind) else ()
@@ -155,14 +155,9 @@ def _about_fields(kind: Any) -> dict[str, str]:
 
 
 def _text(written: str | None) -> str:
-    """A docstring on one line, in the words of JSON and without the marks of Sphinx."""
+    """A docstring on one line, as named by JSON and without the marks of Sphinx."""
     plain = re.sub(r":\w+:`[~.]?([^`]+)`", r"`\1`", written or "").replace("``", "`")
     return " ".join(plain.replace("`None`", "`null`").split())
-
-
-# What each command prints with `--output json`, as types (`quorumshift schema` shows them).
-#
-# What is not here is a dataclass of the domain. Tests hold real outputs against the schemas.
 
 
 _Revision = TypedDict("_Revision", {"from": str, "to": str, "image": str, "registered": bool})
@@ -191,20 +186,20 @@ class Record(TypedDict):
     ``execution``: its name.
     ``executionArn``: its ARN.
     ``ending``: how it ended.
-    ``status``: the same in the words of Step Functions.
+    ``status``: the same as named by Step Functions.
     ``state``: the last state that it entered.
     ``error``: the name of the error that ended it (docs/troubleshooting.md), or empty.
     ``cause``: why it did not succeed, or empty.
     ``request``: what was asked for, with the keys of a request.
     ``revision``: the ARNs of the task definition before and after, and the image.
-    ``replaces``: the id of the deployment that was stopped to make room for this one.
+    ``replaces``: the id of the deployment that was preempted by this one.
     ``deployment``: the id of its deployment.
     ``rollback``: the id of the deployment that rolls it back.
     ``traffic``: how the traffic is split now, in percent; only while it runs.
-    ``checks``: what the hooks, and a person who was asked, have said.
+    ``checks``: what the hooks, and the operator who was asked, have said.
     ``started``: ISO 8601, in UTC.
     ``seconds``: how long it took, or has taken so far.
-    ``next``: the command that a person most likely needs now.
+    ``next``: the command that the operator most likely needs now.
     """
 
     execution: str
@@ -278,14 +273,14 @@ class Status(TypedDict):
 
     ``service``: its name.
     ``serving``: what serves.
-    ``deployment``: the one that is under way.
-    ``execution``: the one that is under way.
-    ``last``: the last execution, if none is under way.
+    ``deployment``: the one that is in progress.
+    ``execution``: the one that is in progress.
+    ``last``: the last execution, if none is in progress.
     ``cluster``: whether the Raft cluster is healthy. ``null``: see ``trouble``.
     ``tasks``: how many tasks there are, and how many vote, in a sentence.
     ``nodes``: the tasks and the members of the cluster.
     ``gaps``: why the quorum is not guarded.
-    ``trouble``: why the cluster could not be looked at, or empty.
+    ``trouble``: why the cluster could not be observed, or empty.
     """
 
     service: str
@@ -301,7 +296,7 @@ class Status(TypedDict):
 
 
 class _Busy(TypedDict):
-    """``busy``: the id of the deployment that is under way, or empty."""
+    """``busy``: the id of the deployment that is in progress, or empty."""
 
     busy: str
 
@@ -333,7 +328,7 @@ class Diagnosis(TypedDict):
 
 
 class Answer(TypedDict):
-    """What a person said.
+    """The operator's decision.
 
     ``deployment``: its id.
     ``at``: where it waited: ``before-traffic`` or ``before-handover``.

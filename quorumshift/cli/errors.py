@@ -1,4 +1,4 @@
-"""How a command ends: its exit code, and one line on standard error."""
+"""Turns the end of a command into its exit code, and an error into one line on standard error."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
 
 class ExitCode(IntEnum):
-    """``BROKEN``: the command itself broke, so it says nothing about the deployment.
-    ``LOST``: a rehearsal lost data or the quorum, whatever became of its deployment."""
+    """The exit codes. ``BROKEN``: the command itself failed, which says nothing about the
+    deployment. ``LOST``: a rehearsal lost data or the quorum, whatever became of its deployment."""
 
     DEPLOYED = 0
     OK = 0
@@ -48,27 +48,23 @@ def code_of(ending: ExecutionResult) -> ExitCode:
     }[ending]
 
 
-# How a command tells what went wrong: one line on standard error, and a code; or, where it was
-# asked for, the traceback.
-
-
 LONGEST = 600
-"""Characters of an error that nobody thought of."""
+"""The length at which the message of an unexpected error is truncated."""
 
 
 def add_debug(command: Any) -> None:
-    """Add what shows an error as Python does."""
+    """Add ``--debug``, which shows tracebacks."""
     command.add_argument("--debug", action="store_true", help="show the traceback of an error")
 
 
 def say(command: str, what: object, code: ExitCode) -> int:
-    """One line on standard error."""
+    """Print one line on standard error, and return ``code``."""
     print(one_line(f"quorumshift {command}: {what}"), file=sys.stderr, flush=True)
     return code
 
 
 def broke(command: str, error: Exception) -> int:
-    """One line for what nobody thought of."""
+    """Report an unexpected error in one line."""
     text = " ".join(str(error).split())
     what = f"{type(error).__name__}: {text[:LONGEST]}"
     return say(command, f"broke: {what}; run it again with --debug", ExitCode.BROKEN)
@@ -77,8 +73,7 @@ def broke(command: str, error: Exception) -> int:
 def ended(
     command: str, options: argparse.Namespace, act: Callable[[argparse.Namespace], int]
 ) -> int:
-    """The exit code of a command that needs no deployed service. What it raises becomes a line and
-    a code."""
+    """Run a command that needs no deployed service, and turn its errors into a line and a code."""
     try:
         return act(options)
     except InvalidRequest as error:
@@ -94,9 +89,8 @@ def ended(
 
 
 def tracebacks_made_safe(line: Callable[[str], str] = str) -> None:
-    """From now on what nobody catches is shown as any other text from outside, whichever thread it
-    ends: an error holds what AWS, a node or a request said. ``line``: what more each of its lines
-    needs, such as ``job_line``."""
+    """Escape the tracebacks of uncaught errors in every thread, because an error may quote AWS, a
+    node or a request. ``line``: further escaping for each line, such as ``job_line``."""
 
     def show(
         kind: type[BaseException], error: BaseException | None, where: TracebackType | None

@@ -1,6 +1,6 @@
-"""Which extras are installed, and the line that adds one.
+"""Finds out which extras are installed, and how to add one.
 
-No line here lets an installer look for a name of ours: nobody owns them in the public index.
+No suggested command looks up one of our names in the public index, where we do not own them.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _TOOLS = {
     "pipx_metadata.json": "pipx install --force",
     "uv-receipt.toml": "uv tool install --force",
 }
-"""What a tool leaves in an environment that it manages → its command."""
+"""The marker file of a tool that manages environments → its install command."""
 
 
 def why_no_rehearsals() -> str:
@@ -52,14 +52,12 @@ def how_to_add(extra: str) -> str:
     return f'run: {next(tools, f"{usual} install")} "quorumshift[{extra}] @ {url}"'
 
 
-# The CDK app as a program of its own: it starts Node, and the command need not import it.
-
-
 CODES = "exit codes: 0 written; 1 it broke, or the libraries could not be fetched; 2 bad usage."
 
 
 def run_module(command: str, module: str, *arguments: str) -> int:
-    """Run a module of ``infra`` for ``command``; return its exit code."""
+    """Run a module of ``infra`` in its own process, because it starts Node. Returns its exit
+    code."""
     if importlib.util.find_spec("aws_cdk") is None:
         return say(command, f"the CDK is not installed here; {how_to_add('cdk')}", ExitCode.USAGE)
     known = [str(bundle.root()), str(bundle.sources()), *filter(None, sys.path)]

@@ -1,8 +1,7 @@
-"""The page of a deployment while it runs, served on this machine alone.
+"""Serves the page of a running deployment on localhost (``--web``).
 
-Its address holds a random token, so no other user of this machine and no web page finds it. The
-browser hears of what is new through server-sent events. After a lost connection it says how far it
-had come, and misses nothing.
+Its URL holds a random token, so that other users and other web pages cannot find it. The browser
+gets updates as server-sent events, and resumes after a lost connection without missing any.
 """
 
 from __future__ import annotations
@@ -32,15 +31,15 @@ if TYPE_CHECKING:
 
 HOST = "127.0.0.1"
 BEAT_SECONDS = 5.0
-"""How long a connection is silent at most."""
+"""The longest time between two heartbeats on a connection."""
 RETRY_MILLISECONDS = 1000
-"""How soon a browser that has lost the connection asks again; by itself it waits three seconds."""
+"""How soon a browser reconnects; its default is three seconds."""
 LAST_WORDS_SECONDS = 2.0
-"""How long the end of a story waits until every open page has heard it."""
+"""How long the server waits at its end until every open page has the last update."""
 MOST_BYTES = 1000
-"""The longest that a page may ask."""
+"""The largest request body that a page may send."""
 _GROWS = ("frames", "news", "load")
-"""The parts of a story of which only what is new is told."""
+"""The keys of the page's data that are sent incrementally."""
 _UNTOLD = object()
 _HEADERS = {
     "Cache-Control": "no-store",
@@ -52,11 +51,12 @@ _HEADERS = {
 }
 
 Act = Callable[[str], str]
-"""Does what a button says, and returns a sentence about it. Raises if it cannot."""
+"""Runs the action of a button, and returns a sentence about it. Raises if it fails."""
 
 
 class LivePage:
-    """``url``: the page's address. ``listeners``: how many open pages hear of what is new."""
+    """The HTTP server of the page. ``url``: its address. ``listeners``: how many pages are
+    connected."""
 
     def __init__(self, act: Act) -> None:
         self._act = act
@@ -73,8 +73,8 @@ class LivePage:
         threading.Thread(target=self._server.serve_forever, name="live page", daemon=True).start()
 
     def tell(self, more: dict[str, Any]) -> None:
-        """Show this from now on. See ``Story.more``. What has not changed is not kept again, as a
-        deployment may wait for days."""
+        """Publish an update from ``PageModel.more``. Unchanged values are not stored again, because
+        a deployment may wait for days."""
         with self._changed:
             known = {key: [] if key in _GROWS else self._whole.get(key, _UNTOLD) for key in more}
             more = {key: new for key, new in more.items() if new != known[key]}
@@ -86,13 +86,13 @@ class LivePage:
             self._changed.notify_all()
 
     def act(self, action: str) -> str:
-        """Do what a button says, one after the other."""
+        """Run the action of a button. Actions run one at a time."""
         with self._acting:
             return self._act(action)
 
     def close(self) -> None:
-        """End, as soon as every open page has heard everything, and what a button began is done:
-        a stop may have to wait for a deployment that is just being created."""
+        """Stop the server once every open page has all updates, and any running action has
+        finished: a stop may have to wait for a deployment that is being created."""
         with self._acting, self._changed:
             self._is_over = True
             self._changed.notify_all()
@@ -107,8 +107,8 @@ class LivePage:
             return as_html({**self._whole, "number": number}, live=self.path)
 
     def hear(self, after: int, write: Callable[[str], None]) -> None:
-        """Write everything after this number, as it comes, until the story is over; nothing, to
-        say that it goes on. ``write`` raises ``OSError`` when nobody listens any more."""
+        """Stream the updates after this number, and heartbeats, until the deployment has ended.
+        ``write`` raises ``OSError`` when the browser has disconnected."""
         with self._changed:
             self.listeners += 1
         try:
@@ -133,13 +133,12 @@ def _event(number: int, told: str) -> str:
 
 
 class _Server(ThreadingHTTPServer):
-    """Each connection has a thread, which keeps no command from ending."""
+    """Serves each connection in a daemon thread, which does not delay the command's exit."""
 
     daemon_threads = True
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """Not the end of a connection: browsers end them as they like, and the terminal belongs to
-        the command."""
+        """Ignore closed connections: browsers close them at will, and the terminal is in use."""
         if not isinstance(sys.exc_info()[1], OSError):
             super().handle_error(request, client_address)
 
@@ -154,7 +153,7 @@ class _Request(BaseHTTPRequestHandler):
         super().__init__(*connection)
 
     def do_GET(self) -> None:
-        """The page, or what is new."""
+        """Serve the page, or its update stream."""
         asked = urlsplit(self.path)
         if not self._is_for_us():
             return
@@ -166,7 +165,7 @@ class _Request(BaseHTTPRequestHandler):
             self._refuse(HTTPStatus.NOT_FOUND, "there is nothing here")
 
     def do_POST(self) -> None:
-        """A button was pressed. The browser says which page it belongs to; another one may not."""
+        """Run a button's action, unless the request comes from another origin."""
         if not self._is_for_us():
             return
         if self.path != f"{self._page.path}/act":
@@ -182,13 +181,13 @@ class _Request(BaseHTTPRequestHandler):
             if length > MOST_BYTES:
                 raise ValueError("that is too long")
             said = self._page.act(str(json.loads(self.rfile.read(length))["action"]))
-        except Exception as error:  # noqa: BLE001 # the person who pressed the button is told
+        except Exception as error:  # noqa: BLE001 # the operator who pressed the button is told
             self._refuse(HTTPStatus.CONFLICT, str(error) or type(error).__name__)
         else:
             self._answer(HTTPStatus.OK, "application/json", json.dumps({"said": said}))
 
     def _is_for_us(self) -> bool:
-        """Whether the browser means this machine: a stranger's name may lead here as well."""
+        """Whether the Host header names this machine: a foreign name may also resolve to it."""
         if self.headers.get("Host") in self._page.hosts:
             return True
         self._refuse(HTTPStatus.FORBIDDEN, f"ask for {self._page.hosts[0]}")
@@ -228,10 +227,7 @@ class _Request(BaseHTTPRequestHandler):
             self.send_header(name, value)
 
     def log_message(self, format: str, *args: Any) -> None:
-        """Nothing: the terminal belongs to the command."""
-
-
-# `--web`: shows a deployment on a page in the browser.
+        """Log nothing, because the terminal is in use."""
 
 
 _STOP = {
@@ -252,49 +248,50 @@ _ANSWERS = {
     "approve-handover": (HANDOVER, True, "Move the votes to green. After that the old tasks end."),
     "reject-handover": (HANDOVER, False, "Roll this deployment back. The users go back to blue."),
 }
-"""Button → its pause, whether it approves, and what it does. Each pause has its own, so a question
-that somebody left open on the page cannot answer the next pause."""
+"""Button → its pause, whether it approves, and what it does. Each pause has its own buttons, so
+that a stale page cannot decide the next pause."""
 
 
 class WebView:
-    """``story``: what the page shows; it takes the events. ``url``: the page's address."""
+    """Shows a deployment in the browser. ``model``: takes the events. ``url``: the page's
+    address."""
 
     def __init__(self, service: Service, execution: Execution) -> None:
         from quorumshift.report.web.page import PageModel
 
-        self.story = PageModel(service.configuration.raft.policy)
+        self.model = PageModel(service.configuration.raft.policy)
         self._service = service
         self._execution = execution
         self._page = LivePage(self._act)
         self.url = self._page.url
 
     def show(self, execution: Execution) -> None:
-        """Show what the story has taken since the last time."""
+        """Publish what the model has received since the last call."""
         from quorumshift.report.web.reading import add_handovers
 
-        self._execution, story = execution, self.story
-        add_handovers(story, self._service.handover_histories)
+        self._execution, model = execution, self.model
+        add_handovers(model, self._service.handover_histories)
         actions: list[dict[str, str]] = []
         if execution.running:
-            waits = waits_for_approval(story.document)
+            waits = waits_for_approval(model.document)
             actions = [
                 {"name": name, "does": does, **(_APPROVE if approves else _REJECT)}
                 for name, (pause, approves, does) in _ANSWERS.items()
                 if pause is waits
             ]
-            actions += [] if "stop" in story.document else [_STOP]
-        self._page.tell({**story.more(execution, time.time()), "actions": actions})
+            actions += [] if "stop" in model.document else [_STOP]
+        self._page.tell({**model.more(execution, time.time()), "actions": actions})
 
     def complain(self, text: str) -> None:
-        """Show that AWS does not answer, until it does."""
+        """Show that AWS does not respond, until it does."""
         self._page.tell({"note": text})
 
     def close(self) -> None:
-        """End, once the page has everything."""
+        """Stop once the page has all updates."""
         self._page.close()
 
     def _act(self, action: str) -> str:
-        """Do what a button says. Raises ``QuorumshiftError`` with the reason if it cannot."""
+        """Run the action of a button. Raises ``QuorumshiftError`` with the reason if it fails."""
         from quorumshift.adapters.aws.account import readable_errors
 
         with readable_errors(self._service.names):
@@ -307,7 +304,7 @@ class WebView:
 
     def _answer(self, pause: Pause, *, approved: bool) -> str:
         running = self._service.deployments.active()
-        if running is None or running != table(self.story.document, "deployment").get("id"):
+        if running is None or running != table(self.model.document, "deployment").get("id"):
             raise QuorumshiftError("the deployment on this page is not under way any more")
         _, said = self._service.approver.decide(running, pause, approved=approved, who=somebody())
         return f"Deployment {running} was {said.reason}"

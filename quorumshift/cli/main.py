@@ -20,19 +20,19 @@ COMMANDS = {
     "init": "write a first quorumshift.toml, for a new service or one that runs",
     "doctor": "check everything that a deployment needs, and say how to fix it",
     "deploy": "deploy an image, a commit or a task definition, and follow it",
-    "status": "show what serves, the deployment under way, and the cluster",
+    "status": "show what serves, the running deployment, and the cluster",
     "watch": "follow a deployment to its end",
     "report": "write what happened in a deployment as one HTML page",
-    "approve": "let a deployment go on that waits for an approval",
+    "approve": "approve a waiting deployment",
     "reject": "roll back a deployment that waits for an approval",
     "verify": "run the Raft check of every deployment now",
-    "stop": "stop a deployment and roll it back, wherever it stands",
+    "stop": "stop a deployment and roll it back, at any stage",
     "rollback": "deploy the previous revision, or another one, again",
     "replace": "replace one node, without a deployment",
     "recover": "plan the recovery of a lost quorum, ask twice, and carry it out",
     "history": "list the last deployments and how each ended",
-    "plan": "show each step of a handover, and what a node's death would do",
-    "probe": "find out how ECS behaves in your account where AWS does not say it",
+    "plan": "show each step of a handover, and what losing a node would do",
+    "probe": "test ECS's undocumented behaviour in your account",
     "raft": "test whether a Raft of your own can be handed over",
     "synth": "write the CloudFormation templates",
     "package": "write the packages for Lambda",
@@ -60,7 +60,7 @@ _ELSEWHERE = {
     "undo": "rollback",
     "wait": "watch",
 }
-"""What other tools call a command (Argo Rollouts, ecspresso, Terraform), and what we do."""
+"""A command of other tools (Argo Rollouts, ecspresso, Terraform) → our equivalent."""
 _WEAKENING = frozenset(
     {
         *("--confirm", "--ignore-alarms", "--no-approval", "--no-irreversible", "--no-snapshot"),
@@ -72,15 +72,14 @@ _ALL = "`quorumshift --help` lists all commands"
 
 
 class Parser(argparse.ArgumentParser):
-    """Says what is wrong in one line and exits with 2."""
+    """Reports a usage error in one line, and exits with 2."""
 
     def error(self, message: str) -> NoReturn:
         self.exit(ExitCode.USAGE, one_line(f"{self.prog}: {message}") + "\n")
 
 
 def parser(only: str | None = None) -> argparse.ArgumentParser:
-    """The command line; with ``only`` just this command has its options, as each takes time to
-    import."""
+    """Build the parser. With ``only``, just that command is imported and gets its options."""
     top = Parser(
         prog="quorumshift",
         usage="%(prog)s COMMAND [options]",
@@ -128,8 +127,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def _adds(command: str) -> Any:
-    """What adds a command's description and options to its parser; nothing if it is not
-    installed."""
+    """Import the function that defines a command's options; ``None`` if it is not installed."""
     for module, commands in _SHARED_MODULES.items():
         if command in commands:
             return getattr(import_module(f"quorumshift.cli.commands.{module}"), f"add_{command}")

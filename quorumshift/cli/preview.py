@@ -1,4 +1,5 @@
-"""Gathers what a deployment would do; touches nothing."""
+"""Gathers what a deployment would do, without changing anything, and fits a request to the release
+of the deployed stacks."""
 
 from __future__ import annotations
 
@@ -24,12 +25,13 @@ from quorumshift.report.forecast import PlanPreview, preview_handover
 from quorumshift.usecases.revisions import Choice, Revisions
 
 _LOOKS_BACK = 5
-"""Who deploys a version again that was rolled back does it soon. Each execution costs two calls."""
+"""How many executions are searched for a rollback of the same image. Each costs two calls, and a
+repeat usually follows soon."""
 
 
 @dataclass(frozen=True, slots=True)
 class DefinitionFile:
-    """A task definition that is registered once the operator has said yes."""
+    """A task definition that is registered once the operator has confirmed."""
 
     path: str
     contents: dict[str, Any]
@@ -141,7 +143,7 @@ def _of_file(
 
 
 def _running(service: Service, active: str | None) -> tuple[list[str], list[str]]:
-    """What another deployment, or one that is about to become one, means for this one."""
+    """Describe how a running or starting deployment affects this one."""
     if active is not None:
         return [_busy(active, _whose(service))], []
     last = service.executions.latest()
@@ -164,13 +166,13 @@ def _rolled_back(service: Service, image: str) -> list[str]:
 
 
 def _whose(service: Service) -> str:
-    """The execution that the deployment under way most likely belongs to, in brackets."""
+    """The execution that the running deployment most likely belongs to, in brackets."""
     last = service.executions.latest()
     return f" ({last.name})" if last is not None and last.running else ""
 
 
 def _frozen(service: Service, request: Request) -> list[str]:
-    """Why nothing new is deployed now, by the deployed settings' own rule."""
+    """Describe the freeze in effect now, as the deployed settings define it."""
     usual = service.configuration.deployment
     why = why_frozen(usual.freezes, usual.freeze_time_zone, time.time())
     return [f"{why}; --override-freeze WHY deploys all the same"] * bool(
@@ -186,8 +188,8 @@ def _busy(active: str, whose: str = "") -> str:
 
 
 def ringing(service: Service) -> tuple[Alarm, ...]:
-    """The alarms of the deployment group that ring now."""
-    return tuple(one for one in service.alarms.describe() if one.ringing)
+    """The alarms of the deployment group that fire now."""
+    return tuple(one for one in service.alarms.describe() if one.firing)
 
 
 def _stops(alarm: Alarm) -> str:
@@ -234,9 +236,6 @@ def _path(prospect: PlanPreview) -> str:
 
     text = goal_of(prospect)
     return f"{text}; `quorumshift plan` shows each step" if len(prospect.plan.path) > 1 else ""
-
-
-# Fits a request to the release of the stacks that will read it.
 
 
 def checked(request: dict[str, Any], usual: Deployment) -> Request:

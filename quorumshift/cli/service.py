@@ -1,4 +1,4 @@
-"""What all commands about a deployed service share: options, clients, errors in one line."""
+"""What the commands for a deployed service share: options, wiring, and error reporting."""
 
 from __future__ import annotations
 
@@ -43,12 +43,12 @@ CODES = (
 
 
 class NotThere(QuorumshiftError):
-    """What the operator named does not exist."""
+    """Something that the operator named does not exist."""
 
 
 def add_options(command: Any) -> None:
-    """Add the options that every command about a deployed service takes: which it is, where, the
-    form of the answer, and of errors."""
+    """Add the options of every command for a deployed service: the configuration, region, profile,
+    output format and ``--debug``."""
     command.add_argument(
         "--output",
         choices=("text", "json"),
@@ -68,12 +68,12 @@ def add_options(command: Any) -> None:
 
 
 def default_configuration() -> Path:
-    """The description that a command reads without ``--config``; it may not be there."""
+    """Return the configuration file to read without ``--config``. It may not exist."""
     return Path(os.environ.get("QUORUMSHIFT_CONFIG") or "quorumshift.toml")
 
 
 def add_config(command: Any) -> None:
-    """Add where the service is described."""
+    """Add ``--config``."""
     command.add_argument(
         "--config",
         type=Path,
@@ -94,7 +94,7 @@ def add_wait(command: Any, what: str) -> None:
 
 
 def add_web(command: Any) -> None:
-    """Add the page in a browser."""
+    """Add ``--web``."""
     command.add_argument(
         "--web",
         action="store_true",
@@ -103,7 +103,7 @@ def add_web(command: Any) -> None:
 
 
 def add_execution(command: Any) -> None:
-    """Add the execution that is meant."""
+    """Add the argument that names an execution."""
     command.add_argument(
         "execution",
         nargs="?",
@@ -135,21 +135,21 @@ class Service(Wiring):
 
     @functools.cached_property
     def account(self) -> Account:
-        """Where it is deployed."""
+        """The account and region of the service."""
         from quorumshift.adapters.aws.account import Account
 
         return Account(self.names, self.options.region, self.options.profile)
 
     @functools.cached_property
     def observe(self) -> ObserveFunction:
-        """The function that observes the cluster. It is waited for if it is inactive."""
+        """The function that observes the cluster. If it is inactive, a poll waits for it."""
         from quorumshift.adapters.aws.functions import ObserveFunction
 
         return ObserveFunction(self.client("lambda"), self.deployments, self.names, tell)
 
     @functools.cached_property
     def observe_at_once(self) -> ObserveFunction:
-        """The same for those who must not wait: if it is inactive, an observation fails."""
+        """Like ``observe``, but a call fails instead of waiting if the function is inactive."""
         from quorumshift.adapters.aws.functions import ObserveFunction
 
         return ObserveFunction(self.client("lambda"), self.deployments, self.names)
@@ -171,8 +171,8 @@ class Service(Wiring):
     def stopping(
         self, tell: Callable[[str], None], who: str = "", why: str = ""
     ) -> DeploymentStopper:
-        """What stops a deployment for the operator ``who``, by default this machine's user.
-        ``tell`` is called with what it waits for."""
+        """Build the stopper for the operator ``who``, by default this machine's user. ``tell``
+        shows progress."""
         from quorumshift.domain.deployment.marks import StopRequest
         from quorumshift.domain.request.request import first_line
 
@@ -196,7 +196,7 @@ class Service(Wiring):
 
 
 def somebody() -> str:
-    """Who asks, unless another name was given: ``user@host``."""
+    """Return the default initiator: ``user@host``."""
     try:
         user = getpass.getuser()
     except (KeyError, OSError):  # no name for this user id
@@ -212,7 +212,7 @@ def with_service(
 
 
 def explained(command: str, options: argparse.Namespace, act: Callable[[Service], int]) -> int:
-    """The exit code of ``act``; what it raises becomes a line on standard error and a code."""
+    """Run ``act``, and turn its errors into a line on standard error and an exit code."""
     from quorumshift.adapters.aws.account import readable_errors
 
     heed()
@@ -233,17 +233,18 @@ def explained(command: str, options: argparse.Namespace, act: Callable[[Service]
 
 
 def tell(text: str) -> None:
-    """Progress, on standard error: a line, or a page."""
+    """Print progress on standard error."""
     print(page(text), file=sys.stderr, flush=True)
 
 
 def put(form: str, document: Any, as_text: Callable[[], str]) -> None:
-    """The result on standard output, in the form that was asked for."""
+    """Print the result on standard output, in the requested format."""
     put_out(as_json(document) if form == "json" else as_text())
 
 
 class Cluster:
-    """Observes a deployed service's cluster, and judges its health by the configuration."""
+    """Observes the cluster through the function ``Observe``, and judges it by the configured
+    policy."""
 
     def __init__(self, service: Service) -> None:
         """Raises ``ObservationFailed``."""
@@ -255,7 +256,7 @@ class Cluster:
         self.dialect = server_kind(raft.dialect).capabilities(raft.without)
 
     def look(self, deployment: str | None) -> ClusterState:
-        """Observe once. Raises ``ObservationFailed``."""
+        """Observe the cluster once. Raises ``ObservationFailed``."""
         return self._function.look(deployment)
 
     def verdict(self, observation: ClusterObservation) -> Verdict:

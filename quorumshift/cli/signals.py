@@ -1,7 +1,7 @@
-"""How signals end a command: an interrupt is answered from the first moment on.
+"""Handles the signals that end a command, from its first moment on.
 
-Until a command has begun something (:func:`heed`), a signal ends the process at once. An exception
-would strike in the middle of an import instead, and end as a traceback or be swallowed there.
+Until a command has started something (``heed``), a signal exits at once. An exception could arrive
+in the middle of an import, and end as a traceback or be swallowed there.
 """
 
 from __future__ import annotations
@@ -17,24 +17,25 @@ _INTERRUPTED = 130
 
 
 def heed() -> None:
-    """From now on a signal raises ``KeyboardInterrupt``: there is something to end."""
+    """Make signals raise ``KeyboardInterrupt`` from now on, because there is something to clean
+    up."""
     answer_with(interrupt)
 
 
 def interrupt(_signal: int, _frame: FrameType | None) -> NoReturn:
-    """For every signal that ends a command, as Ctrl-C does."""
+    """Handle a signal like Ctrl-C."""
     raise KeyboardInterrupt
 
 
 def leave(_signal: int, _frame: FrameType | None) -> NoReturn:
-    """For every signal before a command has begun."""
+    """Handle a signal that arrives before a command has started anything."""
     os.write(2, b"quorumshift: interrupted before anything had started\n")
     os._exit(_INTERRUPTED)
 
 
 def answer_with(handler: signal._HANDLER) -> None:
-    """Have ``handler`` answer. ``nohup`` has switched SIGHUP off, and it stays off. Shells switch
-    SIGINT off for what a script starts in the background; whoever sends it there means it."""
+    """Install ``handler``. A SIGHUP that ``nohup`` has disabled stays disabled. SIGINT is always
+    handled: shells disable it for background jobs, but whoever sends it to one means it."""
     for number in SIGNALS:
         if number == signal.SIGINT or signal.getsignal(number) is not signal.SIG_IGN:
             signal.signal(number, handler)

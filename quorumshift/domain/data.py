@@ -250,15 +250,13 @@ def camel(name: str) -> str:
     return head + "".join(part.title() for part in tail)
 
 
-# Keys and values of the records that are kept in tags.
-#
-# AWS removes a tag whatever its value is, and a removal may arrive after a newer record was
-# written. So each record has a key of its own, and a removal names only keys that were read.
-
-
 def key_at(name: str, at: float) -> str:
-    """Return the key of the record made at ``at`` (epoch seconds), such as
-    ``quorumshift:lock:1790000000000``."""
+    """Return the tag key of a record made at ``at`` (epoch seconds), such as
+    ``quorumshift:lock:1790000000000``.
+
+    AWS removes a tag whatever its value, and a removal may arrive after a newer record was written.
+    So each record has its own key, and a removal names only keys that were read.
+    """
     return f"{name}:{at * 1000:.0f}"
 
 

@@ -1,10 +1,10 @@
-"""Text for people: names in a sentence, and outside text made safe for each kind of output.
+"""Text for the operator: names in a sentence, and outside text made safe for each kind of output.
 
-A refused request, an alarm's reason or a node's answer may hold characters that control a
-terminal (ECMA-48: the C0 and C1 controls, of which ESC begins most sequences, and DEL), that
-reorder a line for the eye (Unicode Annex 9: the explicit directional formatting characters and
-marks; Trojan Source, CVE-2021-42574), that end a line, or half of a surrogate pair, which cannot
-be encoded. They are shown as escapes, so that a reader sees that something was there, and what.
+A refused request, an alarm's reason or a node's answer may hold characters that control a terminal
+(ECMA-48: the C0 and C1 controls, of which ESC begins most sequences, and DEL), that reorder a line
+for the eye (Unicode Annex 9: the explicit directional formatting characters and marks; Trojan
+Source, CVE-2021-42574), that end a line, or half of a surrogate pair, which cannot be encoded. They
+are shown as escapes, so that a reader sees that something was there, and what.
 
 There is one function for each kind of output. It is called where text leaves, not where it comes
 in, so what is stored stays as it was.
@@ -73,9 +73,6 @@ def _escape(found: re.Match[str]) -> str:
 
 def _json_escape(found: re.Match[str]) -> str:
     return f"\\u{ord(found[0]):04x}"
-
-
-# Names in a sentence.
 
 
 def comma_list(names: Iterable[str]) -> str:

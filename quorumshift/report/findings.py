@@ -1,7 +1,7 @@
-"""Reads the data of an execution: what there is to report, and the parts that reports show.
+"""Extracts from an execution's data what the reports show.
 
-Nothing here fails on data that looks different: another version of quorumshift may have run the
-execution, and Step Functions may have cut the data off.
+Nothing here fails on unexpected data: another release may have run the execution, and Step
+Functions may have truncated the data.
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ _BEGUN = ("running", "done", "failed")
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One thing to report.
+    """One fact to report.
 
-    ``kind``: see :class:`quorumshift.report.timeline.News`.
-    ``about``: what it is about. If ``text`` changes for the same ``about``, that is news.
-    ``text``: a line for people.
+    ``kind``: as in ``TimelineEntry``.
+    ``about``: its subject. A changed ``text`` for the same subject makes a new timeline entry.
+    ``text``: one line for the operator.
     ``data``: the same as JSON values.
-    ``quiet_at_first``: it is only news once it changes.
+    ``quiet_at_first``: it is only reported once it changes.
     """
 
     kind: str
@@ -38,8 +38,7 @@ class Finding:
 
 
 def findings(document: Document) -> tuple[Finding, ...]:
-    """Everything that the data says, each thing once. If two steps say something about it, the
-    later one counts."""
+    """Return one finding for each subject in the data. The later state's finding wins."""
     found = {one.about: one for one in _all(document) if one.text}
     return tuple(found.values())
 
@@ -82,7 +81,7 @@ def alarms_ignored(document: Document) -> bool:
 
 
 def approval(document: Document, pause: Pause | None = None) -> Approval:
-    """How an approval stands, by default the latest one."""
+    """Return the state of an approval, by default the latest one."""
     return approval_of(map(_result, checks(document)), pause)
 
 
@@ -98,7 +97,7 @@ def _result(check: Document) -> HookResult:
 
 
 def waits_for_approval(document: Document) -> Pause | None:
-    """Where the deployment waits for a person, if it does."""
+    """Where the deployment waits for an approval, if it does."""
     known = approval(document)
     running = [row["name"] for row in stages(document) if row["status"] == "running"]
     waits = known.is_open and known.pause.stage in running and "stop" not in document

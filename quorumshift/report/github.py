@@ -16,19 +16,19 @@ from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
 
 
 class JobLog:
-    """Writes news in groups."""
+    """Writes timeline entries to a job's log, in one collapsible group for each chapter."""
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream
         self._chapter = ""
 
     def show(self, told: Iterable[TimelineEntry], chapter: str) -> None:
-        """Write the news that people want to read. Then open the group of ``chapter``, the current
-        one."""
-        for news in worth_a_line(told):
-            self._open(news.chapter)
-            at = datetime.fromtimestamp(news.at, UTC)
-            self._write(f"{at:%H:%M:%S}  {job_line(line(news))}")
+        """Write the entries that are worth a line. Then open the group of the current
+        ``chapter``."""
+        for entry in worth_a_line(told):
+            self._open(entry.chapter)
+            at = datetime.fromtimestamp(entry.at, UTC)
+            self._write(f"{at:%H:%M:%S}  {job_line(line(entry))}")
         self._open(chapter)
 
     def say(self, text: str) -> None:
@@ -69,10 +69,6 @@ class JobLog:
         print(page(text), file=self._stream, flush=True)
 
 
-# The summary of a deployment that GitHub shows under a job, in Markdown: how it ended, what the
-# hooks found, the states it went through, and a timeline.
-
-
 LONGEST = 1_000_000
 """The most characters of a page. GitHub accepts 1 MiB for each step. A longer page is cut off."""
 _SIGNS = {
@@ -89,18 +85,18 @@ _COLOURS = {
 _LONGEST_EVIDENCE = 4000
 
 
-def as_markdown(record: Document, chronicle: Timeline, console: str = "", footer: str = "") -> str:
-    """The whole page. ``record``: see ``report/record.py``. ``console``: a link to the
-    execution.
-    ``footer``: the last paragraph."""
+def as_markdown(record: Document, timeline: Timeline, console: str = "", footer: str = "") -> str:
+    """Render the job summary: the result, the hook results, the states and the timeline.
+    ``record``: see ``report/record.py``. ``console``: a link to the execution. ``footer``: the last
+    paragraph."""
     ending = ExecutionResult(record["ending"])
     parts = [
         f"## {_SIGNS.get(ending, '❌')} {markdown(titled(record))}",
         markdown(record["cause"]),
         _facts(record, console),
         _hooks(record["checks"]),
-        "### States\n\n" + picture(chronicle.visits, _COLOURS.get(ending, "#cf222e")),
-        _timeline(worth_a_line(chronicle.news)),
+        "### States\n\n" + picture(timeline.visits, _COLOURS.get(ending, "#cf222e")),
+        _timeline(worth_a_line(timeline.entries)),
         footer,
     ]
     page = "\n\n".join(part for part in parts if part) + "\n"
@@ -108,7 +104,7 @@ def as_markdown(record: Document, chronicle: Timeline, console: str = "", footer
 
 
 def picture(visits: Sequence[Visit], colour: str) -> str:
-    """The states and the ways between them as a Mermaid diagram. ``colour``: of the last state."""
+    """Draw the states and their transitions as a Mermaid diagram. ``colour``: of the last state."""
     ways = Counter(pairwise(visit.state for visit in visits))
     drawn = ["```mermaid", "flowchart TD"]
     drawn += [f"    {state}([{state}])" for state in dict.fromkeys(one.state for one in visits)]
@@ -161,12 +157,12 @@ def _timeline(told: Sequence[TimelineEntry]) -> str:
 
 def _rows(told: Sequence[TimelineEntry]) -> Iterator[str]:
     first = _time(told[0]).date()
-    for news in told:
-        days = (_time(news).date() - first).days
-        at = f"{_time(news):%H:%M:%S}" + (f" +{days} d" if days else "")
-        cells = " | ".join(map(markdown, (news.chapter, word(news), news.text)))
+    for entry in told:
+        days = (_time(entry).date() - first).days
+        at = f"{_time(entry):%H:%M:%S}" + (f" +{days} d" if days else "")
+        cells = " | ".join(map(markdown, (entry.chapter, word(entry), entry.text)))
         yield f"| {at} | {cells} |"
 
 
-def _time(news: TimelineEntry) -> datetime:
-    return datetime.fromtimestamp(news.at, UTC)
+def _time(entry: TimelineEntry) -> datetime:
+    return datetime.fromtimestamp(entry.at, UTC)

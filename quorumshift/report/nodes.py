@@ -42,7 +42,7 @@ class Nodes:
         return bool(name) and (colour is Colour.NONE or name.startswith(_LETTERS[colour]))
 
     def __getitem__(self, address: str) -> str:
-        """Its short name."""
+        """Return the node's short name."""
         return self._names[address]
 
     def find(self, text: str) -> str | None:
@@ -80,18 +80,15 @@ def _natural(address: str) -> list[tuple[str, int]]:
     return [(text, int(number or 0)) for text, number in re.findall(r"(\D*)(\d*)", address)]
 
 
-# The nodes of a service as a table: their zones, their votes and their locks.
-
-
 _HEAD = ("node", "address", "zone", "raft", "task")
 
 
 @dataclass(frozen=True, slots=True)
 class NodeRow:
-    """One node, as people see it."""
+    """One node, as operators see it."""
 
     name: str
-    """Its short name in this look."""
+    """Its short name in this poll."""
     address: str
     """Its address."""
     task: str | None

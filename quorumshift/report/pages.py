@@ -30,7 +30,7 @@ _HEADS = {
 
 
 def verdict_as_text(verdict: Verdict, busy: str = "") -> str:
-    """The verdict on the Raft cluster. ``busy``: the deployment that is under way, or empty."""
+    """The verdict on the Raft cluster. ``busy``: the deployment that is in progress, or empty."""
     lines = folded(f"{_HEADS[verdict.decision]}: ", verdict.sentence)
     lines += folded("  cluster    ", cluster_line(to_json(verdict.evidence)))
     if busy:
@@ -66,7 +66,7 @@ def _revision(serving: Mapping[str, Any]) -> str:
 
 
 def _deployment(deployment: Mapping[str, Any] | None, *, begun: bool) -> str:
-    """``begun``: an execution runs, which has no deployment before and after the tasks change."""
+    """Describe the running deployment. ``begun``: an execution runs, even if it has none now."""
     if deployment is None:
         return "none at this moment" if begun else "none is under way"
     undoes = f", rolls {deployment['undoes']} back" if deployment["undoes"] else ""
@@ -111,9 +111,6 @@ def _approval(deployment: Mapping[str, Any]) -> str:
     return f"the deployment waits for `quorumshift approve` or `quorumshift reject` ({pause})"
 
 
-# The last deployments as a table.
-
-
 _HEAD = ("started", "outcome", "revision", "took", "asked by", "execution")
 _LONGEST = 24
 
@@ -132,7 +129,7 @@ def history_page(records: Sequence[Mapping[str, Any]]) -> str:
 
 
 def last_rollback(records: Iterable[Mapping[str, Any]], image: str) -> str:
-    """Says so if the newest of them that deployed this image was rolled back; else empty."""
+    """Return a warning if the latest deployment of this image was rolled back; else empty."""
     last = next((one for one in records if (one["revision"] or {}).get("image") == image), None)
     if last is None or last["ending"] != ExecutionResult.ROLLED_BACK:
         return ""
@@ -162,9 +159,6 @@ def _row(record: Mapping[str, Any]) -> tuple[str, ...]:
 
 def _cut(text: str) -> str:
     return text if len(text) <= _LONGEST else f"{text[: _LONGEST - 1]}…"
-
-
-# The page that shows what a deployment would do, before it starts.
 
 
 _LABEL_WIDTH = 11
@@ -243,11 +237,9 @@ def _asks(preview: Preview, pause: Pause, within: str) -> str:
     return f"a person must approve it within {within}, before {pause.then}: `quorumshift approve`"
 
 
-# The page of `quorumshift recover`: what is left, what can be done, and what it costs.
-
-
 def recovery_page(plan: RecoveryPlan) -> str:
-    """The plan as a person reads it."""
+    """Render the plan of ``quorumshift recover``: what is left, what to do, and what may be
+    lost."""
     lines = []
     if plan.lost:
         lost = plan.lost

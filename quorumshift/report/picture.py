@@ -46,9 +46,9 @@ from quorumshift.report.terminal import traffic_bar
 from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
 
 NEWS = 8
-"""How many of the last news are shown if there is room."""
+"""How many of the latest timeline entries are shown if there is room."""
 SILENCE_SECONDS = 10.0
-"""After how long without an answer of AWS the picture says so."""
+"""After how long without a response from AWS the picture shows a note."""
 _STAGES = {
     "done": ("✔", "green"),
     "running": ("▶", "bold yellow"),
@@ -72,7 +72,7 @@ class Scene:
     ``execution``: the execution.
     ``place``: where it is.
     ``visits``: the states that it went through.
-    ``news``: the last news.
+    ``entries``: the latest timeline entries.
     ``seen``: when AWS last answered, in epoch seconds.
     ``note``: what has gone wrong with watching since then.
     ``page``: the address of the page that shows the same in a browser; empty: there is none.
@@ -81,16 +81,16 @@ class Scene:
     execution: Execution
     place: Position
     visits: tuple[Visit, ...]
-    news: tuple[TimelineEntry, ...]
+    entries: tuple[TimelineEntry, ...]
     seen: float
     note: str = ""
     page: str = ""
 
 
-def scene(execution: Execution, chronicle: Timeline, seen: float) -> Scene:
-    """What is known after the events in ``chronicle``."""
-    last = tuple(worth_a_line(chronicle.news)[-NEWS:])
-    return Scene(execution, chronicle.place, tuple(chronicle.visits), last, seen)
+def scene(execution: Execution, timeline: Timeline, seen: float) -> Scene:
+    """Build the scene from the events in the timeline."""
+    last = tuple(worth_a_line(timeline.entries)[-NEWS:])
+    return Scene(execution, timeline.place, tuple(timeline.visits), last, seen)
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,10 +115,10 @@ class Picture:
 
 
 def _news(seen: Scene, room: int) -> Iterator[RenderableType]:
-    for news in seen.news[-room:] if room else ():
-        at = clock(news.at - seen.execution.started)
-        style = "red" if news.is_failure else ""
-        yield Text(f"{at:>8}  {line(news)}", style=style, no_wrap=True, overflow="ellipsis")
+    for entry in seen.entries[-room:] if room else ():
+        at = clock(entry.at - seen.execution.started)
+        style = "red" if entry.is_failure else ""
+        yield Text(f"{at:>8}  {line(entry)}", style=style, no_wrap=True, overflow="ellipsis")
 
 
 def _grid(rows: Iterator[tuple[str, RenderableType]]) -> Table:
@@ -226,7 +226,7 @@ def _alarms(document: Document) -> Iterator[tuple[str, RenderableType]]:
 
 
 def _cluster(document: Document) -> Iterator[tuple[str, RenderableType]]:
-    """The voters and learners by colour, and what the last look found wrong."""
+    """The voters and learners by colour, and what the last poll found wrong."""
     said = verdict(document)
     leader = table(said, "evidence").get("leader")
     members = [node for node in nodes(document) if node["standing"] in ("voter", "learner")]
@@ -256,15 +256,13 @@ class Drawn:
         self._page = page
         self._scene = replace(scene(execution, Timeline(), time.time()), page=page)
 
-    def show(
-        self, execution: Execution, chronicle: Timeline, told: Sequence[TimelineEntry]
-    ) -> None:
+    def show(self, execution: Execution, timeline: Timeline, told: Sequence[TimelineEntry]) -> None:
         """Show this scene from now on."""
-        self._scene = replace(scene(execution, chronicle, time.time()), page=self._page)
+        self._scene = replace(scene(execution, timeline, time.time()), page=self._page)
         self.redraw()
 
     def complain(self, text: str) -> None:
-        """Show that watching has failed, until the next scene."""
+        """Show that polling has failed, until the next scene."""
         self._scene = replace(self._scene, note=text)
         self.redraw()
 

@@ -89,10 +89,6 @@ def _cells(at: int, row: PathRow, nodes: Nodes) -> tuple[str, ...]:
     )
 
 
-# A grid that shows what the loss of each node would do at each step: a row a step, a column a
-# node.
-
-
 TITLE = "If one node died at that moment: how many more might fail, and what the handover would do"
 WORDS = {
     PredictedOutcome.GOES_ON: "on",
@@ -115,7 +111,8 @@ MEANINGS = {
 def grid(
     rows: Sequence[PathRow], forecast: Sequence[TaskLosses], nodes: Nodes, width: int
 ) -> list[str]:
-    """Title, grid and legend. If the grid is wider than ``width``, it continues below."""
+    """Draw what the loss of each node (a column) would do at each step (a row), with title and
+    legend. If the grid is wider than ``width``, it continues below."""
     known = [{death.address: cell(death) for death in deaths} for deaths in forecast]
     some = [
         [nodes[address], *(cells[address] for cells in known)]
@@ -173,10 +170,6 @@ def _legend(cells: set[str], width: int) -> list[str]:
     ]
 
 
-# The page of `quorumshift plan`: the path of a handover, and what the loss of each node would
-# do.
-
-
 WIDTH = 100
 _HEADS = {
     PlanDecision.STEP: "Next",
@@ -193,7 +186,7 @@ _COVERS = {
 
 
 def as_json(prospect: PlanPreview) -> str:
-    """The same as one JSON object."""
+    """Render the plan as one JSON object."""
     return shown.as_json(to_json(prospect))
 
 
@@ -214,7 +207,7 @@ def as_text(prospect: PlanPreview, width: int = WIDTH) -> str:
 
 
 def _head(prospect: PlanPreview, nodes: Nodes) -> list[str]:
-    """First what to do next, then what people must know about it."""
+    """Return the first lines: the next step, then what the operator must know about it."""
     found = prospect.plan
     lines = []
     if prospect.stopped and prospect.goal is Colour.BLUE:
@@ -257,7 +250,7 @@ def _why_imagined(prospect: PlanPreview) -> str:
 
 
 def _busy(prospect: PlanPreview) -> str:
-    """Without a deployment's id, the look takes every task for one of the live tasks."""
+    """Without a deployment's id, the poll takes every task for one of the live tasks."""
     return (
         f"Deployment {prospect.busy} is under way and this look was not for it (plan for it with "
         f"--deployment={prospect.busy})"  # an id of ECS may begin with a hyphen

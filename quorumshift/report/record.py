@@ -1,4 +1,4 @@
-"""The news of an execution as lines, and its state as a page and as JSON."""
+"""Renders an execution as a JSON record and as text, and its timeline entries as lines."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ HEADS = {
     ExecutionResult.STOPPED: "Stopped",
     ExecutionResult.TIMED_OUT: "Timed out",
 }
-"""The words for each ending."""
+"""The heading for each result."""
 _REMARKS = {
     ExecutionResult.REFUSED: "nothing was touched",
     ExecutionResult.SKIPPED: "nothing was touched",
@@ -53,11 +53,11 @@ _STATUS = {
 
 
 def worth_a_line(told: Iterable[TimelineEntry]) -> list[TimelineEntry]:
-    """The news that people want to read. The page itself says how the execution ended."""
+    """Select the entries that the operator wants to read. The record itself shows the result."""
     return [
-        news
-        for news in told
-        if news.kind != "end" and not (news.kind == "state" and is_quiet(news.text))
+        entry
+        for entry in told
+        if entry.kind != "end" and not (entry.kind == "state" and is_quiet(entry.text))
     ]
 
 
@@ -66,25 +66,25 @@ def is_quiet(state: str) -> bool:
     return state in STATES and STATES[state].quiet
 
 
-def line(news: TimelineEntry) -> str:
-    """The news as one line, without its time."""
-    return one_line(f"{word(news):<11} {news.text}")
+def line(entry: TimelineEntry) -> str:
+    """Render an entry as one line, without its time."""
+    return one_line(f"{word(entry):<11} {entry.text}")
 
 
-def word(news: TimelineEntry) -> str:
-    """The word for its kind."""
-    return _WORDS.get(news.kind, news.kind)
+def word(entry: TimelineEntry) -> str:
+    """Return the label of an entry's kind."""
+    return _WORDS.get(entry.kind, entry.kind)
 
 
 def clock(seconds: float) -> str:
-    """``2:05`` or ``1:00:00``."""
+    """Format a duration like ``2:05`` or ``1:00:00``."""
     minutes, rest = divmod(max(0, round(seconds)), 60)
     hours, minutes = divmod(minutes, 60)
     return f"{hours}:{minutes:02}:{rest:02}" if hours else f"{minutes}:{rest:02}"
 
 
 def moment(at: float) -> str:
-    """``2026-11-23T06:48:40Z``."""
+    """Format epoch seconds like ``2026-11-23T06:48:40Z``."""
     return datetime.fromtimestamp(int(at), UTC).isoformat().replace("+00:00", "Z")
 
 
@@ -100,7 +100,7 @@ def title(document: Document, about: str = "") -> str:
 
 
 def titled(document: Document) -> str:
-    """The same with what it deploys, and for a rollback also with what serves again."""
+    """Return the title with the new revision and, after a rollback, the one that serves again."""
     revision = table(document, "revision")
     old, new = (short(revision.get(key)) for key in ("from", "to"))
     about = new or what(document["request"])
@@ -110,7 +110,7 @@ def titled(document: Document) -> str:
 
 
 def as_text(document: Document) -> str:
-    """A :func:`record` as a page."""
+    """Render a record for the terminal."""
     lines = [title(document)]
     rows = {"execution": document["execution"], "cause": document["cause"], **facts(document)}
     lines += [row for name, text in rows.items() for row in folded(f"  {name:<11}", text) if text]

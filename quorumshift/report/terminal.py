@@ -1,4 +1,4 @@
-"""Folds text, and redraws pictures on a terminal."""
+"""Redraws pictures in place on a terminal, and draws the traffic bar."""
 
 from __future__ import annotations
 
@@ -13,9 +13,6 @@ from rich.segment import Segment
 from rich.text import Text
 
 from quorumshift.domain.text import page
-
-# Pictures on a terminal: drawing them again in place, and the traffic bar.
-
 
 BAR = 40
 """The length of the traffic bar, in characters."""
@@ -67,7 +64,7 @@ def canvas(
 
 
 def traffic_bar(green: float) -> Text:
-    """``green``: percent. The bar can be read without colours."""
+    """Draw the traffic split so that it is readable without colours. ``green``: percent."""
     filled = round(BAR * green / 100)
     return Text.assemble(
         ("█" * (BAR - filled), "blue"),

@@ -20,7 +20,7 @@ from quorumshift.states import DEPLOYMENT, STATES, WAITS
 
 @dataclass(frozen=True, slots=True)
 class TimelineEntry:
-    """Something that people may want to know.
+    """One line of an execution's timeline.
 
     ``at``: epoch seconds.
     ``kind``: ``state``, ``request``, ``build``, ``revision``, ``raft``, ``deployment``, ``stage``,
@@ -50,7 +50,7 @@ class Visit:
     ``state``: its name.
     ``entered``: epoch seconds.
     ``left``: epoch seconds, or ``None`` if the execution is still there.
-    ``failures``: how many tries have failed.
+    ``failures``: how many attempts have failed.
     """
 
     state: str
@@ -60,16 +60,16 @@ class Visit:
 
 
 class Timeline:
-    """What the events so far add up to. They are taken oldest first.
+    """Builds the timeline from an execution's events, which are added oldest first.
 
-    ``visits``: the stays in states, in their order.
-    ``news``: all news so far.
+    ``visits``: the states that it went through, in order.
+    ``entries``: all entries so far.
     ``document``: the execution's data, as far as it is known.
     """
 
     def __init__(self) -> None:
         self.visits: list[Visit] = []
-        self.news: list[TimelineEntry] = []
+        self.entries: list[TimelineEntry] = []
         self.document: Mapping[str, Any] = {}
         self._part = ""
         self._stage = ""
@@ -92,15 +92,15 @@ class Timeline:
         return f"{DEPLOYMENT}: {self._stage}" if staged else self._part
 
     def take(self, event: Event) -> list[TimelineEntry]:
-        """Add one event, and return its news."""
+        """Add one event, and return the new entries."""
         if event.type is EventType.FAILED and self.state in WAITS:
-            return []  # no event has come, or none could: the next look follows anyway
+            return []  # no event has come, or none could: the next poll follows anyway
         self._visit(event)
         found = [
             TimelineEntry(event.at, kind, " ".join(text.split()), data, self.chapter)
             for kind, text, data in self._read(event)
         ]
-        self.news += found
+        self.entries += found
         return found
 
     def _visit(self, event: Event) -> None:
@@ -111,7 +111,7 @@ class Timeline:
         known = here is not None and here.state == event.state and here.left is None
         if event.type is EventType.FAILED and here is not None:
             self.visits[-1] = replace(here, failures=here.failures + 1)
-        # A redriven execution goes on in the state where it had ended, whether it enters it again
+        # A redriven execution continues in the state where it had ended, whether it enters it again
         # or not (Step Functions Developer Guide, "Redriving executions").
         if event.type in (EventType.ENTERED, EventType.LEFT) and not known:
             self.visits.append(Visit(event.state, event.at))
@@ -144,19 +144,16 @@ class Timeline:
             yield finding.kind, finding.text, finding.data
 
 
-# How far a deployment has come, for whoever waits for a part of it and not for its end.
-
-
 ASKS = {"approval": TRAFFIC, "handover-approval": HANDOVER}
 POINTS = (*STAGES, *ASKS)
-"""What can be waited for: that a stage has begun, or that a person can approve the deployment."""
+"""What ``--wait-until`` accepts: the start of a stage, or a pending approval."""
 _GOES_ON = (DeploymentDecision.WAIT, DeploymentDecision.SUCCEEDED)
 _BEGUN = (StageStatus.RUNNING, StageStatus.DONE)
 
 
 def has_reached(document: Document, point: str) -> bool:
     """Whether the deployment of an execution with this data has reached ``point`` or has passed it,
-    and goes on. One that is being stopped has reached nothing, however far it came."""
+    and continues. One that is being stopped has reached nothing, however far it came."""
     meaning = table(table(document, "observation"), "meaning")
     if "stop" in document or meaning.get("decision") not in _GOES_ON:
         return False

@@ -1,4 +1,4 @@
-"""Has a deployment wait for a person, and gives it that person's answer."""
+"""Pauses a deployment for an approval, and delivers the operator's decision."""
 
 from __future__ import annotations
 
@@ -23,16 +23,16 @@ from quorumshift.ports.deployments import Evidence, Handovers, HookAnswers
 from quorumshift.ports.system import Clock, Notifier
 
 _READABLE_SECONDS = 60.0
-"""How long we wait for an answer to show in the evidence. It usually takes a few seconds."""
+"""How long to wait until a decision is readable in the evidence; usually a few seconds."""
 _PAUSE_SECONDS = 1.0
 
 
 @dataclass(frozen=True, slots=True)
 class ApprovalGate:
-    """The hooks' side. The ports are described in ``ports``. ``service``: its name. ``test_url``:
-    where green answers. ``dashboard``: a link to the service's.
+    """Holds a hook until the operator has decided. ``test_url``: green's address. ``dashboard``: a
+    link to the service's dashboard.
 
-    People are told before the wait is noted, so a try that fails in between tells them again.
+    The notification is sent before the request is recorded, so a retry in between sends it again.
     """
 
     service: str
@@ -43,42 +43,42 @@ class ApprovalGate:
     clock: Clock
 
     def before_traffic(
-        self, rollout: Deployment, question: str, check: Callable[[str], HookResult]
+        self, deployment: Deployment, question: str, check: Callable[[str], HookResult]
     ) -> HookResult | None:
-        """What the hook answers: the result of ``check``, or after it what a person says. ``None``:
-        nobody has said anything yet. ``question``: the id of the hook's call."""
-        if TRAFFIC.name not in rollout.approve:
-            return check(rollout.id)
-        known = approval_of(self.evidence.read(rollout.id), TRAFFIC)
+        """Run ``check``, then wait for the approval. Returns the hook's result, or ``None`` while
+        nobody has decided. ``question``: the id of the hook invocation."""
+        if TRAFFIC.name not in deployment.approve:
+            return check(deployment.id)
+        known = approval_of(self.evidence.read(deployment.id), TRAFFIC)
         if known.question is None:
-            found = check(rollout.id)
+            found = check(deployment.id)
             if not found.passed:
                 return found
-            notice = approval_wanted(
-                self.service, rollout.id, found.reason, self.test_url, self.dashboard
+            notification = approval_wanted(
+                self.service, deployment.id, found.reason, self.test_url, self.dashboard
             )
-            self.notifier.publish(notice.subject, notice.message)
-            self.evidence.write(rollout.id, asking(found, question, self.test_url))
+            self.notifier.publish(notification.subject, notification.message)
+            self.evidence.write(deployment.id, asking(found, question, self.test_url))
         return known.answer
 
-    def before_handover(self, rollout: Deployment, question: str = "") -> bool | None:
-        """Whether the votes may move. ``None``: a person must say that, and nobody has yet.
-        ``question``: the id of CodeDeploy's call."""
-        if HANDOVER.name not in rollout.approve:
+    def before_handover(self, deployment: Deployment, question: str = "") -> bool | None:
+        """Return whether the votes may move, or ``None`` while the approval is pending.
+        ``question``: the id of the hook invocation."""
+        if HANDOVER.name not in deployment.approve:
             return True
-        known = approval_of(self.evidence.read(rollout.id), HANDOVER)
+        known = approval_of(self.evidence.read(deployment.id), HANDOVER)
         if known.question is None:
-            notice = handover_approval_wanted(
-                self.service, rollout.id, self.dashboard, final=rollout.irreversible
+            notification = handover_approval_wanted(
+                self.service, deployment.id, self.dashboard, final=deployment.irreversible
             )
-            self.notifier.publish(notice.subject, notice.message)
-            self.evidence.write(rollout.id, asking_for_handover(question, self.clock.now()))
+            self.notifier.publish(notification.subject, notification.message)
+            self.evidence.write(deployment.id, asking_for_handover(question, self.clock.now()))
         return known.answer.passed if known.answer else None
 
 
 @dataclass(frozen=True, slots=True)
 class Approver:
-    """The person's side. The ports are described in ``ports``."""
+    """Records the operator's decision, and passes it to the waiting hook."""
 
     evidence: Evidence
     answers: HookAnswers
@@ -86,7 +86,7 @@ class Approver:
     clock: Clock
 
     def waits(self, deployment: str) -> str:
-        """The pause at which a deployment that runs waits for a person; empty: none."""
+        """Return the pause at which a running deployment waits for an approval, or empty."""
         known = approval_of(self.evidence.read(deployment))
         return known.pause.name if known.is_open else ""
 
@@ -99,11 +99,11 @@ class Approver:
         who: str,
         comment: str = "",
     ) -> tuple[Pause, HookResult]:
-        """Give a person's answer, by default at the latest pause. If somebody has answered before,
-        that answer is given again, in case it did not arrive.
+        """Approve or reject a deployment, by default at its latest pause. An earlier decision is
+        delivered again, in case it was lost.
 
-        Raises ``InvalidRequest`` if the deployment does not wait, or has the opposite answer, or if
-        a yes comes too late. Raises ``Transient`` if it is not known whether the answer counts.
+        Raises ``InvalidRequest`` if the deployment is not waiting, has the opposite decision, or
+        the approval is too late. Raises ``Transient`` if it is unknown whether the decision counts.
         """
         known = approval_of(self.evidence.read(deployment), pause)
         if known.question is None:
@@ -132,8 +132,8 @@ class Approver:
         return known.pause, said
 
     def _first_answer(self, deployment: str, pause: Pause) -> HookResult:
-        """The answer that counts. The evidence lags, so somebody else's may have been there before
-        ours, unseen."""
+        """Wait for the decision that counts. The evidence lags, so another operator's decision may
+        precede ours."""
         deadline = self.clock.now() + _READABLE_SECONDS
         while (said := approval_of(self.evidence.read(deployment), pause).answer) is None:
             if self.clock.now() >= deadline:

@@ -1,4 +1,7 @@
-"""Ends an execution: measures what serves, releases locks, and resumes scaling."""
+"""Ends an execution: measures which revision serves, releases the locks, and resumes scaling.
+
+Each path first checks how its deployment ended, and undoes only what that deployment did.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,7 @@ PAUSE_SECONDS = 5
 
 @dataclass(frozen=True, slots=True)
 class TrafficMeter:
-    """Needs the production listener and the tasks; see ``ports``."""
+    """Measures which revision the production listener routes users to."""
 
     route: ProductionRoute
     tasks: TaskDiscovery
@@ -53,8 +56,7 @@ class TrafficMeter:
             return f"Which revision serves could not be measured: {type(error).__name__}: {error}"
 
     def require(self, revision: str) -> str:
-        """Wait until ``revision`` (an ARN) serves all traffic, and return the sentence that says
-        so.
+        """Wait until ``revision`` (an ARN) serves all traffic, and return a sentence that says so.
 
         Raises ``TrafficAstray`` if it still does not after ``PATIENCE_SECONDS``.
         """
@@ -74,18 +76,12 @@ def _sentence(text: str) -> str:
     return f"{text[:1].upper()}{text[1:]}" if text.startswith("nobody") else text
 
 
-# How every execution ends: locks are given back, scaling goes on, and people are told what is
-# left.
-#
-# Each end first looks how its deployment ended. It undoes only what that deployment did.
-
-
 T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
 class Verified:
-    """The cluster after a deployment. ``another``: the deployment that is under way now, to which
+    """The cluster after a deployment. ``another``: the deployment that is in progress now, to which
     the cluster belongs; empty: none."""
 
     seen: HealthCheck
@@ -94,19 +90,20 @@ class Verified:
 
 @dataclass(frozen=True, slots=True)
 class CleanupResult:
-    """What is left of an execution that could not go on."""
+    """The result of the cleanup after an execution that could not continue."""
 
     touched: bool
-    """It had started a deployment."""
+    """Whether the execution had started a deployment."""
     standing: str
-    """How things stand, and what could not be done."""
+    """The state of the service now, and what could not be done."""
     runs_on: bool = False
-    """Its deployment may still run, because it could not be stopped. The keeper tries again."""
+    """Whether the deployment may still run because the stop failed. The periodic reconciler
+    retries."""
 
 
 @dataclass(frozen=True, slots=True)
 class Finalizer:
-    """The ports are described in ``ports``."""
+    """Verifies the cluster and cleans up at the end of an execution."""
 
     observer: Observer
     locks: VoteLocks
@@ -119,7 +116,8 @@ class Finalizer:
         """Check the cluster and clean up after a deployment that succeeded.
 
         Raises ``ClusterUnsafe`` unless blue's members are gone and the cluster is healthy. If
-        another deployment is under way by now, nothing is checked: it may have changed the cluster.
+        another deployment is in progress by now, nothing is checked: it may have changed the
+        cluster.
         """
         if other := other_deployment(self.deployments, deployment):
             return Verified(self.observer.judge_once(None), other)
@@ -141,7 +139,7 @@ class Finalizer:
         """Check the cluster and clean up after a deployment that was rolled back.
 
         Raises ``ClusterUnsafe`` or ``ClusterUnsettled`` unless the cluster is healthy. If another
-        deployment is under way by now, nothing is checked.
+        deployment is in progress by now, nothing is checked.
         """
         replaced_by = self.deployments.describe(deployment).replaced_by
         if other := other_deployment(self.deployments, deployment) or replaced_by:
@@ -154,27 +152,27 @@ class Finalizer:
         return Verified(seen)
 
     def clean_up(self, deployment: str) -> str:
-        """Give back the locks, and let the service scale as before the deployment. If any
-        deployment is under way, locks and scaling belong to it, and nothing is changed. Returns why
-        locks were kept, see :meth:`give_back_locks`."""
+        """Release the locks, and let the service scale as before the deployment. If any deployment
+        is in progress, locks and scaling belong to it, and nothing is changed. Returns why locks
+        were kept, see :meth:`give_back_locks`."""
         if self.deployments.active() is not None:
             return ""
         self.scaling.resume(deployment)
         return self.give_back_locks(None)
 
     def give_back_locks(self, deployment: str | None) -> str:
-        """Give back the locks as soon as the votes are back with blue: until then they keep the
+        """Release the locks as soon as the votes are back with blue: until then they keep the
         rollback from ending tasks. ``None``: between deployments.
 
         Locks are kept while this or another deployment runs, while tasks vote that do not serve,
-        and while it is not known who votes. The returned sentence says so; empty: they were given
-        back. The keeper tries again.
+        and while it is not known who votes. The returned sentence says so; empty: they were
+        released. The periodic reconciler tries again.
         """
         seen = self.observer.observe(deployment)  # first, so that the rest is newer than this
         if deployment is None:
             return "" if self.deployments.active() is not None else self._give_back(seen)
-        rollout, over = describe_owner(self.deployments, deployment)
-        if over or rollout.progress is Progress.RUNNING:
+        described, over = describe_owner(self.deployments, deployment)
+        if over or described.progress is Progress.RUNNING:
             return over or f"{deployment} still runs, so the locks are kept"
         return self._give_back(seen)
 
@@ -192,13 +190,12 @@ class Finalizer:
     def needs_votes_back(self, deployment: str, was: Progress | None) -> bool:
         """Whether the votes must be moved back to blue.
 
-        ``was``: how the deployment stood when it was found. If it was running, it may have begun to
-        move votes. After a success blue is gone, and after another deployment has begun the votes
-        belong to that one: then they must not. Nor may they after the last old voter of an
-        irreversible deployment has left.
+        ``was``: the deployment's progress when it was found; a running one may have begun to move
+        votes. They must not move back after a success, once another deployment has started, or
+        after the last old voter of an irreversible deployment has left.
         """
-        rollout, over = describe_owner(self.deployments, deployment)
-        if over or self._is_final(rollout):
+        described, over = describe_owner(self.deployments, deployment)
+        if over or self._is_final(described):
             return False
         return was is Progress.RUNNING or bool(members_to_remove(self.observer.observe(deployment)))
 
@@ -207,12 +204,12 @@ class Finalizer:
         behind. If another deployment runs, all that belongs to it."""
         if deployment is None:
             return False
-        rollout = self.deployments.describe(deployment)
-        if rollout.progress is Progress.RUNNING:
+        described = self.deployments.describe(deployment)
+        if described.progress is Progress.RUNNING:
             return True
-        if other_deployment(self.deployments, deployment, rollout.undone_by):
+        if other_deployment(self.deployments, deployment, described.undone_by):
             return False
-        if rollout.progress is not Progress.SUCCEEDED:
+        if described.progress is not Progress.SUCCEEDED:
             return left_behind(self.observer.observe(deployment), self.policy)
         if self.scaling.suspended_for() == deployment:
             return True
@@ -220,66 +217,70 @@ class Finalizer:
         return bool(unneeded_locks(seen, self.policy)) and not members_to_remove(seen)
 
     def after_failure(self, execution: str, since: str, known: str = "") -> CleanupResult:
-        """Leave everything safe after an execution that could not go on. ``known``: the id of its
-        deployment; empty: it is looked for.
+        """Leave the service in a safe state after an execution that could not continue. ``known``:
+        the id of its deployment; if empty, it is looked up.
 
-        Never raises: what could not be done is told. An execution without a deployment has nothing
-        to undo; locks or suspended scaling are then somebody else's.
+        Never raises: the result reports what could not be done. An execution without a deployment
+        has nothing to undo, so any locks or suspended scaling belong to somebody else.
         """
-        said: list[str] = []
+        notes: list[str] = []
         find = self.deployments.of_execution
-        deployment = known or _try(said, lambda: find(execution, since))
+        deployment = known or _try(notes, lambda: find(execution, since))
         if deployment is not None:
-            ended = _try(said, lambda: self._stop_if_running(deployment))
-            kept = _try(said, lambda: self.clean_up(deployment))
-            standing = ". ".join(each for each in (ended, *said, kept) if each)
+            ended = _try(notes, lambda: self._stop_if_running(deployment))
+            kept = _try(notes, lambda: self.clean_up(deployment))
+            standing = ". ".join(each for each in (ended, *notes, kept) if each)
             return CleanupResult(True, standing, runs_on=ended is None)
-        touched = "Whether a deployment was started is not known" if said else "Nothing was touched"
-        build = _try(said, lambda: self.builds.stop(build_mark(execution)))
-        said += [f"Build {build} still ran and was stopped"] if build else []
-        return CleanupResult(False, ". ".join([*said, touched]))
+        touched = (
+            "Whether a deployment was started is not known" if notes else "Nothing was touched"
+        )
+        build = _try(notes, lambda: self.builds.stop(build_mark(execution)))
+        notes += [f"Build {build} still ran and was stopped"] if build else []
+        return CleanupResult(False, ". ".join([*notes, touched]))
 
-    def _is_final(self, rollout: Deployment) -> bool:
-        if may_be_final(rollout):
-            return must_go_on(rollout, self.observer.observe(rollout.id))
+    def _is_final(self, deployment: Deployment) -> bool:
+        if may_be_final(deployment):
+            return must_go_on(deployment, self.observer.observe(deployment.id))
         # Blue may be ending. A cluster that cannot be seen does not hold up the stop.
-        running = rollout.progress is Progress.RUNNING
-        handed_over = running and rollout.stage(HANDOVER_STAGE) is StageStatus.DONE
+        running = deployment.progress is Progress.RUNNING
+        handed_over = running and deployment.stage(HANDOVER_STAGE) is StageStatus.DONE
         return handed_over and must_go_on(
-            rollout, _try([], lambda: self.observer.observe(rollout.id))
+            deployment, _try([], lambda: self.observer.observe(deployment.id))
         )
 
     def _stop_if_running(self, deployment: str) -> str:
-        rollout = self.deployments.describe(deployment)
+        described = self.deployments.describe(deployment)
         goes_on = (
             f"Deployment {deployment} cannot be undone any more, because the last old voter has "
             "left. It was not stopped, and goes on to its end"
         )
-        if self._is_final(rollout):
+        if self._is_final(described):
             return goes_on
-        if rollout.progress is Progress.RUNNING:
+        if described.progress is Progress.RUNNING:
             self.deployments.stop(deployment)
-            rollout = self.deployments.describe(deployment)  # it may have succeeded a moment before
-            if rollout.unstoppable:
+            described = self.deployments.describe(
+                deployment
+            )  # it may have succeeded a moment before
+            if described.unstoppable:
                 return goes_on
-            if rollout.progress is not Progress.SUCCEEDED:
+            if described.progress is not Progress.SUCCEEDED:
                 self.scaling.resume(deployment)  # nobody else will
                 return (
                     f"Deployment {deployment} was still running and is being stopped and rolled "
                     "back; no execution follows it"
                 )
-        if rollout.progress is Progress.SUCCEEDED:
+        if described.progress is Progress.SUCCEEDED:
             return f"Deployment {deployment} has succeeded, so nothing is undone"
-        if rollout.undone_by and self.deployments.active() == rollout.undone_by:
+        if described.undone_by and self.deployments.active() == described.undone_by:
             # clean_up leaves this to the execution that follows the rollback, and there is none.
             self.scaling.resume(deployment)
-        undo = f", its rollback is {rollout.undone_by}" if rollout.undone_by else ""
-        return f"Deployment {deployment} has ended ({rollout.progress.value}{undo})"
+        undo = f", its rollback is {described.undone_by}" if described.undone_by else ""
+        return f"Deployment {deployment} has ended ({described.progress.value}{undo})"
 
 
-def _try(said: list[str], deed: Callable[[], T]) -> T | None:
+def _try(notes: list[str], action: Callable[[], T]) -> T | None:
     try:
-        return deed()
+        return action()
     except Exception as error:  # noqa: BLE001 # an end must be reached, and say what it could not do
-        said.append(f"This could not be done: {type(error).__name__}: {error}")
+        notes.append(f"This could not be done: {type(error).__name__}: {error}")
         return None

@@ -1,4 +1,4 @@
-"""What the hooks check, one method for each. The result has the answer and its evidence."""
+"""The checks of the lifecycle hooks, one method for each. A result includes its evidence."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from quorumshift.usecases.own_checks import OwnChecks
 from quorumshift.usecases.vote_locks import VoteLocks
 
 _REQUESTS_A_TASK = 3
-"""So many requests go through the test listener for each green task."""
+"""How many requests go through the test listener for each green task."""
 _MOST_REQUESTS = 30
 """The most requests for all tasks together."""
 
@@ -48,9 +48,8 @@ class Addresses:
 
 @dataclass(frozen=True, slots=True)
 class TrialLoad:
-    """What green must bear before it gets users. ``requests``: how many; 0: none is asked of it.
-    ``seconds``: over which time. ``p99_ms``: 99 percent must be answered within so many
-    milliseconds."""
+    """The load test that green must pass before it gets users. ``requests``: how many; 0 disables
+    it. ``seconds``: its duration. ``p99_ms``: the limit for the 99th percentile of the latency."""
 
     requests: int = 0
     seconds: int = 0
@@ -59,7 +58,7 @@ class TrialLoad:
 
 @dataclass(frozen=True, slots=True)
 class HookChecks:
-    """Everything a check may ask; see ``ports``."""
+    """Runs the checks of each hook."""
 
     observer: Observer
     locks: VoteLocks
@@ -77,8 +76,8 @@ class HookChecks:
     own: OwnChecks | None = None
 
     def before_install(self, deployment: str) -> HookResult:
-        """The cluster is healthy and steady, with the tolerance that the policy requires. Then a
-        quorum of the votes is locked."""
+        """Check that the cluster is healthy, stable and as tolerant as the policy requires. Then
+        lock a quorum of the votes."""
         seen = self.observer.wait_until_steady(deployment)
         check = _of_cluster("BeforeInstall", seen)
         if not check.passed:
@@ -92,7 +91,7 @@ class HookChecks:
         )
 
     def after_install(self, deployment: str) -> HookResult:
-        """Every green task runs, is steady and answers its health check, and none of them votes."""
+        """Check that every green task runs, is stable and healthy, and has no vote."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         while True:
             seen = self.observer.observe(deployment)
@@ -114,8 +113,8 @@ class HookChecks:
         return HookResult("AfterInstall", not trouble, trouble or fine, evidence)
 
     def after_allow_test_traffic(self, deployment: str) -> HookResult:
-        """Green, and only green, answers real requests through the test listener. It bears the load
-        that the team asks for, and the team's own checks say yes."""
+        """Check that green, and only green, serves the test listener. Then run the load test and
+        the team's own checks."""
         return self._own_too(deployment, self._answers(deployment))
 
     def _answers(self, deployment: str) -> HookResult:
@@ -160,8 +159,8 @@ class HookChecks:
         return self._bears_load(HookResult(name, True, fine, evidence), url + path)
 
     def _unanswered(self, tasks: list[str]) -> str:
-        """The first trial request that one of these tasks fails at its own address; empty: none.
-        A service may refuse all that bypass its load balancer, so compare with blue."""
+        """Return the first trial request that fails at one of these tasks' own addresses, or empty.
+        A service may refuse all requests that bypass its load balancer, so compare with blue."""
         at = self.addresses
         trials = ((self.probe.get, at.trial_path), (self.probe.websocket, at.websocket_path))
         for task, (ask, path) in itertools.product(tasks if at.port else (), trials):
@@ -170,7 +169,7 @@ class HookChecks:
         return ""
 
     def _bears_load(self, check: HookResult, url: str) -> HookResult:
-        """The same answer if green bears the load that the team asks for, else no."""
+        """Run the load test, and add its result to ``check``."""
         asked = self.trial
         seen = self.probe.load(url, asked.requests, asked.seconds)
         said = (
@@ -184,8 +183,8 @@ class HookChecks:
         return replace(check, reason=f"{check.reason} {said}.", evidence=evidence)
 
     def before_allow_traffic(self, deployment: str) -> HookResult:
-        """The cluster is still healthy, and green runs the revision and the image that were asked
-        for. If ECS asks between two steps of the traffic, the team's own checks say yes, too."""
+        """Check that the cluster is still healthy, and that green runs the requested revision and
+        image. Between two traffic steps of ECS, also run the team's own checks."""
         seen = self.observer.wait_until_healthy(deployment)
         check = _of_cluster("BeforeAllowTraffic", seen)
         if not check.passed:
@@ -202,14 +201,14 @@ class HookChecks:
     def _own_too(
         self, deployment: str, check: HookResult, *, between_steps: bool = False
     ) -> HookResult:
-        """The same answer if the team's own checks say yes too, else no. ``between_steps``: they
-        are only asked if green has a part of the users."""
+        """Run the team's own checks if ``check`` has passed. ``between_steps``: only if green has a
+        part of the traffic."""
         if self.own is None or not check.passed:
             return check
-        rollout = self.deployments.describe(deployment)
-        if between_steps and not is_due(rollout, ()):
+        described = self.deployments.describe(deployment)
+        if between_steps and not is_due(described, ()):
             return check
-        return self.own.ask(rollout, check)
+        return self.own.ask(described, check)
 
     def _hold(self, deployment: str) -> None:
         """Lock as much of a quorum as possible. After the answer *no* CodeDeploy ends green at

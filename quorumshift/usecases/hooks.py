@@ -1,4 +1,4 @@
-"""Answers CodeDeploy's hook calls, whatever happens, and logs the evidence for each answer."""
+"""Returns a result for every hook invocation, whatever happens, and logs its evidence."""
 
 from __future__ import annotations
 
@@ -19,9 +19,13 @@ _EVIDENCE_SECONDS = 30.0
 
 @dataclass(frozen=True, slots=True)
 class HookInvocation:
-    """One hook call: the ids of the deployment and of CodeDeploy's call, which is empty if there is
-    none. ``green``: percent of the users that green has, if ECS asks between two steps.
-    ``asked``: what ECS says that the deployment is for, which it may not show again."""
+    """One invocation of a hook.
+
+    ``deployment``: the deployment's id.
+    ``execution``: the id of CodeDeploy's invocation; empty with ECS.
+    ``green``: green's share of the traffic, if ECS invokes the hook between two steps.
+    ``asked``: the request's options as ECS passes them, which it may not show again.
+    """
 
     deployment: str
     execution: str
@@ -42,63 +46,63 @@ class HookInvocation:
 
 def ask(
     name: str,
-    question: HookInvocation,
+    invocation: HookInvocation,
     answers: HookAnswers,
     evidence: Callable[[], Evidence],
     check: Callable[[str], HookResult | None],
-    patience: RetryBudget,
+    retries: RetryBudget,
 ) -> dict[str, Any]:
-    """Run ``check``, log the evidence, and answer CodeDeploy.
+    """Run ``check``, log the evidence, and send the result to the engine.
 
-    Without an answer the deployment would wait for an hour. So any error becomes a no, with one
-    exception: if AWS does not answer, that says nothing about green. Then the check is retried for
-    as long as ``patience`` allows, and after that this raises ``Transient``. Lambda calls the hook
-    again, and in the end the watchdog answers.
+    Without a result the deployment would wait for an hour, so any error fails the hook. The
+    exception is AWS not responding, which says nothing about green: the check is retried within the
+    retry budget, and then this raises ``Transient``. Lambda invokes the hook again, and finally the
+    watchdog fails it.
 
-    ``check`` returns ``None`` if something else answers later. The evidence is logged first, so
-    that the reason can be read as soon as CodeDeploy acts on the answer.
+    ``check`` returns ``None`` if something else sends the result later. The evidence is logged
+    first, so that the reason is readable as soon as the engine acts.
     """
     try:
-        found = patience.call(lambda: check(question.deployment))
+        found = retries.call(lambda: check(invocation.deployment))
     except Transient:
         raise
     except Exception as error:  # noqa: BLE001 # every failure has to become an answer
         found = HookResult(name, False, f"{type(error).__name__}: {error}")
     if found is None:
-        return {"deployment": question.deployment, "answered": False}
-    kept = {ASKED: dict(question.asked)} if question.asked else {}
-    found = replace(found, evidence={**found.evidence, **kept, **at_step(question.green)})
-    answer(question, found, answers, evidence, patience)
-    return {"deployment": question.deployment, "answered": True, **to_json(found)}
+        return {"deployment": invocation.deployment, "answered": False}
+    kept = {ASKED: dict(invocation.asked)} if invocation.asked else {}
+    found = replace(found, evidence={**found.evidence, **kept, **at_step(invocation.green)})
+    answer(invocation, found, answers, evidence, retries)
+    return {"deployment": invocation.deployment, "answered": True, **to_json(found)}
 
 
 def answer(
-    question: HookInvocation,
+    invocation: HookInvocation,
     found: HookResult,
     answers: HookAnswers,
     evidence: Callable[[], Evidence],
-    patience: RetryBudget,
+    retries: RetryBudget,
 ) -> None:
-    """Log the evidence, then answer CodeDeploy. Raises ``Transient``, also if a yes would lose what
-    the deployment is for: then no later hook would ask for an approval."""
-    logged = log(question.deployment, found, evidence, patience)
-    if not logged and found.passed and question.asked:
-        raise Transient(f"what {question.deployment} is for could not be logged; ask again")
-    if question.execution:
-        asked, of = question.execution, question.deployment
-        patience.call(lambda: answers.answer(of, asked, found.passed))
+    """Log the evidence, then send the result. Raises ``Transient``, also if a pass would lose the
+    request's options: no later hook would then wait for an approval."""
+    logged = log(invocation.deployment, found, evidence, retries)
+    if not logged and found.passed and invocation.asked:
+        raise Transient(f"what {invocation.deployment} is for could not be logged; ask again")
+    if invocation.execution:
+        asked, of = invocation.execution, invocation.deployment
+        retries.call(lambda: answers.answer(of, asked, found.passed))
 
 
 def log(
-    deployment: str, found: HookResult, evidence: Callable[[], Evidence], patience: RetryBudget
+    deployment: str, found: HookResult, evidence: Callable[[], Evidence], retries: RetryBudget
 ) -> bool:
-    """Log the evidence, and return whether that worked. Never raises: the answer matters more, so
-    this is only tried for half a minute."""
+    """Log the evidence, and return whether that worked. Never raises, and retries for only half a
+    minute, because the result matters more."""
     line = {"deployment": deployment, **to_json(found)}
     print(as_json(line, indent=None))  # so that it is also in the log of the function
     try:
-        soon = min(patience.until, patience.clock.now() + _EVIDENCE_SECONDS)
-        kept = replace(patience, until=soon)
+        soon = min(retries.until, retries.clock.now() + _EVIDENCE_SECONDS)
+        kept = replace(retries, until=soon)
         kept.call(lambda: evidence().write(deployment, found))
     except Exception as error:  # noqa: BLE001 # the answer must still be given
         print(

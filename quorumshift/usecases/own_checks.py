@@ -45,13 +45,13 @@ from quorumshift.ports.tasks import TaskDiscovery
 from quorumshift.ports.traffic import CheckFunctions, MetricReader, Probe, ProductionRoute
 
 _PAUSE = 1.0
-"""Seconds between two tries."""
+"""Seconds between two attempts."""
 
 
 @dataclass(frozen=True, slots=True)
 class OwnChecks:
-    """``checks``: in the order in which they are asked. ``service``: its name. ``family``: of its
-    task definitions. ``test_url``: the test listener. The others are described in ``ports``."""
+    """Runs the team's path and function checks, in the order of ``checks``. ``family``: of the
+    service's task definitions. ``test_url``: the test listener."""
 
     checks: tuple[OwnCheck, ...]
     service: str
@@ -61,24 +61,23 @@ class OwnChecks:
     probe: Probe
     clock: Clock
 
-    def ask(self, rollout: Deployment, so_far: HookResult) -> HookResult:
-        """``so_far``, a yes, if all checks say yes too. The first other answer makes it a no, and
-        the rest is not asked. Never raises.
+    def ask(self, deployment: Deployment, so_far: HookResult) -> HookResult:
+        """Run the checks until one fails, and add their results to ``so_far``. Never raises.
 
-        A deployment that ignores the alarms is a way back, which no broken check may block.
+        A deployment that ignores the alarms is a rollback, which no broken check may block.
         """
-        if rollout.ignores_alarms:
+        if deployment.ignores_alarms:
             return so_far
-        asked = event(self.service, self.family, self.test_url, rollout)
+        asked = event(self.service, self.family, self.test_url, deployment)
         said: dict[str, Answer] = {}
         for check in self.checks:
             said[check.name] = self._answer(check, asked)
             if not said[check.name].ok:
                 break
-        return judged(so_far, said, green_percent(rollout))
+        return judged(so_far, said, green_percent(deployment))
 
     def _answer(self, check: OwnCheck, asked: Mapping[str, Any]) -> Answer:
-        """Yes or no. What is no answer is tried again while there is time."""
+        """Run one check, and retry it until it responds or its time is over."""
         until = self.clock.now() + check.seconds
         while True:
             answer = self._try(check, asked, until - self.clock.now())
@@ -94,18 +93,15 @@ class OwnChecks:
         return read_status(seen.code, check.status, seen.text)
 
 
-# Reads the metrics that a team's checks compare, and holds the votes until they are good.
-
-
-def votes_may_move(rollout: Deployment, evidence: Evidence) -> bool:
-    """For a service whose checks compare metrics. Raises ``Transient``."""
-    return not is_analysed(rollout) or has_passed(evidence.read(rollout.id))
+def votes_may_move(deployment: Deployment, evidence: Evidence) -> bool:
+    """Whether the metric checks allow the handover. Raises ``Transient``."""
+    return not is_analysed(deployment) or has_passed(evidence.read(deployment.id))
 
 
 @dataclass(frozen=True, slots=True)
 class MetricAnalyzer:
-    """``checks``: those of metrics. ``balancer``, ``groups``: the load balancer and both target
-    groups, as CloudWatch's dimensions name them. The others are described in ``ports``."""
+    """Reads the metrics that the team's checks compare. ``balancer``, ``groups``: the load balancer
+    and both target groups, as CloudWatch's dimensions name them."""
 
     checks: tuple[OwnCheck, ...]
     balancer: str
@@ -116,19 +112,20 @@ class MetricAnalyzer:
     evidence: Evidence
 
     def look(self, seen: DeploymentObservation) -> DeploymentObservation:
-        """``seen``, with what the metrics say by now. If AWS does not answer, that is no data."""
-        if seen.rollout.progress is not Progress.RUNNING or not is_analysed(seen.rollout):
+        """Add the current result of the analysis to ``seen``. No response from AWS counts as no
+        data."""
+        if seen.deployment.progress is not Progress.RUNNING or not is_analysed(seen.deployment):
             return seen
         if has_passed(seen.checks):  # the votes may be moving
             return replace(seen, analysis=None)
-        analysis = moved(seen.analysis or Analysis(seen.at), seen.rollout, seen.at, seen.waited)
+        analysis = moved(seen.analysis or Analysis(seen.at), seen.deployment, seen.at, seen.waited)
         if analysis.shares and not analysis.is_over:
             analysis = self._judged(analysis, seen)
         if analysis.found is None or analysis.found in seen.checks:
             return replace(seen, analysis=analysis)
         try:
-            self.evidence.write(seen.rollout.id, analysis.found)
-        except Transient as error:  # the next look tries again
+            self.evidence.write(seen.deployment.id, analysis.found)
+        except Transient as error:  # the next poll tries again
             print(one_line(f"the evidence was not logged: {error}"))
         checks = answers_that_count((*seen.checks, analysis.found))
         return replace(seen, analysis=analysis, checks=checks)
@@ -177,7 +174,8 @@ def _wanted(check: OwnCheck, analysis: Analysis) -> dict[str, Metric]:
 
 
 def _concluded(analysis: Analysis, said: dict[str, Answer]) -> Analysis:
-    """One no is a no. A yes needs all, and is said once at each step."""
+    """Combine the checks: one failure fails, and a pass needs all. A pass is recorded once a
+    step."""
     percent = analysis.shares[-1].percent
     refused = {name: one for name, one in said.items() if one.ok is False}
     if not refused:

@@ -50,14 +50,15 @@ class Choice:
 
 @dataclass(frozen=True, slots=True)
 class Revisions:
-    """Chooses among the revisions of one service; see ``ports``."""
+    """Chooses among the revisions of one service."""
 
     definitions: TaskDefinitions
     images: ImageResolver
 
     def choose(self, request: Request, built: str | None = None) -> Choice:
-        """``built``: the image of the request's commit. Raises ``InvalidRequest`` if the image or
-        the revision does not exist, or if ECS could not start the image."""
+        """Choose what ``request`` deploys. ``built``: the image built from its commit. Raises
+        ``InvalidRequest`` if the image or the revision does not exist, or if ECS could not start
+        the image."""
         definitions, named = self.definitions, request.task_definition or CURRENT
         live = definitions.live()
         base = live if named == CURRENT else definitions.resolve(named)
@@ -150,7 +151,8 @@ class Revisions:
             return False
 
     def _unrecorded(self, choice: Choice) -> Choice:
-        """Nobody knows what the revision ran. Refuse if users would keep what they have."""
+        """Handle a revision whose digest was not recorded. Refuse if nothing would change for
+        users."""
         self.images.check(choice.image)
         if choice.base == choice.live:
             return choice

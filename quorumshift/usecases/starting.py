@@ -1,4 +1,4 @@
-"""Lets a deployment start only when no votes move, and preempts the one that is under way."""
+"""Starts a deployment only while no votes move, and preempts a running one on request."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ from quorumshift.usecases.periodic import LONGEST_SECONDS
 from quorumshift.usecases.watching import DeploymentMonitor, PollIntervals, RollbackStatus
 
 WAIT_SECONDS = 15.0
-"""How long one try waits for a handover between deployments. Such a handover takes seconds, and
-there are more tries."""
+"""How long one attempt waits for a handover between deployments. Such a handover takes seconds, and
+there are more attempts."""
 PAUSE = 0.5
 
 
 @dataclass(frozen=True, slots=True)
 class Preflight:
-    """See ``ports``."""
+    """Checks that no handover runs before a deployment starts."""
 
     deployments: DeploymentReader
     handovers: Handovers
@@ -65,11 +65,8 @@ class Preflight:
         )
 
 
-# Makes room for a deployment: stops the one that is under way, and follows it to its end.
-
-
 class PreemptionDecision(StrEnum):
-    """``FREE``: nothing is in the way any more."""
+    """What follows a poll. ``FREE``: no other deployment is in the way any more."""
 
     WAIT = "wait"
     FREE = "free"
@@ -77,14 +74,14 @@ class PreemptionDecision(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Preemption:
-    """One look at the deployment that is in the way.
+    """One poll of the deployment that is being preempted.
 
     ``decision``: what to do next.
-    ``reason``: why, for people.
-    ``waited``: how many seconds the state machine has waited, the next pause included.
-    ``followed``: how many of them since that deployment ended, for its rollback.
-    ``deployment``: the id of the one in the way; empty: none was.
-    ``stopped``: whether it was stopped to make room.
+    ``reason``: why, for the operator.
+    ``waited``: the seconds that the state machine has waited, including the next pause.
+    ``followed``: how many of them were spent on that deployment's rollback.
+    ``deployment``: its id; empty if none was running.
+    ``stopped``: whether this execution stopped it.
     """
 
     decision: PreemptionDecision
@@ -97,18 +94,18 @@ class Preemption:
 
 @dataclass(frozen=True, slots=True)
 class Preemptor:
-    """``watch``: looks at deployments, and stops them. ``history``: the same deployments."""
+    """Stops the running deployment, and follows it to its end."""
 
     monitor: DeploymentMonitor
     history: Deployments
 
     def look(self, last: Preemption | None, poll_seconds: int, why: HookResult) -> Preemption:
-        """Stop what is under way at the first look, unless it is safer to let it end. After that,
-        follow it. A deployment that begins later is left alone. ``why``: for the people who follow
-        the other one.
+        """Stop the running deployment at the first poll, unless it is safer to let it finish; then
+        follow it. A deployment that starts later is left alone. ``why``: the record for its
+        evidence.
 
-        Raises ``RollbackFailed`` if a person has to look at the other one, and ``DeploymentActive``
-        after :data:`ROOM_SECONDS`; the message says what this has waited for.
+        Raises ``RollbackFailed`` if its rollback needs the operator, and ``DeploymentActive`` after
+        ``ROOM_SECONDS``.
         """
         before = last or Preemption(PreemptionDecision.WAIT)
         try:
@@ -130,11 +127,11 @@ class Preemptor:
         other = known.deployment
         if not other:
             return replace(known, decision=PreemptionDecision.FREE, reason="nothing was under way")
-        rollout = self.monitor.deployments.describe(other)
-        if rollout.progress is not Progress.RUNNING:
+        deployment = self.monitor.deployments.describe(other)
+        if deployment.progress is not Progress.RUNNING:
             return self._follow(known, poll_seconds)
         cluster = self.monitor.observer.observe(other)
-        if must_go_on(rollout, cluster):
+        if must_go_on(deployment, cluster):
             reason = f"deployment {other} cannot be undone any more, so it goes on to its end"
             return replace(known, reason=reason)
         if not known.stopped:
@@ -143,7 +140,8 @@ class Preemptor:
         return replace(known, stopped=True, reason=f"deployment {other} is being stopped")
 
     def _find(self, before: Preemption, why: HookResult) -> Preemption:
-        """What is in the way. An earlier try may have stopped it, and its reply was lost."""
+        """Find the deployment in the way. An earlier attempt may have stopped it and lost the
+        response."""
         active = self.monitor.deployments.active()
         if active:  # if it is a rollback, then what it rolls back
             other = self.monitor.deployments.brief(active).undoes or active
@@ -158,8 +156,12 @@ class Preemptor:
 
     def _will_be_undone(self, last: str) -> bool:
         """Whether it has failed or was stopped, and the engine has not started the rollback yet."""
-        rollout = self.monitor.deployments.describe(last)
-        if rollout.progress is Progress.SUCCEEDED or rollout.undone_by or rollout.replaced_by:
+        deployment = self.monitor.deployments.describe(last)
+        if (
+            deployment.progress is Progress.SUCCEEDED
+            or deployment.undone_by
+            or deployment.replaced_by
+        ):
             return False
         return any(
             node.colour is Colour.GREEN for node in self.monitor.observer.observe(last).nodes
@@ -184,8 +186,8 @@ class Preemptor:
         return why in self.monitor.evidence.read(other)
 
     def _tell(self, other: str, why: HookResult) -> None:
-        """Write down why it is stopped, first: then whoever sees the end finds the reason. It is
-        stopped all the same if that does not work."""
+        """Record the reason before the stop, so that whoever sees the end finds it. A failure to
+        record it does not prevent the stop."""
         try:
             self.monitor.evidence.write(other, why)
         except Exception as error:  # noqa: BLE001 # see above

@@ -41,7 +41,7 @@ class StopResult:
     """The result of a stop.
 
     ``deed``: what was stopped.
-    ``text``: what was done and what comes next, for people.
+    ``text``: what was done and what comes next, for the operator.
     ``deployment``: the id of the deployment, if there is one.
     ``replaces``: the id of the one that the execution had stopped to make room, if it has none.
     """
@@ -54,14 +54,12 @@ class StopResult:
 
 @dataclass(frozen=True, slots=True)
 class DeploymentStopper:
-    """Stops deployments; see ``ports``.
+    """Stops a deployment for the operator.
 
     ``executions``: of the state machine ``deploy``.
-    ``deployments``: of CodeDeploy.
-    ``look``: looks at the cluster for a deployment.
-    ``clock``: for waiting.
+    ``look``: observes the cluster for a deployment.
     ``request``: who stops it, and why.
-    ``tell``: called with a line for people when they have to wait.
+    ``tell``: shows a line of progress when the operator has to wait.
     ``evidence``: where the request is recorded.
     """
 
@@ -91,7 +89,7 @@ class DeploymentStopper:
             self.tell("the deployment is just being created; it is stopped as soon as it exists")
             return self._once_created(execution)
         self.executions.stop(execution.id, self.request.cause)
-        # The execution may have gone on between the look and the stop, and the function of its last
+        # The execution may have gone on between the poll and the stop, and the function of its last
         # state still runs to its end.
         if self.executions.place(execution.id).state == CREATE_DEPLOYMENT:
             self.tell("a deployment may just be being created; if it appears, it is stopped")
@@ -124,10 +122,10 @@ class DeploymentStopper:
         return not may_have_deployment(self.executions.place(execution.id))
 
     def _stop(self, deployment: str, execution: Execution) -> StopResult:
-        rollout = self.deployments.describe(deployment)
-        if may_be_final(rollout) and is_final(rollout, self.look(deployment)):
+        described = self.deployments.describe(deployment)
+        if may_be_final(described) and is_final(described, self.look(deployment)):
             return _too_late(deployment)
-        if rollout.progress is Progress.RUNNING:
+        if described.progress is Progress.RUNNING:
             self._record(deployment)
             self.deployments.stop(deployment)
             if self.deployments.describe(deployment).unstoppable:
@@ -136,17 +134,17 @@ class DeploymentStopper:
             return StopResult(
                 StopEffect.STOPPED_DEPLOYMENT,
                 f"deployment {deployment} is being stopped and rolled back; {follows} it to its "
-                f"end{unread_text(rollout.unread)}",
+                f"end{unread_text(described.unread)}",
                 deployment,
             )
-        if rollout.progress is Progress.SUCCEEDED:
+        if described.progress is Progress.SUCCEEDED:
             text = "has succeeded, so there is nothing to stop; to go back: quorumshift rollback"
-        elif rollout.undone_by:
-            undo = self.deployments.describe(rollout.undone_by).progress
+        elif described.undone_by:
+            undo = self.deployments.describe(described.undone_by).progress
             rolls = "is rolling" if undo is Progress.RUNNING else "has rolled"
-            text = f"was stopped before, and {rollout.undone_by} {rolls} it back"
+            text = f"was stopped before, and {described.undone_by} {rolls} it back"
         else:
-            text = f"has ended before ({rollout.progress.value})"
+            text = f"has ended before ({described.progress.value})"
         return StopResult(StopEffect.NOTHING, f"deployment {deployment} {text}", deployment)
 
     def _record(self, deployment: str) -> None:
@@ -157,7 +155,7 @@ class DeploymentStopper:
             self.tell(f"your name and reason were not recorded ({error}); the stop goes on")
 
     def _deployment(self, execution: Execution) -> str | None:
-        """By its mark, or else by the execution's own record: the mark may be unreadable."""
+        """Find the execution's deployment by its mark or, if that is unreadable, in its data."""
         if marked := self.deployments.of_execution(execution.id, execution.since):
             return marked
         return DeployState.read(self.executions.place(execution.id).document).deployment.id or None

@@ -1,13 +1,14 @@
-"""Follows a deployment and its rollback, one look at a time."""
+"""Polls a deployment and its rollback."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.data import stored_as
 from quorumshift.domain.deployment.approval import must_go_on
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.budgets import MOST_EARLY
@@ -40,19 +41,19 @@ from quorumshift.usecases.retries import describe_owner
 from quorumshift.usecases.vote_locks import VoteLocks
 
 REASON_SECONDS = 5
-"""How long to wait for the reason of a hook's no: the event of the end is quicker than the log."""
+"""How long to wait for a failed hook's reason: the deployment's end is visible before the log."""
 
 
 @dataclass(frozen=True, slots=True)
 class PollIntervals:
-    """How long the waits between two looks last."""
+    """The waits between two polls."""
 
     poll_seconds: int
-    """One of them, unless an event ends it."""
+    """The length of one wait, unless an event ends it."""
     deadline_seconds: int
-    """All of them together, at most."""
+    """The limit for all waits together."""
     saved: int = 0
-    """By how many seconds an event has shortened the last one."""
+    """By how many seconds an event shortened the last wait."""
 
     @classmethod
     def of(cls, state: DeployState) -> PollIntervals:
@@ -60,7 +61,8 @@ class PollIntervals:
         return cls(state.timing.poll_seconds, state.timing.deadline_seconds, state.seconds_saved)
 
     def counted(self, before: _Look, missed: int) -> _Look:
-        """``before``, with the waits since then. ``missed``: how many looks have failed so far."""
+        """Add the waits since the previous poll to ``before``. ``missed``: the failed polls so
+        far."""
         waits = 1 + missed - before.missed
         saved = self.saved if before.early < MOST_EARLY else 0
         waited = before.waited + self.poll_seconds * waits - saved
@@ -69,24 +71,24 @@ class PollIntervals:
 
 @dataclass(frozen=True, slots=True)
 class RollbackStatus:
-    """One look at a rollback."""
+    """One poll of a rollback."""
 
     decision: RollbackDecision
     """What to do next."""
     reason: str
-    """Why."""
+    """Why, for the operator."""
     waited: int
     """How many seconds the state machine has waited."""
     undo: str | None
     """The id of the deployment that rolls back, if there is one."""
-    rollout: Deployment | None
+    deployment: Deployment | None = field(metadata=stored_as("rollout"))
     """The deployment that is rolled back, as it was last seen."""
     cluster: ClusterObservation | None
     """The cluster, as it was last seen."""
     missed: int = 0
-    """How many looks could not be made."""
+    """How many polls have failed."""
     early: int = 0
-    """How many came before their time, because of an event."""
+    """How many polls an event has brought forward."""
 
 
 _Look = TypeVar("_Look", DeploymentObservation, RollbackStatus)
@@ -94,8 +96,8 @@ _Look = TypeVar("_Look", DeploymentObservation, RollbackStatus)
 
 @dataclass(frozen=True, slots=True)
 class DeploymentMonitor:
-    """Everything a look may ask; see ``ports``. ``own``: the team's own checks, unless a hook asks
-    them between two steps of the traffic. ``analysing``: those that compare metrics."""
+    """Observes a deployment and its rollback. ``own``: the team's own checks, unless a hook runs
+    them between two traffic steps. ``analyzer``: its metric checks."""
 
     observer: Observer
     locks: VoteLocks
@@ -116,10 +118,9 @@ class DeploymentMonitor:
         pace: PollIntervals,
         missed: int = 0,
     ) -> DeploymentObservation:
-        """One observation and what follows from it. It also keeps a quorum of the votes locked.
+        """Observe the deployment, assess it, and keep a quorum of the votes locked.
 
-        If AWS does not answer, the observation says so. ``missed``: how many looks could not be
-        made so far.
+        If AWS does not respond, the observation says so. ``missed``: the failed polls so far.
         """
         before = previous or DeploymentObservation(
             self.clock.now(), 0, pace.deadline_seconds, Deployment(deployment, Progress.RUNNING)
@@ -135,62 +136,62 @@ class DeploymentMonitor:
         return self._keep_locks(seen) if decision is DeploymentDecision.WAIT else seen
 
     def _gather(self, deployment: str, counted: DeploymentObservation) -> DeploymentObservation:
-        """Ask everything, in this order: dead green tasks, the deployment, the evidence.
+        """Read the stopped green tasks, the deployment and the evidence, in this order.
 
-        When a hook ends the deployment, its reason is then seen together with the end. And tasks
-        that died because the deployment ended are not seen before that end.
+        So a hook's reason is seen together with the end that it caused, and tasks that stopped
+        because of that end are not seen before it.
         """
         failures = self.green.failures(deployment)
-        rollout = self.deployments.describe(deployment)
+        described = self.deployments.describe(deployment)
         cluster = self.observer.observe(deployment)
         return replace(
             counted,
             at=self.clock.now(),
-            rollout=rollout,
+            deployment=described,
             alarms=self.alarms.describe(),
             failures=failures,
-            checks=self._answers(rollout),
+            checks=self._answers(described),
             cluster=cluster,
             verdict=assess(cluster, self.policy),
         )
 
-    def _answers(self, rollout: Deployment) -> tuple[HookResult, ...]:
-        """What the hooks have said, with the no that ended the rollout if it can be read soon."""
-        checks = self.evidence.read(rollout.id)
-        for _ in range(REASON_SECONDS if rollout.ended_by is EndedBy.CHECK else 0):
+    def _answers(self, deployment: Deployment) -> tuple[HookResult, ...]:
+        """Read the hook results, and wait briefly for the failure that ended the deployment."""
+        checks = self.evidence.read(deployment.id)
+        for _ in range(REASON_SECONDS if deployment.ended_by is EndedBy.CHECK else 0):
             if any(check.refused for check in checks):
                 break
             self.clock.sleep(1)
-            checks = self.evidence.read(rollout.id)
+            checks = self.evidence.read(deployment.id)
         return checks
 
     def _ask_own(
         self, fresh: DeploymentObservation, before: tuple[HookResult, ...]
     ) -> DeploymentObservation:
-        """Ask the team's own checks if the traffic has taken a step. ``before``: what the last look
-        knew, because the evidence may take a while until it can be read."""
+        """Run the team's own checks after a traffic step. ``before``: the results at the previous
+        poll, because new evidence takes a while to become readable."""
         if self.own is None:
             return fresh
         asked = [check for check in before if check.name == BETWEEN_STEPS]
         known = answers_that_count((*fresh.checks, *asked))
-        if not is_due(fresh.rollout, known):
+        if not is_due(fresh.deployment, known):
             return replace(fresh, checks=known)
-        found = self.own.ask(fresh.rollout, HookResult(BETWEEN_STEPS, True, ""))
+        found = self.own.ask(fresh.deployment, HookResult(BETWEEN_STEPS, True, ""))
         try:
-            self.evidence.write(fresh.rollout.id, found)
+            self.evidence.write(fresh.deployment.id, found)
         except Transient as error:  # the observation keeps it too
             print(one_line(f"the evidence was not logged: {error}"))
         if not found.passed:  # votes may have moved meanwhile, and then a stop may come too late
-            fresh = self._gather(fresh.rollout.id, fresh)
+            fresh = self._gather(fresh.deployment.id, fresh)
         return replace(fresh, checks=answers_that_count((*fresh.checks, *asked, found)))
 
     def look_at_rollback(
         self, deployment: str, last: RollbackStatus | None, pace: PollIntervals, missed: int = 0
     ) -> RollbackStatus:
-        """One look at the rollback. It has the votes moved back to blue if they are not there, and
-        waits if AWS does not answer.
+        """Poll the rollback, and start a reverse handover if the votes are not with blue. If AWS
+        does not respond, the decision is to wait.
 
-        Raises ``RollbackFailed`` or ``CannotRollBack`` if a person has to look.
+        Raises ``RollbackFailed`` or ``CannotRollBack`` if the operator must act.
         """
         before = last or RollbackStatus(RollbackDecision.WAIT, "", 0, None, None, None)
         counted = pace.counted(before, missed)
@@ -205,12 +206,12 @@ class DeploymentMonitor:
     def _undone(
         self, deployment: str, counted: RollbackStatus, pace: PollIntervals
     ) -> RollbackStatus:
-        rollout, over = describe_owner(self.deployments, deployment)
-        undo = self.deployments.describe(rollout.undone_by) if rollout.undone_by else None
+        described, over = describe_owner(self.deployments, deployment)
+        undo = self.deployments.describe(described.undone_by) if described.undone_by else None
         seen = RollbackObservation(
             waited=counted.waited,
             deadline=pace.deadline_seconds,
-            rollout=rollout,
+            rollout=described,
             undo=undo,
             cluster=self.observer.observe(deployment),
             hand_back=self.handovers.state(deployment),
@@ -221,15 +222,15 @@ class DeploymentMonitor:
         if meaning.decision is RollbackDecision.REVERSE_HANDOVER:
             self.handovers.hand_back(deployment)
         if meaning.decision is RollbackDecision.FAILED:
-            if rollout.unstoppable:
+            if described.unstoppable:
                 raise _goes_on(deployment, seen.cluster)
             raise _unfinished(deployment, meaning.reason)
         return RollbackStatus(
             meaning.decision,
             meaning.reason,
             seen.waited,
-            rollout.undone_by,
-            rollout,
+            described.undone_by,
+            described,
             seen.cluster,
             counted.missed,
             counted.early,
@@ -241,8 +242,8 @@ class DeploymentMonitor:
 
         Locks are renewed three times in their life, measured by the waits that were counted.
         """
-        began = seen.rollout.stage("BeforeInstall") is StageStatus.DONE
-        handing_over = seen.rollout.stage(HANDOVER_STAGE) is StageStatus.RUNNING
+        began = seen.deployment.stage("BeforeInstall") is StageStatus.DONE
+        handing_over = seen.deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING
         if not began or handing_over or seen.cluster is None:
             return seen
         third = max(1, self.policy.lock_minutes * 60 // RENEWED_TIMES)
@@ -252,20 +253,21 @@ class DeploymentMonitor:
                 self.locks.renew(seen.cluster)
                 return replace(seen, renewed=seen.waited)
         except (ChangeRefused, Transient) as error:
-            # The next look tries again, and the handover does not go on without locks.
+            # The next poll tries again, and the handover does not continue without locks.
             print(one_line(f"locks not kept: {error}"))
         return seen
 
     def stop(self, deployment: str, last: DeploymentObservation | None) -> tuple[bool, Deployment]:
-        """Stop a deployment and have it rolled back. Returns whether it was still running, and how
-        it stands now: it may have succeeded, or become unstoppable, a moment before.
+        """Stop a deployment and roll it back. Returns whether it was still running, and its state
+        now: it may just have succeeded, or become unstoppable.
 
-        Raises ``CannotRollBack`` if the ``last`` poll found it late, and it must go on.
+        Raises ``CannotRollBack`` if the ``last`` poll found it past both its deadline and its point
+        of no return.
         """
-        rollout = self.deployments.describe(deployment)
-        if rollout.progress is not Progress.RUNNING:
-            return False, rollout
-        if last and last.waited >= last.deadline and must_go_on(rollout, last.cluster):
+        described = self.deployments.describe(deployment)
+        if described.progress is not Progress.RUNNING:
+            return False, described
+        if last and last.waited >= last.deadline and must_go_on(described, last.cluster):
             raise _goes_on(deployment, last.cluster)
         self.deployments.stop(deployment)
         return True, self.deployments.describe(deployment)

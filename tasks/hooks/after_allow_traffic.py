@@ -13,13 +13,13 @@ from quorumshift.wiring import Wiring
 from tasks.hooks import hook
 
 
-def _start(w: Wiring, question: HookInvocation) -> HookResult | None:
-    rollout = w.deployments.describe(question.deployment)
-    if not w.votes_may_move(rollout):
+def _start(w: Wiring, invocation: HookInvocation) -> HookResult | None:
+    deployment = w.deployments.describe(invocation.deployment)
+    if not w.votes_may_move(deployment):
         raise Transient("the checks of the metrics have not said yes with all users on green")
-    if not w.approval_gate.before_handover(rollout, question.execution):
+    if not w.approval_gate.before_handover(deployment, invocation.execution):
         return None  # `quorumshift approve` starts the handover, and `reject` fails the hook
-    if w.handovers.start(question.deployment, question.execution, Colour.GREEN):
+    if w.handovers.start(invocation.deployment, invocation.execution, Colour.GREEN):
         return None
     reason = "a handover was already started for another call of this hook"
     return HookResult("AfterAllowTraffic", False, reason)

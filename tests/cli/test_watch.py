@@ -51,5 +51,5 @@ def test_the_terminal_shows_an_event_at_once(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setattr("sys.stderr", terminal)
     with watch._in_terminal(told.execution, "text", from_now=False) as view:
         assert "VerifyRaft" not in terminal.getvalue()
-        view.show(told.execution, told.chronicle, [])
+        view.show(told.execution, told.timeline, [])
         assert "VerifyRaft" in terminal.getvalue()

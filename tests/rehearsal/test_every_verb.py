@@ -448,7 +448,7 @@ def pressed(stage: Stage, action: str) -> str:
     execution = next(service.executions.newest(1))
     with contextlib.closing(WebView(service, execution)) as view:
         for event in service.executions.history(execution.id):
-            view.story.take(event)
+            view.model.take(event)
         view.show(execution)
         address = urlsplit(view.url)
         origin = {"Origin": f"{address.scheme}://{address.netloc}"}

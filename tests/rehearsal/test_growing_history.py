@@ -46,8 +46,8 @@ def test_no_event_is_read_twice(world: World, machine: Machines) -> None:
         return found
 
     reader = StepFunctionsExecutions(SimpleNamespace(get_execution_history=page), arn)
-    events, chronicle = reader.history(execution, after=1), Timeline()
-    news = [one for event in events for one in chronicle.take(event)]
+    events, timeline = reader.history(execution, after=1), Timeline()
+    news = [one for event in events for one in timeline.take(event)]
     assert [one.text for one in news if one.kind == "error"] == []
     numbers = [event.number for event in events]
     assert numbers == sorted(set(numbers))

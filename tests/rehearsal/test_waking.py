@@ -50,8 +50,8 @@ class Waiting:
     def news(self, execution: str) -> list[str]:
         steps: Any = self.world.client("stepfunctions")
         events = map(read_event, steps.get_execution_history(executionArn=execution)["events"])
-        chronicle = Timeline()
-        return [one.text for event in events if event for one in chronicle.take(event) if one.text]
+        timeline = Timeline()
+        return [one.text for event in events if event for one in timeline.take(event) if one.text]
 
 
 @pytest.fixture

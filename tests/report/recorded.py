@@ -27,26 +27,26 @@ class Told:
     """An execution, and the chronicle that has taken its events."""
 
     execution: Execution
-    chronicle: Timeline
+    timeline: Timeline
 
     @property
     def ending(self) -> ExecutionResult:
-        return ending(self.execution.status, self.chronicle.place)
+        return ending(self.execution.status, self.timeline.place)
 
     @property
     def lines(self) -> list[str]:
-        return [line(news) for news in worth_a_line(self.chronicle.news)]
+        return [line(news) for news in worth_a_line(self.timeline.entries)]
 
     @property
     def record(self) -> dict[str, Any]:
-        return record(self.execution, self.chronicle.place, self.execution.started + 60)
+        return record(self.execution, self.timeline.place, self.execution.started + 60)
 
     @property
     def page(self) -> str:
         return as_text(self.record)
 
     def markdown(self, console: str = "", footer: str = "") -> str:
-        return as_markdown(self.record, self.chronicle, console, footer)
+        return as_markdown(self.record, self.timeline, console, footer)
 
 
 def recording(name: str) -> dict[str, Any]:
@@ -56,11 +56,11 @@ def recording(name: str) -> dict[str, Any]:
 
 def told(described: Mapping[str, Any], events: Events) -> Told:
     """What these events tell."""
-    chronicle = Timeline()
+    timeline = Timeline()
     for event in events:
         if read := read_event(event):
-            chronicle.take(read)
-    return Told(read_execution(described), chronicle)
+            timeline.take(read)
+    return Told(read_execution(described), timeline)
 
 
 def entries(events: list[dict[str, Any]], state: str) -> list[int]:

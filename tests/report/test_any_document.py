@@ -35,7 +35,7 @@ STRANGE = (
     "[{}]",
 )
 
-DOCUMENTS = {name: json.dumps(replayed(name).chronicle.document) for name in NAMES}
+DOCUMENTS = {name: json.dumps(replayed(name).timeline.document) for name in NAMES}
 
 
 def spots(value: Any) -> list[tuple[Any, Any]]:
@@ -68,16 +68,16 @@ def of_votes(document: dict[str, Any]) -> list[Event]:
 @settings(max_examples=60, deadline=None)
 @given(documents(), st.sampled_from(["RUNNING", "FAILED", "ABORTED"]))
 def test_a_document_of_any_shape_can_be_shown(document: dict[str, Any], status: str) -> None:
-    chronicle = Timeline()
-    chronicle.take(Event(1, 0.0, EventType.ENTERED, "FromTomorrow"))
-    news = chronicle.take(Event(2, 1.0, EventType.LEFT, "FromTomorrow", document))
+    timeline = Timeline()
+    timeline.take(Event(1, 0.0, EventType.ENTERED, "FromTomorrow"))
+    news = timeline.take(Event(2, 1.0, EventType.LEFT, "FromTomorrow", document))
     assert all(isinstance(line(one), str) for one in worth_a_line(news))
     execution = Execution("arn:e", "e", status, 0.0, None, {}, "", "")
-    found = record(execution, chronicle.place, 2.0)
+    found = record(execution, timeline.place, 2.0)
     assert as_text(found)
-    assert as_markdown(found, chronicle)
+    assert as_markdown(found, timeline)
     story = PageModel(Policy())
     story.take_all([Event(2, 1.0, EventType.LEFT, "FromTomorrow", document)], of_votes(document))
     assert as_html(story.whole(execution, 2.0))
     console = Console(file=io.StringIO(), width=80)
-    console.print(Picture(scene(execution, chronicle, 2.0), 2.0))
+    console.print(Picture(scene(execution, timeline, 2.0), 2.0))

@@ -99,7 +99,7 @@ def test_an_end_without_a_cause_is_given_one(status: str, cause: str) -> None:
 def test_the_end_of_a_stopped_deployment_reads_as_kept() -> None:
     told = replayed("stopped")
     began = told.execution.started
-    news = worth_a_line(told.chronicle.news)
+    news = worth_a_line(told.timeline.entries)
     lines = [f"{clock(one.at - began):>8}  {line(one)}" for one in news]
     page = "\n".join([*lines[-8:], told.page]) + "\n"
     is_as_kept("stopped.txt", page)

@@ -36,7 +36,7 @@ def test_every_verb_that_prints_json_has_a_schema() -> None:
 @pytest.mark.parametrize("name", NAMES)
 def test_a_recorded_execution_fits(name: str) -> None:
     told = replayed(name)
-    followed = {**told.record, "timeline": to_json(told.chronicle.news)}
+    followed = {**told.record, "timeline": to_json(told.timeline.entries)}
     for verb, document in {"watch": followed, "deploy": followed, "history": [told.record]}.items():
         assert misfits(verb, json.loads(json.dumps(document))) == []
 

@@ -34,7 +34,7 @@ from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.report import pages as history
 from quorumshift.report import pages as preview
 from quorumshift.report import pages as status
-from quorumshift.report import record as chronicle
+from quorumshift.report import record as records
 from quorumshift.report.github import JobLog, as_markdown
 from quorumshift.report.nodes import node_rows
 from quorumshift.report.picture import Picture, scene
@@ -101,9 +101,9 @@ def test_every_output_goes_through_one_safe_function() -> None:
 def told(name: str) -> Told:
     """A recorded execution whose texts were all replaced by hostile ones."""
     found = replayed(name)
-    found.chronicle.document = spoilt(dict(found.chronicle.document))
-    news = [replace(one, text=f"{one.text}{HOSTILE}") for one in found.chronicle.news]
-    found.chronicle.news[:] = news
+    found.timeline.document = spoilt(dict(found.timeline.document))
+    news = [replace(one, text=f"{one.text}{HOSTILE}") for one in found.timeline.entries]
+    found.timeline.entries[:] = news
     return found
 
 
@@ -122,7 +122,7 @@ def record_of(told: Told) -> dict[str, Any]:
     """As the commands make it, with a hostile cause and request."""
     request = {"image": HOSTILE, "initiator": HOSTILE, "description": HOSTILE}
     execution = replace(told.execution, cause=f"it failed{HOSTILE}", request=request)
-    return chronicle.record(execution, told.chronicle.place, 2.0)
+    return records.record(execution, told.timeline.place, 2.0)
 
 
 def plain(capsys: pytest.CaptureFixture[str], lines: bool = True) -> str:
@@ -138,7 +138,7 @@ def plain(capsys: pytest.CaptureFixture[str], lines: bool = True) -> str:
 @pytest.mark.parametrize("name", NAMES)
 def test_an_execution_as_page_table_and_json(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     record = record_of(told(name))
-    put_out(chronicle.as_text(record))
+    put_out(records.as_text(record))
     put_out(history.history_page([record, record]))
     rows = plain(capsys).splitlines()[-3:]
     assert rows[0].startswith("started")
@@ -149,9 +149,9 @@ def test_an_execution_as_page_table_and_json(name: str, capsys: pytest.CaptureFi
 
 @pytest.mark.parametrize("name", NAMES)
 def test_a_line_of_news_is_one_line(name: str, capsys: pytest.CaptureFixture[str]) -> None:
-    news = told(name).chronicle.news
+    news = told(name).timeline.entries
     for one in news:
-        service.tell(chronicle.line(one))
+        service.tell(records.line(one))
     assert len(plain(capsys).splitlines()) == len(news)
 
 
@@ -159,7 +159,7 @@ def test_a_line_of_news_is_one_line(name: str, capsys: pytest.CaptureFixture[str
 def test_a_jobs_log_and_its_summary(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     found, stream = told(name), io.StringIO()
     log = JobLog(stream)
-    log.show(found.chronicle.news, HOSTILE)
+    log.show(found.timeline.entries, HOSTILE)
     log.say(HOSTILE)
     log.error(HOSTILE, HOSTILE)
     log.notice(HOSTILE, HOSTILE)
@@ -168,7 +168,7 @@ def test_a_jobs_log_and_its_summary(name: str, capsys: pytest.CaptureFixture[str
     lines = (line.lstrip() for line in text.splitlines())
     commands = {line.split("::")[1].split(" ")[0] for line in lines if line.startswith("::")}
     assert commands <= {"group", "endgroup", "error", "notice"}
-    page = as_markdown(record_of(found), found.chronicle)
+    page = as_markdown(record_of(found), found.timeline)
     assert set(unsafe(page)) <= {"\n"}
     assert not any(line.startswith("::") for line in page.splitlines())
 
@@ -181,7 +181,7 @@ def test_a_picture_on_a_terminal(name: str) -> None:
     execution = replace(found.execution, cause=f"[/]{HOSTILE}", request={"image": f"[b]{HOSTILE}"})
     drawn = (
         Picture(scene(execution, Timeline(), 1.0), 2.0),
-        Picture(scene(execution, found.chronicle, 1.0), 2.0),
+        Picture(scene(execution, found.timeline, 1.0), 2.0),
     )
     for picture in (*drawn, Text(HOSTILE)):
         with canvas(stream, lambda picture=picture: picture, screen=True):

@@ -17,7 +17,7 @@ from tests.report.recorded import Told, replayed, stands_in_the_docs
 
 
 def seen(told: Told) -> Scene:
-    return scene(told.execution, told.chronicle, told.chronicle.news[-1].at)
+    return scene(told.execution, told.timeline, told.timeline.entries[-1].at)
 
 
 def drawn(seen: Scene, after: float = 1.0, width: int = 80, height: int = 40) -> str:
@@ -39,9 +39,9 @@ def test_before_anything_is_known() -> None:
 
 def test_while_a_commit_is_built() -> None:
     told = replayed("deployed", "Receive")
-    told.chronicle.document = {"build": {"id": "b:1", "status": "running", "phase": "BUILD"}}
+    told.timeline.document = {"build": {"id": "b:1", "status": "running", "phase": "BUILD"}}
     assert "build    b:1 running, phase BUILD" in drawn(seen(told))
-    told.chronicle.document = {**told.chronicle.document, "revision": {"to": "app:2"}}
+    told.timeline.document = {**told.timeline.document, "revision": {"to": "app:2"}}
     assert "build " not in drawn(seen(told))
 
 
@@ -56,7 +56,7 @@ def test_while_a_person_is_waited_for() -> None:
     told = replayed("deployed", "WaitForDeployment", times=8)
     stages = [{"name": "AfterAllowTraffic", "status": "running"}]
     checks = [to_json(asking_for_handover("", 0))]
-    told.chronicle.document = {"observation": {"rollout": {"stages": stages}, "checks": checks}}
+    told.timeline.document = {"observation": {"rollout": {"stages": stages}, "checks": checks}}
     wanted = "approval  waits for `quorumshift approve` or `quorumshift reject`"
     assert wanted in drawn(seen(told))
     checks.clear()
@@ -82,7 +82,7 @@ def test_while_the_traffic_moves() -> None:
 
 def test_while_the_votes_move() -> None:
     told = replayed("deployed", "VerifyOutcome")
-    news = [one.text for one in told.chronicle.news if one.kind == "votes"]
+    news = [one.text for one in told.timeline.entries if one.kind == "votes"]
     assert news[0] == "3 blue"
     assert news[-1] == "3 green"
     text = drawn(seen(told))
@@ -128,25 +128,25 @@ def test_tasks_of_green_that_stopped() -> None:
 
 def test_an_alarm_in_alarm_state() -> None:
     told = replayed("deployed", "WaitForDeployment", times=8)
-    document = told.chronicle.document
+    document = told.timeline.document
     observation = document["observation"]
     alarm = {**observation["alarms"][0], "ringing": True, "reason": "too slow"}
-    told.chronicle.document = {
+    told.timeline.document = {
         **document,
         "observation": {**observation, "alarms": [alarm, *observation["alarms"][1:]]},
     }
     assert f"{alarm['name']} in ALARM: too slow" in drawn(seen(told))
     rollout = {**observation["rollout"], "ignoresAlarms": True}
-    told.chronicle.document["observation"] |= {"rollout": rollout}
+    told.timeline.document["observation"] |= {"rollout": rollout}
     assert f"{alarm['name']} in ALARM, which stops nothing: too slow" in drawn(seen(told))
 
 
 def test_alarms_that_are_switched_off_are_not_called_quiet() -> None:
     told = replayed("deployed", "WaitForDeployment", times=8)
-    document = told.chronicle.document
+    document = told.timeline.document
     observation = document["observation"]
     alarms = [{**one, "off": True} for one in observation["alarms"]]
-    told.chronicle.document = {**document, "observation": {**observation, "alarms": alarms}}
+    told.timeline.document = {**document, "observation": {**observation, "alarms": alarms}}
     assert f"{len(alarms)} switched off in the deployment group" in drawn(seen(told))
 
 
@@ -164,18 +164,18 @@ def test_the_picture_says_if_aws_is_slow_or_fails() -> None:
     assert "AWS last answered" not in drawn(seen(told), after=9)
     assert "AWS last answered 0:42 ago" in drawn(seen(told), after=42)
     view = Drawn(told.execution)
-    view.show(told.execution, told.chronicle, [])
+    view.show(told.execution, told.timeline, [])
     view.complain("no reply from AWS")
     text = drawn(replace(seen(told), note="no reply from AWS"))
     assert "note     no reply from AWS" in text
     assert "no reply from AWS" in drawn(view.picture().scene)
-    view.show(told.execution, told.chronicle, [])
+    view.show(told.execution, told.timeline, [])
     assert "no reply from AWS" not in drawn(view.picture().scene)
 
 
 def test_data_of_another_version_can_be_drawn() -> None:
     told = replayed("deployed", "VerifyRaft")
-    told.chronicle.document = {"observation": {"rollout": "?", "checks": 1}, "revision": []}
+    told.timeline.document = {"observation": {"rollout": "?", "checks": 1}, "revision": []}
     assert "VerifyRaft" in drawn(seen(told))
 
 

@@ -70,7 +70,7 @@ def test_a_no_is_not_blamed_on_a_check_that_waits_for_data() -> None:
 
 
 def test_a_rollout_that_has_ended_is_not_judged() -> None:
-    ended = replace(SEEN, rollout=replace(ROLLOUT, progress=Progress.STOPPED))
+    ended = replace(SEEN, deployment=replace(ROLLOUT, progress=Progress.STOPPED))
     assert look(Account(sent=0), ended) == ended
 
 
@@ -84,9 +84,9 @@ def test_tasks_of_both_colours_must_have_been_seen_once() -> None:
 def test_each_step_gets_its_own_yes_and_gets_it_once() -> None:
     account = Account(paid=1, sent=1)
     half = replace(ROLLOUT, traffic=Traffic(50, 50))
-    seen = replace(SEEN, rollout=half, analysis=Analysis(0, (Share(50, 60, 60, 0),)))
+    seen = replace(SEEN, deployment=half, analysis=Analysis(0, (Share(50, 60, 60, 0),)))
     seen = look(account, look(account, seen))
-    last = look(account, replace(seen, rollout=ROLLOUT)).analysis
+    last = look(account, replace(seen, deployment=ROLLOUT)).analysis
     assert [one.evidence["greenPercent"] for one in account.logged] == [50]
     assert last is not None
     assert last.waits == "waiting for data with 100 % on green: paid, sent"

@@ -42,7 +42,7 @@ def alarms_of(cloudwatch: Any, found: AlarmConfiguration) -> tuple[Alarm, ...]:
     return tuple(
         Alarm(
             name=one["AlarmName"],
-            ringing=one["StateValue"] == "ALARM" and not found.off,
+            firing=one["StateValue"] == "ALARM" and not found.off,
             reason=one.get("StateReason") or "",
             off=found.off,
         )

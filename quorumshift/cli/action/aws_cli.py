@@ -1,4 +1,4 @@
-"""Step Functions and ECS through the AWS CLI, which a GitHub runner brings along."""
+"""Calls Step Functions and ECS through the AWS CLI, which GitHub's runners include."""
 
 from __future__ import annotations
 
@@ -20,15 +20,15 @@ _ANSWERS = {
     "get-execution-history": ("events",),
     "register-task-definition": ("taskDefinition",),
 }
-"""What each answer has that is one."""
+"""The key that a valid response of each operation has."""
 _OURS = re.compile(r"credentials|region|profile|usage:", re.IGNORECASE)
-"""What the AWS CLI complains of before it asks anything; its exit status is that of no reply, too,
-in version 1."""
+"""The AWS CLI's own errors, raised before it calls AWS. In version 1 their exit status is the same
+as that of a lost response."""
 
 
 class CallFailed(Exception):
-    """``code``: AWS's name of the error; empty where AWS did not answer. ``passing``: whether AWS
-    may have done it, and would do no more if it were asked again."""
+    """A call failed. ``code``: AWS's error code; empty if AWS did not respond. ``passing``: whether
+    the call may have taken effect, and is safe to repeat."""
 
     def __init__(self, code: str, message: str, passing: bool = False) -> None:
         super().__init__(message)
@@ -37,9 +37,9 @@ class CallFailed(Exception):
 
 
 def call(operation: str, service: str = "stepfunctions", /, **parameters: str) -> dict[str, Any]:
-    """One call; ``parameters`` are the CLI's options. Raises ``CallFailed``, for
-    an answer without what it must have, too: the AWS CLI ends with 0 and prints nothing where a
-    proxy answered with a page of its own."""
+    """Make one call; ``parameters`` are the CLI's options. Raises ``CallFailed``, also for an
+    incomplete response: the AWS CLI prints nothing and exits with 0 if a proxy returns its own
+    page."""
     command = ["aws", service, operation, "--output", "json"]
     for name, value in parameters.items():
         option = f"--{name.replace('_', '-')}"
@@ -82,7 +82,7 @@ def register(definition: dict[str, Any]) -> str:
 
 
 def _is_passing(code: str, said: str) -> bool:
-    """Whether AWS was asked and nobody knows what it did."""
+    """Whether the call reached AWS, and its effect is unknown."""
     return code.isdigit() or (not code and not _OURS.search(said))
 
 
@@ -103,7 +103,7 @@ def _read(operation: str, text: str) -> dict[str, Any]:
 
 
 class History:
-    """The events of one execution, read on from where the last reading ended."""
+    """Reads the events of one execution incrementally."""
 
     STEP = 100
     """How many events a reading asks for at first."""
@@ -113,10 +113,10 @@ class History:
         self._known = 0
 
     def read(self) -> list[Event]:
-        """What is new, the oldest first. Raises ``CallFailed``.
+        """Return the new events, oldest first. Raises ``CallFailed``.
 
-        The service cannot be asked for what came after an event, so the newest are read backwards,
-        more of them each time, until the last known one is among them.
+        The API cannot list the events after a given one. So this reads the newest ones backwards,
+        more each time, until it reaches the last known event.
         """
         wanted = self.STEP
         while True:

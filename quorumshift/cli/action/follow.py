@@ -1,8 +1,8 @@
-"""What the GitHub action runs: starts an execution of ``deploy``, follows it, and ends as it ended.
+"""The GitHub action: starts an execution of ``deploy``, follows it, and exits with its result.
 
-It needs Python and the AWS CLI, which GitHub's runners have, and nothing that would have to be
-installed. What it is told comes through the environment: ``QUORUMSHIFT_…``
-from ``action.yml``, ``GITHUB_…`` from the runner, ``AWS_…`` from the step that assumed the role.
+It needs only Python and the AWS CLI, which GitHub's runners have. Its input is the environment:
+``QUORUMSHIFT_…`` from ``action.yml``, ``GITHUB_…`` from the runner, and ``AWS_…`` from the step
+that assumed the role.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from quorumshift.report.timeline import Timeline
 from quorumshift.report.web.page import PageModel, as_html
 
 PATIENCE = 12
-"""Looks in a row that may fail, beyond what the AWS CLI tries by itself, until one gives up."""
+"""How many polls in a row may fail, after the AWS CLI's own retries."""
 _AGAIN = (
     "This run had started its execution before. A re-run deploys nothing: it follows that execution"
 )
@@ -46,7 +46,7 @@ _NOTHING_NAMED = (
 
 
 class Following:
-    """One execution, from its start to what is left of it on GitHub."""
+    """Follows one execution from its start to the job summary."""
 
     def __init__(self, request: Asked, environment: Mapping[str, str], log: JobLog) -> None:
         self._asked = request
@@ -111,8 +111,8 @@ class Following:
         return call(operation, **parameters)
 
     def follow(self) -> Document:
-        """Show it until it ends; return its record. Raises ``CallFailed`` when it cannot be seen
-        any more."""
+        """Log the execution until it ends, and return its record. Raises ``CallFailed`` if AWS
+        stays unreachable."""
         history = History(self._asked.execution)
         failures = 0
         while True:
@@ -135,7 +135,7 @@ class Following:
             time.sleep(self._every)
 
     def finish(self, found: Document) -> int:
-        """Leave summary and outputs; return the exit code."""
+        """Write the summary and the outputs, and return the exit code."""
         ending = ExecutionResult(found["ending"])
         again = "To try again, start a new run: a re-run of this one only reports it."
         self._summarise("" if ending is ExecutionResult.DEPLOYED else again)
@@ -157,15 +157,16 @@ class Following:
         folder = self._environment.get("RUNNER_TEMP")
         if not folder or not self._execution:
             return
-        story = PageModel(Policy())
-        story.take_all(self._events, self._votes_moved(deployment) if deployment else ())
+        model = PageModel(Policy())
+        model.take_all(self._events, self._votes_moved(deployment) if deployment else ())
         file = Path(folder) / f"{self._asked.name}.html"
-        html = as_html(story.whole(self._execution, time.time()))
+        html = as_html(model.whole(self._execution, time.time()))
         file.write_text(html, encoding="utf-8")
         self._put_out("report", str(file))
 
     def _votes_moved(self, deployment: str) -> list[Event]:
-        """What the handovers did. Of one that never was, or that the role may not read: nothing."""
+        """Read the events of the handovers. Those that do not exist or may not be read are
+        skipped."""
         found: list[Event] = []
         names = names_of_handovers(deployment)
         for name in names if "rollback" in self._chronicle.document else names[:1]:
@@ -174,14 +175,14 @@ class Following:
         return sorted(found, key=lambda event: event.at)
 
     def leave(self, why: str) -> None:
-        """Say that nobody follows any more, that the deployment goes on, and how to stop it."""
+        """Report that the job stops following while the deployment continues, and how to stop
+        it."""
         text = f"{why} {self.how_it_is_left()}"
         self._log.error("No longer followed", text)
         self._summarise(markdown(text))
 
     def how_it_is_left(self) -> str:
-        """What goes on, and the command that stops it. It finds out what there is to stop, and
-        whether that can still be undone."""
+        """Describe what continues, and name the command that stops it safely."""
         known = self._execution is not None
         goes_on = "The deployment goes on" if known else "If the execution was started, it goes on"
         back = f"quorumshift stop {self._asked.name}"

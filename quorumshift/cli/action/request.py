@@ -1,4 +1,4 @@
-"""What the GitHub action was asked for: which state machine, which request, under which name."""
+"""Reads the GitHub action's inputs: the state machine, the request, and the execution's name."""
 
 from __future__ import annotations
 
@@ -19,14 +19,18 @@ _LONGEST_NAME = 80
 
 
 class BadInput(Exception):
-    """An input of the action, or the combination of two, cannot be meant."""
+    """An input of the action, or a combination of inputs, is invalid."""
 
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """``machine``: the state machine's ARN. ``name``: of the execution; ``input``: JSON.
-    ``console``: a link, empty where none is known for the partition. ``definition``: a file's
-    task definition, which must be registered first."""
+    """The action's inputs.
+
+    ``machine``: the state machine's ARN.
+    ``name``, ``input``: the execution's name and JSON input.
+    ``console``: a link; empty if the partition's console is unknown.
+    ``definition``: a task definition from a file, which must be registered first.
+    """
 
     machine: str
     name: str
@@ -35,7 +39,7 @@ class Asked:
     definition: dict[str, Any] | None = None
 
     def naming(self, revision: str) -> Asked:
-        """The same, once its file is registered as this revision."""
+        """Return the inputs with the revision as which their file was registered."""
         request = json.loads(self.input) | {"taskDefinition": revision}
         return replace(self, input=json.dumps(request, sort_keys=True), definition=None)
 
@@ -51,16 +55,16 @@ class Asked:
 
     @property
     def handovers(self) -> str:
-        """The ARN of every execution of the service's other state machine, but for its name."""
+        """The prefix of the ARNs of the service's ``handover`` executions."""
         machine = self.machine.removesuffix("-deploy") + "-handover"
         return machine.replace(":stateMachine:", ":execution:", 1)
 
 
 def asked(environment: Mapping[str, str]) -> Asked:
-    """Read the environment. Raises ``BadInput``.
+    """Read the inputs from the environment. Raises ``BadInput``.
 
-    Name and input are the same for every attempt of a run, so that Step Functions itself sees to it
-    that a re-run starts nothing (StartExecution: "idempotent" for the same name and input).
+    Every attempt of a run gets the same name and input, so a re-run starts nothing new
+    (StartExecution is idempotent for the same name and input).
     """
     machine = environment.get("QUORUMSHIFT_STATE_MACHINE", "")
     if not _MACHINE.fullmatch(machine):

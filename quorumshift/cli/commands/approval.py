@@ -15,7 +15,7 @@ from quorumshift.domain.errors import InvalidRequest
 def add_approve(command: Any) -> None:
     """Define ``quorumshift approve``."""
     command.description = (
-        "Approve the deployment that is under way. Then users get the new version, or the votes "
+        "Approve the deployment that is in progress. Then users get the new version, or the votes "
         "move to it. Only a deployment that asks for an approval waits for one."
     )
     _add_options(command)
@@ -23,7 +23,7 @@ def add_approve(command: Any) -> None:
 
 
 def _add_options(command: Any) -> None:
-    """Add what both answers take."""
+    """Add the options that both commands take."""
     command.epilog = (
         "exit codes: 0 done; 1 the command broke; 2 bad usage; 4 no deployment waits for an "
         "approval, it has another answer already, or it is too late."
@@ -32,7 +32,7 @@ def _add_options(command: Any) -> None:
         "deployment",
         nargs="?",
         metavar="DEPLOYMENT",
-        help="its id, as the message says it (default: the one that is under way)",
+        help="its id, as the message says it (default: the one that is in progress)",
     )
     command.add_argument(
         "--at",
@@ -78,7 +78,7 @@ def _decide(service: Service, options: argparse.Namespace, *, approved: bool) ->
 def add_reject(command: Any) -> None:
     """Define ``quorumshift reject``."""
     command.description = (
-        "Reject the deployment that is under way and waits for an approval. It is rolled back: "
+        "Reject the deployment that is in progress and waits for an approval. It is rolled back: "
         "users keep the old version, or get it back. To end any other deployment, use "
         "`quorumshift stop`."
     )

@@ -16,7 +16,7 @@ def add_synth(command: Any) -> None:
     """Define ``quorumshift synth``."""
     command.description = (
         "Write the cloud assembly of a service: its templates, and the packages for Lambda. "
-        "`npx aws-cdk deploy --app FOLDER --all` deploys it. AWS is asked nothing."
+        "`npx aws-cdk deploy --app FOLDER --all` deploys it. It does not call AWS."
     )
     command.epilog = CODES
     command.add_argument(
@@ -24,7 +24,7 @@ def add_synth(command: Any) -> None:
         type=Path,
         action="append",
         metavar="FILE",
-        help="the service's description (default: $QUORUMSHIFT_CONFIG, else ./quorumshift.toml); "
+        help="the service's configuration (default: $QUORUMSHIFT_CONFIG, else ./quorumshift.toml); "
         "give it several times for several services",
     )
     command.add_argument(

@@ -37,9 +37,9 @@ if TYPE_CHECKING:
     from quorumshift.domain.request.preview import Preview
 
 LONGEST_NAME = 80
-"""Of an execution, for Step Functions."""
+"""The longest name of an execution that Step Functions accepts."""
 _NAME = re.compile(r"(?!-)[A-Za-z0-9_-]{1,80}")
-"""With a hyphen first, the commands that we print would take it for an option."""
+"""A valid name. A leading hyphen would look like an option in the commands that we print."""
 
 
 def add_to(command: Any) -> None:
@@ -73,39 +73,39 @@ def add_to(command: Any) -> None:
     command.add_argument(
         "--irreversible",
         action=argparse.BooleanOptionalAction,
-        help="the old version cannot read what the new one stores, so there is no way back "
+        help="the old version cannot read what the new one stores, so it cannot be rolled back "
         "(default: as configured)",
     )
     add_approval(command, "as configured")
     command.add_argument(
         "--replace",
         action="store_true",
-        help="if another deployment is under way, stop it, wait for its rollback, then deploy",
+        help="if another deployment is in progress, stop it, wait for its rollback, then deploy",
     )
     add_start_options(command)
     command.set_defaults(run=run)
 
 
 def add_approval(command: Any, default: str) -> None:
-    """Add whether a person must approve the deployment. ``default``: in words."""
+    """Add whether the operator must approve the deployment. ``default``: in words."""
     either = command.add_mutually_exclusive_group()
     either.add_argument(
         "--approval",
         action=argparse.BooleanOptionalAction,
-        help="a person must approve it (`quorumshift approve`): where that is configured, or else "
-        f"before users get the new version (default: {default})",
+        help="the operator must approve it (`quorumshift approve`): where that is configured, "
+        f"or else before users get the new version (default: {default})",
     )
     either.add_argument(
         "--approval-at",
         action="append",
         choices=APPROVALS,
         metavar="PAUSE",
-        help=f"a person must approve it here: {' or '.join(APPROVALS)}; give it twice for both",
+        help=f"the operator must approve it here: {' or '.join(APPROVALS)}; give it twice for both",
     )
 
 
 def add_start_options(command: Any, *, goes_back: bool = False) -> None:
-    """Add what holds for everything that starts a deployment."""
+    """Add the options of every command that starts a deployment."""
     command.add_argument(
         "--description",
         metavar="TEXT",
@@ -173,7 +173,8 @@ def run(options: argparse.Namespace) -> int:
 
 
 Target = Callable[["Service", "Execution | None"], dict[str, Any]]
-"""Tells what to deploy, in the request's words; the execution is the one that has the name."""
+"""Returns the keys of the request that say what to deploy. Gets the execution of the same name, if
+one exists."""
 
 
 def start(
@@ -244,8 +245,8 @@ def _start(
 def _registered(
     service: Service, file: DefinitionFile, image: str | None, known: Execution | None
 ) -> str:
-    """ARN of the file's revision. ``known``: was started by this name before; then nothing is
-    registered."""
+    """Register the file, and return the revision's ARN. If an execution of this name is ``known``,
+    return the revision that it deploys instead."""
     from quorumshift.cli.preview import pin_file
     from quorumshift.domain.request.preview import changes
 
@@ -297,7 +298,7 @@ def _previewed(
 def _ended(
     command: str, preview: Preview, options: argparse.Namespace, *, unwatched: bool
 ) -> int | None:
-    """The exit code if it is not started."""
+    """Return the exit code if the deployment is not started, after printing the JSON result."""
     from quorumshift.domain.data import to_json
 
     code = _refused(command, preview, options, unwatched=unwatched)
@@ -310,7 +311,7 @@ def _ended(
 def _refused(
     command: str, preview: Preview, options: argparse.Namespace, *, unwatched: bool
 ) -> int | None:
-    """The exit code if it must not be started: something refuses it, or a person does."""
+    """Return the exit code if a check or the operator refuses the deployment."""
     if preview.refusals:
         return say(command, f"nothing was started: {preview.refusals[0]}", ExitCode.REFUSED)
     if options.dry_run:
@@ -341,6 +342,7 @@ def confirmed(question: str) -> bool:
 
 
 def default_name(now: datetime, initiator: str) -> str:
-    """``20261123T065000Z-ada-host``: sorts by time, and says who."""
+    """Build a name like ``20261123T065000Z-ada-host``, which sorts by time and shows the
+    initiator."""
     who = re.sub(r"[^A-Za-z0-9_]+", "-", initiator).strip("-")
     return f"{now:%Y%m%dT%H%M%SZ}-{who}"[:LONGEST_NAME].rstrip("-")

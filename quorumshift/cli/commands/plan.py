@@ -1,4 +1,5 @@
-"""``quorumshift plan``: the path of the handover from here, and what each death on it would do."""
+"""``quorumshift plan``: shows the handover's steps, and what the loss of a node would do at
+each."""
 
 from __future__ import annotations
 
@@ -74,7 +75,7 @@ def _run(options: argparse.Namespace) -> int:
 
 
 class BadObservation(Exception):
-    """What was given is no observation."""
+    """The given file is not an observation."""
 
 
 def _prospect(options: argparse.Namespace, service: Service) -> PlanPreview:

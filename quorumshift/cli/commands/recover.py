@@ -1,4 +1,4 @@
-"""``quorumshift recover``: the way back after a lost quorum."""
+"""``quorumshift recover``: restores a lost quorum."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _LONGEST_SECONDS = 900
 def add_to(command: Any) -> None:
     """Define the command's description and options."""
     command.description = (
-        "Show what is left after a lost quorum, the way back, and what may be lost on it. If one "
+        "Show what is left after a lost quorum, the rollback, and what may be lost on it. If one "
         "voter can start again as a cluster of its own, or none is left and there is a snapshot, "
         "ask you twice, do it, and have the other tasks join. If no data are left at all, offer a "
         "new, empty cluster (`raft.bootstrap_port`). Nothing changes while a quorum may still be "
@@ -104,7 +104,8 @@ def _recover(function: RecoverFunction, plan: RecoveryPlan, options: argparse.Na
 
 
 def _asked(name: str, plan: RecoveryPlan, options: argparse.Namespace) -> str | None:
-    """Show the plan and ask twice; why nothing may be done, or ``None``: the person said yes."""
+    """Show the plan and ask twice. Returns why nothing may be done, or ``None`` if it was
+    confirmed."""
     from quorumshift.report.pages import recovery_page
 
     tell(recovery_page(plan))

@@ -1,4 +1,4 @@
-"""``quorumshift replace``: another node takes the place of one, without a deployment."""
+"""``quorumshift replace``: replaces one node, without a deployment."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 COMMAND = "replace"
 REPLACED = 0
 PAUSE_SECONDS = 2.0
-"""Between two looks."""
+"""The pause between two polls."""
 
 
 def add_to(command: Any) -> None:
@@ -95,7 +95,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
 
 
 def _is_meant(found: Replacement, seen: ClusterObservation, options: argparse.Namespace) -> bool:
-    """Whether the person has named the node that is being replaced. Its task may have ended."""
+    """Whether the operator has named the node that is being replaced. Its task may have ended."""
     from quorumshift.domain.cluster.replacement import task_id
 
     return options.node == found.task or task_id(_find(seen, options).task) == found.task
@@ -161,8 +161,8 @@ def _refusal(look: ClusterState, node: Node, cluster: Cluster) -> str:
 
 
 def _asked(look: ClusterState, node: Node, cluster: Cluster) -> str:
-    """Ask the person; why nothing may be done, or empty. The answer may take long, so the cluster
-    is looked at again."""
+    """Ask the operator, and return why nothing may be done, or empty. The answer may take long, so
+    the cluster is observed again."""
     if not confirmed(f"replace {node.address}? [y/N] "):
         return "you said no"
     now = cluster.look(None)
@@ -197,7 +197,7 @@ def _preview(seen: ClusterObservation, node: Node, cluster: Cluster) -> str:
 def _follow(
     service: Service, cluster: Cluster, found: Replacement, options: argparse.Namespace
 ) -> int:
-    """Look until the node has left, and tell what changes."""
+    """Poll until the node has left, and print what changes."""
     from quorumshift.domain.cluster.replacement import ReplacementProgress
     from quorumshift.report.record import clock
 
@@ -215,7 +215,7 @@ def _follow(
         if progress is ReplacementProgress.LATE:
             text = "it could not leave in time and stays; `quorumshift plan` says what is wrong"
             return say(COMMAND, text, ExitCode.BROKEN)
-        if progress is ReplacementProgress.LEFT:  # we have finished it, or the keeper has
+        if progress is ReplacementProgress.LEFT:  # by us, or by the periodic reconciler
             break
         time.sleep(PAUSE_SECONDS)
     text = f"Replaced. The service wants {found.tasks} tasks, as before."
@@ -224,7 +224,7 @@ def _follow(
 
 
 def _look(cluster: Cluster) -> ClusterState:
-    """A look. Raises ``ObservationFailed`` if none is possible for long."""
+    """Observe the cluster. Raises ``ObservationFailed`` if that keeps failing."""
     began = time.monotonic()
     while True:
         try:

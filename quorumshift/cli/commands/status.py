@@ -32,7 +32,7 @@ _MOST_LISTED = 1000
 def add_status(command: Any) -> None:
     """Define ``quorumshift status``."""
     command.description = (
-        "Show what serves, the deployment under way, the health of the Raft cluster, and each node "
+        "Show what serves, the running deployment, the health of the Raft cluster, and each node "
         "with its zone, its vote and its lock. Nothing changes."
     )
     command.epilog = (
@@ -45,17 +45,17 @@ def add_status(command: Any) -> None:
 def _status(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.report.pages import status_page
 
-    rollout = _under_way(service)
-    cluster, nodes, busy = _cluster(service, rollout)
+    deployment = _under_way(service)
+    cluster, nodes, busy = _cluster(service, deployment)
     if busy:  # it began after CodeDeploy was asked
-        rollout = service.deployments.describe(busy)
+        deployment = service.deployments.describe(busy)
     last = service.executions.latest()
     record = _record(service, last)
     running = record if last is not None and last.running else None
     found = {
         "service": service.names.service,
         "serving": service.serving(),
-        "deployment": _deployment(service, rollout),
+        "deployment": _deployment(service, deployment),
         "execution": running,
         "last": None if running else record,
         **cluster,
@@ -77,21 +77,22 @@ def _record(service: Service, last: Any) -> dict[str, Any] | None:
     return record(last, service.executions.place(last.id), time.time())
 
 
-def _deployment(service: Service, rollout: Deployment | None) -> dict[str, Any] | None:
+def _deployment(service: Service, deployment: Deployment | None) -> dict[str, Any] | None:
     from quorumshift.domain.data import to_json
     from quorumshift.domain.deployment.progress import StageStatus
 
-    if rollout is None:
+    if deployment is None:
         return None
-    began = [one.name for one in rollout.stages if one.status is not StageStatus.PENDING]
-    waits = service.approver.waits(rollout.id) if rollout.approve else ""
-    return {**to_json(rollout), "stage": began[-1] if began else None, "waits": waits}
+    began = [one.name for one in deployment.stages if one.status is not StageStatus.PENDING]
+    waits = service.approver.waits(deployment.id) if deployment.approve else ""
+    return {**to_json(deployment), "stage": began[-1] if began else None, "waits": waits}
 
 
 def _cluster(
-    service: Service, rollout: Deployment | None
+    service: Service, deployment: Deployment | None
 ) -> tuple[dict[str, Any], tuple[NodeRow, ...], str]:
-    """How it stands; its nodes; and the deployment that is under way where ``rollout`` is none."""
+    """Return the cluster's state, its nodes, and a deployment that has started since the last
+    call."""
     from quorumshift.cli.service import Cluster
     from quorumshift.domain.data import to_json
     from quorumshift.domain.recovery.gaps import find_gaps
@@ -99,12 +100,12 @@ def _cluster(
 
     try:
         cluster = Cluster(service)
-        look = cluster.look((rollout.undoes or rollout.id) if rollout else None)
+        look = cluster.look((deployment.undoes or deployment.id) if deployment else None)
     except ObservationFailed as error:
         unknown = {"cluster": None, "tasks": "", "nodes": None, "gaps": []}
         return {**unknown, "trouble": str(error)}, (), ""
     seen = look.cluster
-    nodes = node_rows(seen, cluster.policy, deploying=bool(rollout or look.busy))
+    nodes = node_rows(seen, cluster.policy, deploying=bool(deployment or look.busy))
     found = {
         "cluster": to_json(cluster.verdict(seen)),
         "tasks": count_line(seen),
@@ -118,9 +119,9 @@ def _cluster(
 def add_verify(command: Any) -> None:
     """Define ``quorumshift verify``."""
     command.description = (
-        "Check the Raft cluster by the rules of a deployment: it must be healthy in two looks, a "
-        "stabilisation time apart, with the tolerance that the policy requires. During an election "
-        "the command waits. Nothing changes."
+        "Check the Raft cluster by the rules of a deployment: it must be healthy in two polls, a "
+        "stabilisation time apart, with the tolerance that the policy requires. During an "
+        "election the command waits. Nothing changes."
     )
     command.epilog = (
         "exit codes: 0 healthy; 1 the health could not be found out; 2 bad usage; 4 unhealthy, so "
@@ -140,7 +141,7 @@ def _verify(service: Service, options: argparse.Namespace) -> int:
 
     cluster = Cluster(service)
     seconds = cluster.policy.stabilisation_seconds
-    tell(f"looking at the cluster twice, {seconds:g} s apart")
+    tell(f"observing the cluster twice, {seconds:g} s apart")
     busy = ""
 
     def look(deployment: str | None) -> ClusterObservation:
@@ -159,7 +160,7 @@ def _verify(service: Service, options: argparse.Namespace) -> int:
 def add_history(command: Any) -> None:
     """Define ``quorumshift history``."""
     command.description = "List the last deployments, newest first."
-    command.epilog = "exit codes: 0 listed; 1 AWS could not be asked; 2 bad usage."
+    command.epilog = "exit codes: 0 listed; 1 AWS was unreachable; 2 bad usage."
     command.add_argument(
         "--limit",
         type=_limit,
@@ -197,7 +198,7 @@ def add_report(command: Any) -> None:
         "traffic, the Raft cluster, the path of the votes, and what each hook found."
     )
     command.epilog = (
-        "exit codes: 0 written; 1 AWS could not be asked, or the file could not be written; 2 bad "
+        "exit codes: 0 written; 1 AWS was unreachable, or the file could not be written; 2 bad "
         "usage."
     )
     add_execution(command)
@@ -224,10 +225,10 @@ def _report(service: Service, options: argparse.Namespace) -> int:
 
     execution = service.execution(options.execution)
     policy = service.configuration.raft.policy
-    story = read_page_model(service.executions, service.handover_histories, execution.id, policy)
-    document = story.whole(execution, time.time())
+    model = read_page_model(service.executions, service.handover_histories, execution.id, policy)
+    document = model.whole(execution, time.time())
     if document["tasks"] and not options.share:
-        revision = str(table(story.document, "revision").get("to") or "")
+        revision = str(table(model.document, "revision").get("to") or "")
         document["tasks"] = _with_logs(service, revision, document["tasks"])
     if options.share:
         document = shared(document)
@@ -244,8 +245,7 @@ def _report(service: Service, options: argparse.Namespace) -> int:
 def _with_logs(
     service: Service, revision: str, tasks: list[dict[str, Any]]
 ) -> list[dict[str, Any]]:
-    """The tasks of this revision, with what each of them wrote. Whoever may not read it gets the
-    rest of the report."""
+    """Add its log to each task of this revision. An unreadable log does not fail the report."""
     from quorumshift.adapters.aws.account import readable_errors
 
     try:

@@ -48,8 +48,8 @@ def document_of_another(command: str) -> Any:
 def add_complete(command: Any) -> None:
     """Define ``quorumshift complete``."""
     command.description = (
-        "Write a script with which your shell completes commands, options and their values. For bash, "
-        "add this line to ~/.bashrc: source <(quorumshift complete bash)"
+        "Write a script with which your shell completes commands, options and their values. "
+        "For bash, add this line to ~/.bashrc: source <(quorumshift complete bash)"
     )
     command.epilog = "exit codes: 0 written; 2 bad usage."
     command.add_argument("shell", choices=("bash", "zsh", "tcsh"), help="your shell")
@@ -70,7 +70,7 @@ def _complete(options: argparse.Namespace) -> int:
 
 
 def _actions(parser: argparse.ArgumentParser) -> list[argparse.Action]:
-    """Those of a parser and of the commands below it."""
+    """List the actions of a parser and of its subcommands."""
     found = list(parser._actions)
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):

@@ -67,7 +67,7 @@ def _stop(service: Service, options: argparse.Namespace) -> int:
 
 
 def _with_what_goes_on(service: Service, done: StopResult) -> StopResult:
-    """Whoever reads that there was nothing to stop must not think that nothing is deployed."""
+    """Add a warning if nothing was stopped while another deployment is running."""
     from quorumshift.adapters.aws.account import readable_errors
     from quorumshift.usecases.stopping import StopEffect
 
@@ -94,10 +94,10 @@ def add_rollback(command: Any) -> None:
     """Define ``quorumshift rollback``."""
     command.description = (
         "Deploy an earlier revision of the task definition, with all the checks of a deployment, "
-        "and with the image that it served, even if its tag has moved. "
-        "If an alarm of the deployment group rings now, it would stop the rollback too, so this "
-        "one deployment runs without the group's alarms. A deregistered revision is copied. "
-        "To undo a deployment that is still under way, use `quorumshift stop`."
+        "and with the image that it served, even if its tag has moved. If an alarm of the "
+        "deployment group fires now, it would stop the rollback too, so this one deployment runs "
+        "without the group's alarms. A deregistered revision is copied. To undo a deployment that "
+        "is still under way, use `quorumshift stop`."
     )
     command.epilog = CODES
     command.add_argument(
@@ -109,7 +109,7 @@ def add_rollback(command: Any) -> None:
     command.add_argument(
         "--ignore-alarms",
         action="store_true",
-        help="no alarm stops this deployment; the default if one rings now",
+        help="no alarm stops this deployment; the default if one fires now",
     )
     command.add_argument(
         "--no-snapshot",
@@ -132,8 +132,8 @@ def _rollback(options: argparse.Namespace) -> int:
 def _request(
     options: argparse.Namespace, service: Service, known: Execution | None
 ) -> dict[str, Any]:
-    """An alarm of what serves is a reason to go back, and would stop the way back. ``known``: was
-    started by this name before."""
+    """Build the request. An alarm that fires now may be the reason for the rollback, and would stop
+    it, so alarms are then ignored. ``known``: an earlier execution of the same name."""
     from quorumshift.cli.preview import ringing
 
     target = {
@@ -149,8 +149,8 @@ def _request(
 
 
 def _target(to: str | None, service: Service, known: Execution | None) -> dict[str, Any]:
-    """``previous`` as the revision that it is now, so that what was shown is what is deployed.
-    ``known``: was started by this name before."""
+    """Resolve ``previous`` now, so that the preview shows what is deployed. ``known``: an earlier
+    execution of the same name."""
     if known is not None and to in (None, PREVIOUS):
         return {"taskDefinition": known.request.get("taskDefinition")}
     if to in (None, PREVIOUS):

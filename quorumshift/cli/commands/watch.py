@@ -30,9 +30,9 @@ if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution
 
 PAUSE_SECONDS = 2.0
-"""Between two looks at the history."""
+"""The pause between two polls of the history."""
 PATIENCE_SECONDS = 120.0
-"""How long AWS may not answer before the watching is given up."""
+"""How long AWS may be unreachable before the command gives up."""
 
 
 def add_to(command: Any) -> None:
@@ -51,24 +51,24 @@ def add_to(command: Any) -> None:
 
 
 def add_wait_until(command: Any) -> None:
-    """Add the part of the deployment that is waited for."""
+    """Add ``--wait-until``."""
     command.add_argument(
         "--wait-until",
         choices=POINTS,
         metavar="STAGE",
-        help="follow it only until this stage has begun, or until a person can approve it: "
+        help="follow it only until this stage has begun, or until it waits for an approval: "
         f"{', '.join(POINTS)}",
     )
 
 
 def add_timeout(command: Any) -> None:
-    """Add how long the command follows."""
+    """Add ``--timeout``."""
     command.add_argument(
         "--timeout",
         type=_seconds,
         metavar="TIME",
         help="follow it at most so long, such as 90s, 20m or 1h30m, then exit with 1; the "
-        "deployment goes on",
+        "deployment continues",
     )
 
 
@@ -99,32 +99,32 @@ def follow(
     from_now: bool = False,
     until: str | None = None,
 ) -> int:
-    """Tell the news of ``execution`` until it has ended, then how; ``from_now``: not what was
-    before; ``until``: or until it has reached this point. Interrupted, it says how to stop the
-    deployment, which goes on."""
-    chronicle, name = Timeline(), execution.name
+    """Show the timeline of ``execution`` until it ends or reaches the point ``until``, then its
+    result. ``from_now``: skip past entries. An interrupt leaves the deployment running, and prints
+    how to stop it."""
+    timeline, name = Timeline(), execution.name
     goes_on = (
         f"the deployment goes on; to watch it again: quorumshift watch {name}; "
         f"to stop it: quorumshift stop {name}"
     )
     timeout = getattr(options, "timeout", None)
     try:
-        with _view(service, execution, options, from_now) as (chronicle, view):
-            execution = _to_the_end(service, execution, chronicle, view, until, timeout)
+        with _view(service, execution, options, from_now) as (timeline, view):
+            execution = _to_the_end(service, execution, timeline, view, until, timeout)
     except KeyboardInterrupt:
         return say(command, goes_on, ExitCode.INTERRUPTED)
-    if execution.running and not (until and has_reached(chronicle.document, until)):
-        conclude(service, execution, options.output, chronicle.news)
+    if execution.running and not (until and has_reached(timeline.document, until)):
+        conclude(service, execution, options.output, timeline.entries)
         return say(command, f"--timeout has passed after {timeout} s; {goes_on}", ExitCode.BROKEN)
     if execution.running:
         tell(f"{until}: reached. Follow the rest with: quorumshift watch {execution.name}")
-    return conclude(service, execution, options.output, chronicle.news)
+    return conclude(service, execution, options.output, timeline.entries)
 
 
 def conclude(
     service: Service, execution: Execution, form: str, told: list[Any] | None = None
 ) -> int:
-    """Print how an execution ended, or stands; the exit code that says so."""
+    """Print the execution's record, and return the matching exit code."""
     from quorumshift.domain.data import to_json
     from quorumshift.domain.messages.execution import ending
     from quorumshift.report.record import as_text, record
@@ -137,28 +137,26 @@ def conclude(
 
 
 class _View(Protocol):
-    """Shows what is told; ``complain``: of the watching itself."""
+    """Shows an execution's progress. ``complain`` shows an error of the polling itself."""
 
     def show(
-        self, execution: Execution, chronicle: Timeline, told: Sequence[TimelineEntry]
+        self, execution: Execution, timeline: Timeline, told: Sequence[TimelineEntry]
     ) -> None: ...
 
     def complain(self, text: str) -> None: ...
 
 
 class _Lines:
-    """A line each. ``silent``: the first look's are not shown."""
+    """Prints a line for each entry. ``silent``: skip the entries of the first poll."""
 
     def __init__(self, silent: bool) -> None:
         self._silent = silent
 
-    def show(
-        self, execution: Execution, chronicle: Timeline, told: Sequence[TimelineEntry]
-    ) -> None:
+    def show(self, execution: Execution, timeline: Timeline, told: Sequence[TimelineEntry]) -> None:
         from quorumshift.report.record import clock, line, worth_a_line
 
-        for news in () if self._silent else worth_a_line(told):
-            tell(f"{clock(news.at - execution.started):>8}  {line(news)}")
+        for entry in () if self._silent else worth_a_line(told):
+            tell(f"{clock(entry.at - execution.started):>8}  {line(entry)}")
         self._silent = False
 
     def complain(self, text: str) -> None:
@@ -171,10 +169,8 @@ class _Both:
     def __init__(self, view: _View, page: WebView) -> None:
         self._view, self._page = view, page
 
-    def show(
-        self, execution: Execution, chronicle: Timeline, told: Sequence[TimelineEntry]
-    ) -> None:
-        self._view.show(execution, chronicle, told)
+    def show(self, execution: Execution, timeline: Timeline, told: Sequence[TimelineEntry]) -> None:
+        self._view.show(execution, timeline, told)
         self._page.show(execution)
 
     def complain(self, text: str) -> None:
@@ -186,8 +182,8 @@ class _Both:
 def _view(
     service: Service, execution: Execution, options: argparse.Namespace, from_now: bool
 ) -> Iterator[tuple[Timeline, _View]]:
-    """What takes the events, and what shows them: a picture on a terminal, lines elsewhere and
-    beside JSON, and a page in the browser if it was asked for."""
+    """Yield the timeline and its view: a picture on a terminal, lines elsewhere or with JSON
+    output, and also a web page with ``--web``."""
 
     tell(f"watching {execution.name} (Ctrl-C ends this command, not the deployment)")
     if not options.web:
@@ -199,7 +195,7 @@ def _view(
     with contextlib.closing(WebView(service, execution)) as page:
         tell(f"the page, for this machine alone: {page.url}")
         with _in_terminal(execution, options.output, from_now, page.url) as view:
-            yield page.story, _Both(view, page)
+            yield page.model, _Both(view, page)
 
 
 @contextlib.contextmanager
@@ -220,13 +216,13 @@ def _in_terminal(
 def _to_the_end(
     service: Service,
     execution: Execution,
-    chronicle: Timeline,
+    timeline: Timeline,
     view: _View,
     until: str | None = None,
     timeout: float | None = None,
 ) -> Execution:
     """Follow it until it has ended, has reached the point ``until``, or ``timeout`` seconds have
-    passed. Raises ``Transient`` when AWS does not answer for long."""
+    passed. Raises ``Transient`` when AWS does not respond for long."""
     seen, answered = 0, time.monotonic()
     deadline = answered + (timeout or float("inf"))
     while True:
@@ -235,14 +231,14 @@ def _to_the_end(
             now = service.executions.describe(execution.id)
             events = service.executions.history(execution.id, seen)
             seen = events[-1].number if events else seen
-            view.show(now, chronicle, [news for event in events for news in chronicle.take(event)])
+            view.show(now, timeline, [entry for event in events for entry in timeline.take(event)])
         except Transient as error:
             if time.monotonic() - answered >= PATIENCE_SECONDS:
                 raise
             view.complain(f"{error} (this command keeps trying, and the deployment goes on)")
         else:
             answered = time.monotonic()
-            if not now.running or (until and has_reached(chronicle.document, until)):
+            if not now.running or (until and has_reached(timeline.document, until)):
                 return now
         if time.monotonic() >= deadline:
             return execution

@@ -1,6 +1,10 @@
 """Canary analysis: compares green's metrics with blue's, minute by minute.
 
-A condition reads like Python, so Python's parser reads it. Nothing is ever executed.
+Metrics arrive minutes late, so they cannot be read at the moment of a traffic step. Each poll
+judges what has arrived by then. The votes move only after a pass with all users on green, and
+missing data never passes.
+
+A condition has Python's syntax, so Python's parser reads it. Nothing is ever executed.
 """
 
 from __future__ import annotations
@@ -18,9 +22,9 @@ from quorumshift.domain.deployment.progress import Deployment, HookResult, Stage
 
 BALANCER = "AWS/ApplicationELB"
 PERCENT = "percent"
-"""In a condition: green's share of the users."""
+"""The variable that holds green's share of the traffic in a condition."""
 PLACEHOLDERS = ("{targetGroup}", "{loadBalancer}", "{revision}")
-"""What the value of a dimension may hold."""
+"""The placeholders that the value of a dimension may contain."""
 _OF_A_GROUP = ("TargetGroup={targetGroup}", "LoadBalancer={loadBalancer}")
 _STATISTIC = re.compile(r"Average|Sum|Minimum|Maximum|SampleCount|(p|tm)\d{1,2}(\.\d+)?")
 _SIGNS: Mapping[type[ast.AST], Callable[[float, float], float]] = {
@@ -51,7 +55,7 @@ class Metric:
     dimensions: dict[str, str]
 
     def of(self, colour: tuple[str, ...]) -> Metric:
-        """The metric of one colour, which is given as the values of ``PLACEHOLDERS``."""
+        """Return the metric of one colour, given as the values of ``PLACEHOLDERS``."""
         filled = self.dimensions
         for placeholder, value in zip(PLACEHOLDERS, colour, strict=True):
             filled = {name: text.replace(placeholder, value) for name, text in filled.items()}
@@ -84,7 +88,7 @@ class Condition:
     their colours, sorted."""
 
     def __init__(self, text: str) -> None:
-        """Raises ``ValueError`` that says what to write."""
+        """Parse the condition. Raises ``ValueError`` with the expected syntax."""
         try:
             self._tree = ast.parse(text.strip(), mode="eval").body
         except SyntaxError as error:
@@ -102,7 +106,8 @@ class Condition:
             )
 
     def holds(self, values: Values) -> bool | None:
-        """``None``: a value is missing, or it divides by zero."""
+        """Evaluate the condition. Returns ``None`` if a value is missing, or on a division by
+        zero."""
         found = _value(self._tree, values)
         return None if found is None else bool(found)
 
@@ -113,7 +118,7 @@ def is_green(name: str) -> bool:
 
 
 def _needed(node: ast.AST) -> set[str]:
-    """The colours that have a metric outside ``FILL``."""
+    """Return the colours that have a metric outside ``FILL``."""
     match node:
         case ast.Attribute(value=ast.Name(id=colour)):
             return {colour}
@@ -123,7 +128,7 @@ def _needed(node: ast.AST) -> set[str]:
 
 
 def _value(node: ast.expr, values: Values) -> float | None:
-    """Every part is worked out, needed or not, so that one call checks all of them."""
+    """Evaluate a node without short-circuiting, so that one call validates every part."""
     match node:
         case ast.Constant(value=int() | float() as number):
             return number
@@ -150,17 +155,10 @@ def _value(node: ast.expr, values: Values) -> float | None:
     )
 
 
-# Canary analysis: whether green's metrics are good enough beside blue's, minute by minute.
-#
-# Metrics come minutes late, so nobody can ask for them at the moment of a step. Each look at the
-# deployment judges what has come by then. The votes only move after a yes with all users on green,
-# and no data is never yes.
-
-
 METRICS = "Metrics"
-"""The name of what the analysis found, among the answers of the hooks."""
+"""The name under which the analysis is recorded among the hook results."""
 BASELINE_SECONDS = 900
-"""How far blue's last minute alone is looked for."""
+"""How far back to search for the last minute in which blue had all traffic."""
 _ALL = 100.0
 Series = Mapping[str, Mapping[float, float]]
 """``green.time`` → when a minute began, in epoch seconds → its value."""
@@ -168,11 +166,11 @@ Series = Mapping[str, Mapping[float, float]]
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """One check, as ``[[checks]]`` describes it.
+    """One metric check of ``[[checks]]``.
 
-    ``name``: what people read.
+    ``name``: shown to the operator.
     ``holds``: a ``Condition``.
-    ``minutes``: so many in a row decide.
+    ``minutes``: how many consecutive minutes decide it.
     """
 
     name: str
@@ -182,11 +180,11 @@ class Comparison:
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """One step of the traffic.
+    """One step of the traffic shift.
 
-    ``percent``: of the users, on green.
-    ``at``, ``until``: when that was first and last seen, in epoch seconds.
-    ``waited``: what the state machine had waited at first, in seconds.
+    ``percent``: green's share of the traffic.
+    ``at``, ``until``: when it was first and last observed, in epoch seconds.
+    ``waited``: the seconds that the state machine had waited when it was first observed.
     """
 
     percent: float
@@ -197,8 +195,11 @@ class Share:
 
 @dataclass(frozen=True, slots=True)
 class LastGood:
-    """``minute``: the last one of a check's last good row of minutes. ``waited``: what the state
-    machine had waited when that was first seen, in seconds."""
+    """The latest run of passing minutes of a check.
+
+    ``minute``: the last minute of the run.
+    ``waited``: the seconds that the state machine had waited when it was first observed.
+    """
 
     minute: float
     waited: int
@@ -206,14 +207,14 @@ class LastGood:
 
 @dataclass(frozen=True, slots=True)
 class Analysis:
-    """What one look leaves for the next.
+    """The state that the analysis carries from one poll to the next.
 
-    ``alone``: when blue was last seen with all users, in epoch seconds.
-    ``shares``: the steps of the traffic so far.
-    ``good``: by the name of the check.
-    ``colours``: ``blue`` and ``green`` → what names their metrics (``Metric.of``).
-    ``found``: the last yes or no.
-    ``waits``: what is missing for a yes at this step, for people.
+    ``alone``: when blue was last observed with all traffic, in epoch seconds.
+    ``shares``: the traffic steps so far.
+    ``good``: the latest passing run of each check, by name.
+    ``colours``: ``blue`` and ``green`` → the dimension values of their metrics (``Metric.of``).
+    ``found``: the latest result.
+    ``waits``: what a pass at this step still needs, for the operator.
     """
 
     alone: float
@@ -225,7 +226,7 @@ class Analysis:
 
     @property
     def is_over(self) -> bool:
-        """Whether it has said no, or its last yes."""
+        """Whether the analysis has failed, or has passed with all traffic on green."""
         return self.found is not None and (not self.found.passed or given_at(self.found, _ALL))
 
 
@@ -236,20 +237,21 @@ class _Minute:
     good: bool
 
 
-def is_analysed(rollout: Deployment) -> bool:
-    """No execution looks at somebody else's deployment, and nothing may block a way back."""
-    return rollout.revision is not None and not rollout.ignores_alarms
+def is_analysed(deployment: Deployment) -> bool:
+    """Whether the analysis applies. It does not to a deployment that quorumshift did not start,
+    which no execution polls, nor to a rollback, which nothing may block."""
+    return deployment.revision is not None and not deployment.ignores_alarms
 
 
 def has_passed(checks: Iterable[HookResult]) -> bool:
-    """Whether the analysis has said yes with all users on green."""
+    """Whether the analysis has passed with all traffic on green."""
     return any(one.name == METRICS and one.passed and given_at(one, _ALL) for one in checks)
 
 
-def moved(analysis: Analysis, rollout: Deployment, at: float, waited: int) -> Analysis:
-    """The analysis after a look at the traffic. ``at``, ``waited``: see :class:`Share`."""
-    shifted = rollout.stage(HANDOVER_STAGE) is StageStatus.RUNNING  # also if no weight is told
-    percent, shares = _ALL if shifted else green_percent(rollout), analysis.shares
+def moved(analysis: Analysis, deployment: Deployment, at: float, waited: int) -> Analysis:
+    """Update the analysis with the observed traffic. ``at``, ``waited``: as in ``Share``."""
+    shifted = deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING  # also if no weight is told
+    percent, shares = _ALL if shifted else green_percent(deployment), analysis.shares
     if percent > max((share.percent for share in shares), default=0):
         return replace(analysis, shares=(*shares, Share(percent, at, at, waited)))
     if shares:
@@ -260,10 +262,10 @@ def moved(analysis: Analysis, rollout: Deployment, at: float, waited: int) -> An
 def judge(
     check: Comparison, series: Series, analysis: Analysis, waited: int, unread: str = ""
 ) -> tuple[Answer, LastGood]:
-    """What one check says at the present step; ``ok`` is ``None`` while it is too early.
+    """Evaluate one check at the current step; ``ok`` is ``None`` while it is too early.
 
-    Green must have users. ``waited``: by the state machine, in seconds. ``unread``: why CloudWatch
-    told nothing.
+    Green must have traffic. ``waited``: by the state machine, in seconds. ``unread``: why
+    CloudWatch returned nothing.
     """
     condition, step = Condition(check.holds), analysis.shares[-1]
     minutes = _minutes(condition, series, analysis)
@@ -308,7 +310,7 @@ def _minutes(condition: Condition, series: Series, analysis: Analysis) -> list[_
 
 
 def _percents(shares: tuple[Share, ...], at: float) -> list[float]:
-    """What green may have had at this time: between two looks, either of two steps."""
+    """Return green's possible shares at this time: between two polls, either of two steps."""
     begun = [share for share in shares if share.at <= at]
     unsure = bool(begun) and at > begun[-1].until
     return [share.percent for share in (*begun[-1:], *shares[len(begun) :][:unsure])]

@@ -1,7 +1,7 @@
-"""Approvals, and the point after which an irreversible deployment cannot be rolled back.
+"""Manual approvals, and the point after which a deployment cannot be rolled back.
 
-It waits in a hook. That the hook has asked, and what the person said, stand in the deployment's
-evidence.
+A deployment waits for an approval inside a hook. The request and the operator's decision are stored
+in the deployment's evidence.
 """
 
 from __future__ import annotations
@@ -16,24 +16,24 @@ from quorumshift.domain.deployment.progress import Deployment, HookResult, Progr
 BEFORE_TRAFFIC, BEFORE_HANDOVER = APPROVALS = ("before-traffic", "before-handover")
 """The names of the pauses, in their order."""
 HANDOVER_MINUTES = 15
-"""How long the votes wait for a person. CodeDeploy gives the last hook one hour, and the handover
-may need forty minutes of it."""
+"""How long the handover waits for an approval. CodeDeploy gives the last hook one hour, and the
+handover may need forty minutes of it."""
 HOOK_MINUTES = 60
-"""How long both engines wait for a hook that checks, with the approval that it asks for."""
+"""How long both engines wait for a hook that runs checks, including its approval."""
 _UNTIL = "until"
 _TEST_URL = "testUrl"
 
 
 @dataclass(frozen=True, slots=True)
 class Pause:
-    """Where a deployment can wait for a person.
+    """A point at which a deployment can wait for an approval.
 
-    ``name``: as people write it.
-    ``stage``: whose hook waits.
-    ``asks``: the key of the hook's evidence that holds the id of its call. Each pause has its own:
-    a command that took the last hook's call for the other one would end blue with all its votes.
-    ``answer``: the name of the person's answer among those of the hooks.
-    ``then``: what follows a yes, in words.
+    ``name``: as the operator types it.
+    ``stage``: the stage whose hook waits.
+    ``asks``: the key of the evidence that holds the id of the hook invocation. Each pause has its
+    own key: passing the last hook by mistake would stop blue with all its votes.
+    ``answer``: the name of the operator's decision among the hook results.
+    ``then``: what follows an approval, in words.
     """
 
     name: str
@@ -58,18 +58,19 @@ HANDOVER = Pause(
     "the votes move to green",
 )
 PAUSES = {pause.name: pause for pause in (TRAFFIC, HANDOVER)}
-"""In their order."""
+"""The pauses by name, in the order in which they occur."""
 
 
 @dataclass(frozen=True, slots=True)
 class Approval:
-    """How one approval of a deployment stands.
+    """The state of one approval.
 
-    ``pause``: which one.
-    ``question``: the id of the hook call that waits, empty with ECS. ``None``: nobody was asked.
-    ``answer``: what a person said, if somebody has.
-    ``until``: when a yes comes too late, in epoch seconds. ``None``: when the hook's time is up.
-    ``test_url``: where a person can try green; empty: it is not known, or green has the users.
+    ``pause``: where it is requested.
+    ``question``: the id of the waiting hook invocation, empty with ECS; ``None``: not requested
+    yet.
+    ``answer``: the operator's decision, if there is one.
+    ``until``: its deadline, in epoch seconds; ``None``: the hook's timeout.
+    ``test_url``: where the operator can try green; empty if unknown, or if green has the traffic.
     """
 
     pause: Pause
@@ -80,11 +81,12 @@ class Approval:
 
     @property
     def is_open(self) -> bool:
-        """Whether the deployment waits for a person."""
+        """Whether the deployment waits for an approval."""
         return self.question is not None and self.answer is None
 
     def is_late(self, at: float) -> bool:
-        """Whether a yes at this time, in epoch seconds, would leave the handover too little."""
+        """Whether an approval at this time (epoch seconds) would leave the handover too little
+        time."""
         return self.until is not None and at >= self.until
 
 
@@ -101,51 +103,47 @@ def approval_of(checks: Iterable[HookResult], pause: Pause | None = None) -> App
 
 
 def asking(found: HookResult, question: str, test_url: str = "") -> HookResult:
-    """What the hook found before the traffic, and that a person is asked now."""
+    """Add the request for an approval to the result of the hook before the traffic shift."""
     reason = f"{found.reason} After that, a person must approve it: `quorumshift approve`."
     asked = {TRAFFIC.asks: question} | ({_TEST_URL: test_url} if test_url else {})
     return replace(found, reason=reason, evidence={**found.evidence, **asked})
 
 
 def asking_for_handover(question: str, at: float) -> HookResult:
-    """That a person is asked about the votes, ``at`` epoch seconds. It does not have the hook's
-    name, because the first result with that name counts as the handover's."""
+    """Build the record that the handover's approval was requested ``at`` (epoch seconds). It is not
+    named after the hook, because the first result with that name counts as the handover's."""
     reason = "Green has all users. A person must approve the handover: `quorumshift approve`."
     evidence = {HANDOVER.asks: question, _UNTIL: at + HANDOVER_MINUTES * 60}
     return HookResult("BeforeHandover", True, reason, evidence)
 
 
 def answered(pause: Pause, *, approved: bool, who: str, comment: str = "") -> HookResult:
-    """What a person said."""
+    """Build the record of the operator's decision."""
     said = f"{'approved' if approved else 'rejected'} by {who}"
     return HookResult(
         pause.answer, approved, f"{said}: {comment}" if comment else said, {"by": who}
     )
 
 
-# Whether a deployment can still be undone if the old version cannot read what the new one stores.
-#
-# While an old voter is left, the cluster keeps to the old version. After that it may use the newer
-# one, and then no old task can join it (etcd, "Upgrade etcd from v3.5 to v3.6", section Rollback).
+def may_be_final(deployment: Deployment) -> bool:
+    """Whether ``is_final`` can be true, so that it is worth observing the cluster."""
+    return deployment.irreversible or deployment.unstoppable
 
 
-def may_be_final(rollout: Deployment) -> bool:
-    """Whether :func:`is_final` can be true, so that a look at the cluster is worth it."""
-    return rollout.irreversible or rollout.unstoppable
+def is_final(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
+    """Whether a running deployment can no longer be rolled back: it is irreversible and its last
+    old voter has left, or the engine refuses to stop it.
 
+    While an old voter remains, the cluster stays on the old version. After that it may upgrade, and
+    then no old task can join it (etcd, "Upgrade etcd from v3.5 to v3.6", section Rollback).
 
-def is_final(rollout: Deployment, cluster: ClusterObservation | None) -> bool:
-    """Whether ``rollout`` runs and must go on to its end: it is irreversible and its last old voter
-    has left, or the engine does not stop it any more.
-
-    ``cluster``: as seen for this rollout. While the votes move and it is not known who votes, the
-    answer is no.
+    Returns false if the votes are moving and the membership of ``cluster`` is unknown.
     """
-    if rollout.progress is not Progress.RUNNING:
+    if deployment.progress is not Progress.RUNNING:
         return False
-    if rollout.unstoppable or not rollout.irreversible:
-        return rollout.unstoppable
-    stage = rollout.stage(HANDOVER_STAGE)
+    if deployment.unstoppable or not deployment.irreversible:
+        return deployment.unstoppable
+    stage = deployment.stage(HANDOVER_STAGE)
     if stage is not StageStatus.RUNNING:
         return stage is StageStatus.DONE
     if cluster is None or cluster.membership_unknown:
@@ -154,16 +152,16 @@ def is_final(rollout: Deployment, cluster: ClusterObservation | None) -> bool:
     return bool(voters) and not any(node.colour is Colour.BLUE for node in voters)
 
 
-def must_go_on(rollout: Deployment, cluster: ClusterObservation | None) -> bool:
-    """Whether ``rollout`` runs, and it is safer to let it end than to stop it: it is final, or the
-    engine is ending blue. Then too few blue tasks are left to take the votes back."""
-    return is_final(rollout, cluster) or _blue_is_ending(rollout, cluster)
+def must_go_on(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
+    """Whether it is safer to let a running deployment finish than to stop it: it is final, or the
+    engine is stopping blue, so that too few blue tasks are left to take the votes back."""
+    return is_final(deployment, cluster) or _blue_is_ending(deployment, cluster)
 
 
-def _blue_is_ending(rollout: Deployment, cluster: ClusterObservation | None) -> bool:
-    if rollout.progress is not Progress.RUNNING or cluster is None:
+def _blue_is_ending(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
+    if deployment.progress is not Progress.RUNNING or cluster is None:
         return False
     blue = sum(node.colour is Colour.BLUE and bool(node.task) for node in cluster.nodes)
-    return rollout.stage(HANDOVER_STAGE) is StageStatus.DONE and blue < quorum(
+    return deployment.stage(HANDOVER_STAGE) is StageStatus.DONE and blue < quorum(
         cluster.desired_voters
     )

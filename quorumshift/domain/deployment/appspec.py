@@ -9,9 +9,9 @@ from typing import Any
 HANDOVER_STAGE = "AfterAllowTraffic"
 """The stage at which the votes are handed over. CodeDeploy calls no hook after it."""
 ROLLBACK_EVENTS = ("DEPLOYMENT_FAILURE", "DEPLOYMENT_STOP_ON_ALARM", "DEPLOYMENT_STOP_ON_REQUEST")
-"""After each of these CodeDeploy must roll back."""
+"""The events after which CodeDeploy must roll back."""
 MOST_ALARMS = 10
-"""That CodeDeploy watches (CodeDeploy API Reference, AlarmConfiguration)."""
+"""How many alarms CodeDeploy can watch (CodeDeploy API Reference, AlarmConfiguration)."""
 TOO_MANY_ALARMS = (
     "combine the team's alarms in a composite alarm (`aws cloudwatch put-composite-alarm`), and "
     "name that in their place"

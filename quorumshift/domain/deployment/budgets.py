@@ -2,9 +2,9 @@
 
 Step Functions ends an execution whose history has 25,000 events (AWS Step Functions Developer
 Guide, "Service quotas", Standard workflows). No ``Catch`` runs then, and nobody would follow the
-deployment any more. So the budget covers the worst case: a build, a rollout and a rollback that
-each last until their deadline, with every retry used and as many failed polls as the state
-machine allows.
+deployment any more. So the budget covers the worst case: a build, a deployment and a rollback that
+each last until their deadline, with every retry used and as many failed polls as the state machine
+allows.
 """
 
 from __future__ import annotations
@@ -14,34 +14,34 @@ from collections.abc import Sequence
 
 MOST_EVENTS = 25_000
 EVENTS_A_LOOK = 14
-"""One turn of a loop at its worst: the wait for an event fails (5), a plain pause takes its place
+"""The most history events of one poll: the wait for an event fails (5), a plain pause replaces it
 (2), then the poll (5) and a Choice (2)."""
 EVENTS_A_MISSED_LOOK = 11
-"""The poll, the state that counts it, a Choice and a plain pause."""
+"""The events of a failed poll: the poll, the state that counts it, a Choice and a pause."""
 MOST_EARLY = 60
-"""So many waits of a loop may count as shorter than the others, because an event ended them. The
-most steps that traffic can take cause some 45 events. After that each wait counts in full, so that
-a flood of events reaches the deadline before the end of the history."""
+"""How many waits of a loop count as shortened when an event ends them. The longest traffic shift
+causes about 45 events. Later waits count in full, so that a flood of events reaches the deadline
+before it fills the history."""
 EVENTS_A_RETRIED_LOOK = 15
-"""At a build, or at a deployment that makes room. Failed polls are not counted there. Instead, each
-is tried three times at most."""
+"""The events of one poll of a build or a preempted deployment. Those loops do not count failed
+polls; each poll gets at most three attempts instead."""
 OTHER_EVENTS = 2_300
-"""For all other states, each with all its retries, and for the few polls that a rollback may need
-after its deadline."""
+"""The events of all other states with all their retries, and of the few polls that a rollback may
+need after its deadline."""
 MOST_FAILED = 240
-"""How many polls of a loop may fail: two hours', at 30 s each. Then the deployment is stopped,
-or its rollback is given up. In that time no function of ours has run, so nothing could have been
-done earlier."""
+"""How many polls of a loop may fail: two hours at 30 s each. Then the deployment is stopped, or its
+rollback is abandoned. None of our functions ran in that time, so nothing could have been done
+earlier."""
 MISSED_EVENTS = 2 * MOST_FAILED * EVENTS_A_MISSED_LOOK
-"""For the polls of the rollout and of the rollback that may fail."""
+"""The events of the failed polls of the deployment and of its rollback."""
 EARLY_EVENTS = 2 * MOST_EARLY * EVENTS_A_LOOK
-"""For their polls that come early."""
+"""The events of their early polls."""
 
 
 EVENTS_A_TURN = 19
-"""One turn of ``handover``: three functions with five events each, a Choice and a Wait."""
+"""The events of one iteration of ``handover``: three functions (5 each), a Choice and a Wait."""
 BRISK_TURNS = 400
-"""How many turns may follow each other without a pause. No handover that makes progress needs
+"""How many iterations may follow each other without a pause. No handover that makes progress needs
 more."""
 SLOW_SECONDS = 5
 """The shortest pause after that. It slows down a handover that acts without progress, so that its
@@ -54,7 +54,7 @@ def woken_after(seconds: float) -> dict[str, int]:
 
 
 def least_pause(turns: int) -> int:
-    """The shortest pause of a handover after so many turns, in seconds."""
+    """The shortest pause of a handover after so many iterations, in seconds."""
     return 0 if turns <= BRISK_TURNS else SLOW_SECONDS
 
 

@@ -1,4 +1,8 @@
-"""A team's own checks by path or function: what they receive, and what their answers mean."""
+"""A team's own checks by path or function: what they receive, and what their responses mean.
+
+They run before any user reaches green, and again after each traffic step. A missing response never
+passes.
+"""
 
 from __future__ import annotations
 
@@ -16,42 +20,36 @@ from quorumshift.domain.deployment.progress import (
 )
 
 LATE_MINUTES = 8
-"""How much longer than its ``minutes`` a check may go without a yes: two minutes are not whole, and
-a load balancer's metrics come about three minutes late. The last hook waits meanwhile, and the
-handover needs forty minutes of its hour."""
-
-
-# Checks of a team's own: what they are asked, what counts as an answer, and what follows.
-#
-# They are asked before any user reaches green, and again each time that the traffic has taken a
-# step. No answer is never yes.
+"""How much longer than its ``minutes`` a metric check may take to pass. Two minutes are incomplete,
+and a load balancer's metrics arrive about three minutes late. The last hook waits meanwhile, and
+the handover needs forty minutes of that hook's hour."""
 
 
 BETWEEN_STEPS = "AllowTraffic"
-"""The stage in which CodeDeploy moves the traffic and asks no hook. The function that polls asks
-the checks then, and this is the name of what it found."""
+"""The stage in which CodeDeploy shifts the traffic and invokes no hook. The poll runs the checks
+then, and records their result under this name."""
 LONGEST_REASON = 300
-"""Characters of what a check says; the rest is cut off."""
+"""The length at which a check's reason is truncated."""
 _SAID = "ownChecks"
-"""The key of the evidence that holds what each check said."""
+"""The key of the evidence that holds the result of each check."""
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What a check said. ``ok``: ``None`` if that was no answer. ``reason``: in words, or what was
-    seen instead of an answer."""
+    """The response of one check. ``ok``: ``None`` if it gave no valid response. ``reason``: its
+    explanation, or what was received instead."""
 
     ok: bool | None
     reason: str = ""
 
 
-def event(service: str, family: str, test_url: str, rollout: Deployment) -> dict[str, Any]:
-    """What a function is asked with; ``docs/configuration.md`` describes it for teams."""
-    green = green_percent(rollout)
-    revision = rollout.revision
+def event(service: str, family: str, test_url: str, deployment: Deployment) -> dict[str, Any]:
+    """Build the event for a check's function; ``docs/configuration.md`` documents it."""
+    green = green_percent(deployment)
+    revision = deployment.revision
     return {
         "service": service,
-        "deployment": rollout.id,
+        "deployment": deployment.id,
         "stage": "production" if green else "test",
         "greenPercent": green,
         "taskDefinition": None if revision is None else f"{family}:{revision}",
@@ -60,7 +58,7 @@ def event(service: str, family: str, test_url: str, rollout: Deployment) -> dict
 
 
 def read_answer(text: str) -> Answer:
-    """What a function returned: ``{"ok": true, "reason": "…"}``."""
+    """Parse a function's response: ``{"ok": true, "reason": "…"}``."""
     try:
         said = json.loads(text)
     except ValueError:
@@ -72,8 +70,8 @@ def read_answer(text: str) -> Answer:
 
 
 def read_status(status: int, wanted: int, seen: str) -> Answer:
-    """What green answered. ``status``: 0 if it did not. ``wanted``: 0 for any of 200 to 299.
-    ``seen``: in words."""
+    """Judge green's HTTP response. ``status``: 0 if there was none. ``wanted``: 0 accepts 200 to
+    299. ``seen``: the response in words."""
     if not status:
         return Answer(None, shortened(seen))
     ok = status == wanted if wanted else 200 <= status < 300
@@ -81,8 +79,8 @@ def read_status(status: int, wanted: int, seen: str) -> Answer:
 
 
 def counted(answer: Answer, seconds: int, *, late: bool) -> Answer:
-    """What counts when a check has had its ``seconds``: yes or no. ``late``: they were over when
-    the answer came."""
+    """Turn the last response into a pass or a failure once the check's ``seconds`` are over.
+    ``late``: the response came after that."""
     if answer.ok is None:
         why = f"no answer within {seconds} s, which counts as no: {answer.reason}"
         return Answer(False, why)
@@ -92,8 +90,8 @@ def counted(answer: Answer, seconds: int, *, late: bool) -> Answer:
 
 
 def judged(so_far: HookResult, said: Mapping[str, Answer], green: float) -> HookResult:
-    """``so_far``, a yes, after the team's checks were asked too. ``said``: check → what counts.
-    ``green``: its share of the users, in percent."""
+    """Add the results of the team's checks to ``so_far``, a passed hook result. ``said``: name →
+    result. ``green``: its share of the traffic, in percent."""
     place = f" with {green:g} % of the traffic on green" if green else ""
     rows = [{"name": name, "ok": one.ok, "reason": one.reason} for name, one in said.items()]
     evidence = {**so_far.evidence, _SAID: rows, **at_step(green)}
@@ -106,32 +104,30 @@ def judged(so_far: HookResult, said: Mapping[str, Answer], green: float) -> Hook
 
 
 def refused_by_own(check: HookResult) -> bool:
-    """Whether one of the team's checks made this a no."""
+    """Whether this result failed because one of the team's checks did."""
     said = check.evidence.get(_SAID)
     rows = said if isinstance(said, list) and not check.passed else []
     return any(row["ok"] is False for row in rows)
 
 
-def is_due(rollout: Deployment, checks: Iterable[HookResult]) -> bool:
-    """Whether green has a share of the users at which the team's checks have not been asked.
-
-    At 100 percent there is no further step that they could prevent. ``checks``: what is known.
-    """
-    green = green_percent(rollout)
-    running = rollout.progress is Progress.RUNNING
-    if not running or rollout.ignores_alarms or not 0 < green < 100:
+def is_due(deployment: Deployment, checks: Iterable[HookResult]) -> bool:
+    """Whether the team's checks have yet to run at green's current share of the traffic. They do
+    not run at 100 percent, where no step is left to prevent. ``checks``: the results so far."""
+    green = green_percent(deployment)
+    running = deployment.progress is Progress.RUNNING
+    if not running or deployment.ignores_alarms or not 0 < green < 100:
         return False
     asked = [check for check in checks if check.name == BETWEEN_STEPS]
     return all(check.passed and not given_at(check, green) for check in asked)
 
 
-def green_percent(rollout: Deployment) -> float:
-    """Green's share of the users; 0 if it is not known."""
-    return rollout.traffic.green if rollout.traffic else 0.0
+def green_percent(deployment: Deployment) -> float:
+    """Return green's share of the traffic; 0 if it is unknown."""
+    return deployment.traffic.green if deployment.traffic else 0.0
 
 
 def shortened(text: str) -> str:
-    """What people read of a text that somebody else wrote: one line, so that it cannot look like
-    more of our message. It is made safe where it is shown."""
+    """Reduce foreign text to one short line, so that it cannot pose as part of our message. It is
+    escaped where it is shown."""
     text = " ".join(text.split())
     return text if len(text) <= LONGEST_REASON else text[: LONGEST_REASON - 1] + "…"

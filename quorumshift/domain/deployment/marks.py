@@ -1,9 +1,9 @@
-"""What we record in AWS's free text: who started a deployment, who stopped it, and how scaling
-was.
+"""Records in AWS's free-text fields who started a deployment, who stopped it, and how scaling was
+configured before it.
 
-CodeDeploy has no idempotency token. So the deployment's description carries a mark that is
-derived from the execution: if the step is repeated, it finds the deployment and does not start a
-second one. A build is found by its mark when its execution has ended.
+CodeDeploy has no idempotency token. So a deployment's description carries a *mark* derived from the
+execution: a repeated step finds the deployment, and starts no second one. A build is found by its
+mark after its execution has ended.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from quorumshift.domain.deployment.approval import BEFORE_HANDOVER, BEFORE_TRAFF
 from quorumshift.domain.deployment.progress import HookResult
 
 LONGEST_DESCRIPTION = 256
-"""Characters that CodeDeploy accepts."""
+"""The longest description that CodeDeploy accepts."""
 
 _MARK = re.compile(r"\[quorumshift ([0-9a-f]{12}) ([^\[\]]*)\]$")
 _WORD = re.compile(r"over r[0-9]+\b|\S+")
@@ -35,7 +35,7 @@ class Mark:
     ``revision``: the number of the revision that is deployed.
     ``over``: the number of the revision that served before, if it is known.
     ``irreversible``: the old revision cannot read what the new one stores.
-    ``approve``: where it waits for a person.
+    ``approve``: where it waits for an approval.
     ``unread``: the words that this version does not know.
     ``was``: the digest that served before, if that revision names its image by a tag.
     """
@@ -58,8 +58,8 @@ def mark_for(
     approve: tuple[str, ...] = (),
     was: str = "",
 ) -> Mark:
-    """The mark of an execution that deploys ``task_definition`` where ``replaces`` serves. All
-    three are ARNs."""
+    """Build the mark of an execution that replaces the revision ``replaces`` with
+    ``task_definition``. All three are ARNs."""
     digest = hashlib.sha256(execution_id.encode()).hexdigest()[:12]
     family, _, revision = task_definition.rpartition(":")
     before, _, over = replaces.rpartition(":")
@@ -68,12 +68,12 @@ def mark_for(
 
 
 def build_mark(execution_id: str) -> str:
-    """32 hex digits derived from an execution's id."""
+    """Derive 32 hex digits from an execution's id."""
     return hashlib.sha256(execution_id.encode()).hexdigest()[:32]
 
 
 def describe(description: str, mark: Mark) -> str:
-    """``description`` followed by the mark, shortened to what CodeDeploy accepts."""
+    """Append the mark to ``description``, shortened to what CodeDeploy accepts."""
     over = f" over r{mark.over}" if mark.over is not None else ""
     final = f" {_ONE_WAY}" if mark.irreversible else ""
     asks = "".join(f" {word}" for pause, word in _WAITS.items() if pause in mark.approve)
@@ -84,7 +84,7 @@ def describe(description: str, mark: Mark) -> str:
 
 
 def read_mark(description: str | None) -> Mark | None:
-    """The mark in a description, if there is one. Its words may come in any order."""
+    """Parse the mark in a description, if there is one. Its words may come in any order."""
     found = _MARK.search(description) if description else None
     if found is None:
         return None
@@ -112,47 +112,43 @@ def _number(prefix: str, words: Sequence[str]) -> int | None:
     return next((int(one[1]) for one in found if one), None)
 
 
-# A rollout that is stopped because another one wants its place.
-#
-# Who stops it writes down why, beside what the hooks of that rollout found.
-
-
 CONTINUE = "Continue"
-"""The name of that answer among those of the hooks: whether the rollout may continue."""
+"""The name of the hook result that records a preemption."""
 
 ROOM_SECONDS = 3600
-"""How long the other one waits for the end of this rollout. A rollback takes minutes."""
+"""How long an execution waits for the deployment that it preempts. A rollback takes minutes."""
 
 
 def make_room(execution: str, who: str, what: str) -> HookResult:
-    """Why a rollout must not continue. ``execution``: the name of the one that takes its place.
-    ``who``: who asked for that, or empty. ``what``: it deploys."""
+    """Build the record of a preemption, for the evidence of the preempted deployment.
+
+    ``execution``: the name of the preempting execution. ``who``: its initiator, or empty. ``what``:
+    what it deploys.
+    """
     by = f" of {who}" if who else ""
     reason = f"the execution {execution}{by} deploys {what} instead"
     return HookResult(CONTINUE, False, reason, {"execution": execution})
 
 
-# Who stopped a deployment with `quorumshift stop`, and why.
-#
-# Neither engine keeps that. So it is written beside the results of the deployment's hooks, or into
-# the cause of an execution that has no deployment yet.
-
-
 STOP = "Stop"
-"""The name of the record among the results of the hooks."""
+"""The name of the hook result that records a ``quorumshift stop``."""
 _EARLY = " before a deployment existed"
 _CAUSE = re.compile(f"stopped by (?!hand \\()(.+?){_EARLY}(?:: (.*))?")
 
 
 @dataclass(frozen=True, slots=True)
 class StopRequest:
-    """``by``: who asked. ``reason``: why; may be empty."""
+    """Who ran ``quorumshift stop`` (``by``), and why (``reason``, which may be empty).
+
+    Neither engine stores that. So it is written to the deployment's evidence, or into the cause of
+    an execution that has no deployment yet.
+    """
 
     by: str
     reason: str = ""
 
     def text(self, when: str = "") -> str:
-        """``stopped by ada: the menu is empty``."""
+        """Render it like ``stopped by ada: the menu is empty``."""
         return f"stopped by {self.by}{when}{self.reason and f': {self.reason}'}"
 
     @property
@@ -162,8 +158,8 @@ class StopRequest:
 
     @property
     def record(self) -> HookResult:
-        """The entry of the evidence log. It is no refusal: it must stop nothing by itself if the
-        engine refuses the operator."""
+        """The entry for the evidence log. It counts as passed, so that it stops nothing by itself
+        if the engine refuses the operator's stop."""
         evidence = {"by": self.by, "comment": self.reason}
         return HookResult(STOP, False, self.text(), evidence, consequence=True)
 
@@ -177,15 +173,8 @@ def find_stop(checks: Iterable[HookResult], cause: str = "") -> StopRequest | No
     return StopRequest(found[1], found[2] or "") if found else None
 
 
-# Remembers how automatic scaling was suspended before a rollout suspended all of it.
-#
-# A tag on the scalable target holds the record, so that whoever finds scaling suspended can tell
-# who did it, and restore what was there before. Each deployment has a tag of its own: AWS removes a
-# tag whatever its value is, and a removal may arrive when the next deployment has begun.
-
-
 TAG = "quorumshift:suspended:"
-"""How the key of that tag begins. The deployment follows."""
+"""The prefix of a suspension's tag key. The deployment's id follows."""
 SUSPENSIONS = (
     "DynamicScalingInSuspended",
     "DynamicScalingOutSuspended",
@@ -198,8 +187,13 @@ _BEFORE = "before:"
 
 @dataclass(frozen=True, slots=True)
 class Suspension:
-    """``deployment``: the one that suspended scaling. ``before``: what was suspended before
-    that."""
+    """Records which parts of auto scaling were suspended (``before``) when ``deployment`` suspended
+    all of them.
+
+    A tag on the scalable target holds the record, so that anyone who finds scaling suspended can
+    restore it. Each deployment has its own tag: AWS removes a tag whatever its value, and a removal
+    may arrive after the next deployment has started.
+    """
 
     deployment: str
     before: frozenset[str] = frozenset()
@@ -213,13 +207,13 @@ class Suspension:
         return _BEFORE + "".join(letter for letter, name in _LETTERS.items() if name in self.before)
 
     def after(self, now: frozenset[str]) -> frozenset[str]:
-        """What stays suspended after the rollout: what was suspended before, unless somebody has
-        resumed it meanwhile (``now``: what is suspended now)."""
+        """Return what stays suspended after the deployment: what was suspended before it, unless
+        somebody has resumed that since. ``now``: what is suspended now."""
         return self.before & now
 
 
 def read_suspensions(tags: Mapping[str, str]) -> dict[str, Suspension]:
-    """The records among the tags of a target, by deployment. What cannot be read is left out."""
+    """Parse the records among a target's tags, by deployment. Malformed ones are skipped."""
     found = {}
     for key, text in tags.items():
         deployment, fields = key.removeprefix(TAG), read_fields(text, before="[ios]*")

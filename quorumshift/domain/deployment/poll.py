@@ -1,16 +1,18 @@
-"""Decides after each look at a rollout: wait, it has succeeded, it has failed, or stop it now."""
+"""Decides after each poll whether a deployment continues, has succeeded, has failed, or must be
+stopped. Also builds the metrics that each poll publishes."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any
 
 from quorumshift.domain.cluster.health import Decision, Verdict
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.data import stored_as
 from quorumshift.domain.deployment.analysis import METRICS, Analysis
 from quorumshift.domain.deployment.approval import (
     HANDOVER,
@@ -33,9 +35,9 @@ from quorumshift.domain.deployment.progress import (
 )
 
 REPLACED = "ReplacedByAnother"
-"""The error of a rollout that ended because another one took its place."""
+"""The error of a deployment that another one has superseded."""
 AWS_UNAVAILABLE = "Deploy again when AWS responds (see https://health.aws.amazon.com)."
-PATIENCE = 60
+GRACE_SECONDS = 60
 """Seconds that the engine gets to act on an alarm or a failed hook by itself."""
 _AFTER_HOOK = {
     "BeforeInstall": "Once that is fixed, deploy the same image again: it was never started.",
@@ -46,11 +48,11 @@ _AFTER_HOOK = {
 
 @dataclass(frozen=True, slots=True)
 class OngoingProblem:
-    """Something that every look has seen since then, so that it is more than a moment's trouble.
+    """A problem that every poll has observed since it first appeared.
 
-    ``what``: the failed hook, the alarm, the cluster, or the approval that nobody gives.
-    ``waited``: seconds of waiting when it was first seen.
-    ``at``: the same in epoch seconds.
+    ``what``: the failed hook, the alarm, the cluster, or the pending approval.
+    ``waited``: the seconds that the state machine had waited when it first appeared.
+    ``at``: when it first appeared, in epoch seconds.
     """
 
     what: str
@@ -59,8 +61,8 @@ class OngoingProblem:
 
 
 class DeploymentDecision(StrEnum):
-    """``DANGER``: the rollout still runs and must be stopped. ``FAILED``: it has ended by
-    itself."""
+    """What follows a poll. ``DANGER``: the deployment still runs, and must be stopped. ``FAILED``:
+    it has ended by itself."""
 
     WAIT = "wait"
     SUCCEEDED = "succeeded"
@@ -70,12 +72,12 @@ class DeploymentDecision(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class DeploymentAssessment:
-    """What a look at a rollout means.
+    """The conclusion from one poll.
 
     ``decision``: what happens next.
-    ``error``: one word that names the trouble; workflows and programs read it.
-    ``cause``: what was seen.
-    ``advice``: what a person should do.
+    ``error``: the error name, which workflows and programs read.
+    ``cause``: what was observed.
+    ``advice``: what the operator should do.
     """
 
     decision: DeploymentDecision
@@ -86,24 +88,24 @@ class DeploymentAssessment:
 
 @dataclass(frozen=True, slots=True)
 class DeploymentObservation:
-    """Everything known of a rollout at one time.
+    """Everything known of a deployment at one time.
 
     ``at``: epoch seconds.
     ``waited``: seconds that the state machine has spent in its waits. They are counted instead of
     reading a clock, so a slow function does not use up the deadline.
     ``deadline``: the most that ``waited`` may become.
-    ``rollout``: what the engine says.
+    ``deployment``: what the engine says.
     ``alarms``: those of the deployment group.
     ``failures``: green tasks that stopped.
     ``checks``: the results of the hooks so far.
-    ``cluster``: the Raft cluster, ``None`` if it was not looked at.
+    ``cluster``: the Raft cluster, ``None`` if it was not observed.
     ``verdict``: whether that cluster is healthy.
     ``worries``: trouble that lasts.
     ``meaning``: what follows from all this.
-    ``unseen``: why AWS could not be asked this time. If it is not empty, everything except ``at``
-    and ``waited`` is from the look before.
-    ``missed``: how many looks have failed so far (``domain/deployment/budgets.py``).
-    ``early``: how many looks came before their time, because of an event.
+    ``unseen``: why AWS was unreachable this time. If it is not empty, everything except ``at`` and
+    ``waited`` is from the poll before.
+    ``missed``: how many polls have failed so far (``domain/deployment/budgets.py``).
+    ``early``: how many polls came before their time, because of an event.
     ``renewed``: ``waited`` when the vote locks were last renewed.
     ``analysis``: of the metrics, while the team's checks compare some.
     """
@@ -111,7 +113,7 @@ class DeploymentObservation:
     at: float
     waited: int
     deadline: int
-    rollout: Deployment
+    deployment: Deployment = field(metadata=stored_as("rollout"))
     alarms: tuple[Alarm, ...] = ()
     failures: tuple[TaskFailure, ...] = ()
     checks: tuple[HookResult, ...] = ()
@@ -129,9 +131,8 @@ class DeploymentObservation:
 def interpret(
     fresh: DeploymentObservation, previous: DeploymentObservation | None, policy: Policy
 ) -> DeploymentObservation:
-    """``fresh``, with the trouble that lasts since the look before, and with what follows from
-    it."""
-    before = {worry.what: worry for worry in previous.worries} if previous else {}
+    """Add to ``fresh`` the problems that persist since the previous poll, and the assessment."""
+    before = {problem.what: problem for problem in previous.worries} if previous else {}
     worries = tuple(
         before.get(what, OngoingProblem(what, fresh.waited, fresh.at)) for what in _worries(fresh)
     )
@@ -140,24 +141,24 @@ def interpret(
 
 
 def assess_deployment(seen: DeploymentObservation, policy: Policy) -> DeploymentAssessment:
-    """What follows from the observation. Never raises.
+    """Decide what follows from an observation. Never raises.
 
-    If AWS could not be asked, the answer is to wait: an older observation decides nothing. Once
-    blue is being ended, or cannot take its votes back, only the deadline stops the rollout.
+    If AWS did not respond, the decision is to wait: a stale observation decides nothing. Once blue
+    is stopping, or cannot take its votes back, only the deadline stops the deployment.
     """
     if seen.unseen:
         return _late(seen) or DeploymentAssessment(DeploymentDecision.WAIT)
-    if seen.rollout.progress is Progress.SUCCEEDED:
+    if seen.deployment.progress is Progress.SUCCEEDED:
         return DeploymentAssessment(DeploymentDecision.SUCCEEDED)
-    if seen.rollout.progress is Progress.RUNNING:
-        final = must_go_on(seen.rollout, seen.cluster)
+    if seen.deployment.progress is Progress.RUNNING:
+        final = must_go_on(seen.deployment, seen.cluster)
         found = _late(seen) if final else _danger(seen, policy)
         return found or DeploymentAssessment(DeploymentDecision.WAIT)
     return _ending(seen)
 
 
 def failure_limit(desired: int) -> int:
-    """How many green tasks may stop before the rollout is stopped: half of them, but at least
+    """How many green tasks may stop before the deployment is stopped: half of them, but at least
     three. The circuit breaker of Amazon ECS counts the same way. CodeDeploy itself would wait an
     hour."""
     return max(3, math.ceil(desired / 2))
@@ -167,22 +168,22 @@ def _danger(seen: DeploymentObservation, policy: Policy) -> DeploymentAssessment
     desired = seen.cluster.desired if seen.cluster else 0
     if len(seen.failures) >= failure_limit(desired):
         return _tasks_do_not_start(seen)
-    worries = {worry.what: worry for worry in seen.worries}
+    worries = {problem.what: problem for problem in seen.worries}
     for check in seen.checks:
-        worry = worries.get(f"check {check.name}")
+        problem = worries.get(f"check {check.name}")
         # The engine knows nothing of what a poll found.
-        patience = 0 if check.name in (BETWEEN_STEPS, METRICS) else PATIENCE
-        if worry and seen.waited - worry.waited >= patience:
+        grace = 0 if check.name in (BETWEEN_STEPS, METRICS) else GRACE_SECONDS
+        if problem and seen.waited - problem.waited >= grace:
             return _check_failed(check)
-    patience = 0 if seen.rollout.irreversible else PATIENCE  # then the engine heeds no alarm
+    grace = 0 if seen.deployment.irreversible else GRACE_SECONDS  # then the engine heeds no alarm
     for alarm in seen.alarms:
-        worry = worries.get(f"alarm {alarm.name}")
-        if worry and seen.waited - worry.waited >= patience:
+        problem = worries.get(f"alarm {alarm.name}")
+        if problem and seen.waited - problem.waited >= grace:
             return _alarm(seen)
-    if (worry := worries.get("cluster")) and seen.at - worry.at >= _cluster_patience(seen, policy):
-        return _cluster(seen, worry)
-    if (worry := worries.get(HANDOVER.name)) and (
-        seen.waited - worry.waited >= HANDOVER_MINUTES * 60
+    if (problem := worries.get("cluster")) and seen.at - problem.at >= _cluster_grace(seen, policy):
+        return _cluster(seen, problem)
+    if (problem := worries.get(HANDOVER.name)) and (
+        seen.waited - problem.waited >= HANDOVER_MINUTES * 60
         or approval_of(seen.checks).is_late(seen.at)
     ):
         return _not_approved(seen)
@@ -204,30 +205,30 @@ def _late(seen: DeploymentObservation) -> DeploymentAssessment | None:
 
 
 def _ending(seen: DeploymentObservation) -> DeploymentAssessment:
-    if seen.rollout.replaced_by:
+    if seen.deployment.replaced_by:
         return DeploymentAssessment(
             DeploymentDecision.FAILED,
             REPLACED,
-            f"deployment {seen.rollout.replaced_by}, which quorumshift did not start, superseded "
-            f"this one ({_where(seen)})",
+            f"deployment {seen.deployment.replaced_by}, which quorumshift did not start, "
+            f"superseded this one ({_where(seen)})",
             "Find out who started that deployment. Deploy again when `quorumshift status` shows "
             "that it has ended.",
         )
     failed = [check for check in seen.checks if check.refused]
-    if seen.rollout.ended_by is EndedBy.ALARM:
+    if seen.deployment.ended_by is EndedBy.ALARM:
         return replace(_alarm(seen), decision=DeploymentDecision.FAILED)
-    if failed and seen.rollout.ended_by is not EndedBy.REQUEST:
+    if failed and seen.deployment.ended_by is not EndedBy.REQUEST:
         return replace(_check_failed(failed[0]), decision=DeploymentDecision.FAILED)
-    if seen.rollout.ended_by is EndedBy.REQUEST:
+    if seen.deployment.ended_by is EndedBy.REQUEST:
         for check in failed:
             if check.name == CONTINUE:
                 return replace(_check_failed(check), decision=DeploymentDecision.FAILED)
         return _stopped(seen)
-    if seen.rollout.ended_by is EndedBy.CHECK and approval_of(seen.checks).is_open:
+    if seen.deployment.ended_by is EndedBy.CHECK and approval_of(seen.checks).is_open:
         return replace(_not_approved(seen), decision=DeploymentDecision.FAILED)
     if seen.failures:
         return replace(_tasks_do_not_start(seen), decision=DeploymentDecision.FAILED)
-    return _engine_failed(seen.rollout)
+    return _engine_failed(seen.deployment)
 
 
 def _engine_failed(deployment: Deployment) -> DeploymentAssessment:
@@ -309,31 +310,31 @@ def _check_failed(check: HookResult) -> DeploymentAssessment:
 
 
 def _alarm(seen: DeploymentObservation) -> DeploymentAssessment:
-    ringing = [alarm for alarm in seen.alarms if alarm.ringing]
-    names = "; ".join(f"{alarm.name} ({alarm.reason})" for alarm in ringing)
+    firing = [alarm for alarm in seen.alarms if alarm.firing]
+    names = "; ".join(f"{alarm.name} ({alarm.reason})" for alarm in firing)
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "AlarmRang",
-        f"an alarm fired: {names or seen.rollout.message}",
+        f"an alarm fired: {names or seen.deployment.message}",
         "Compare the alarm's metric for the old and the new version, then fix the image or the "
         "threshold. An alarm is named after its target group, which may hold either version.",
     )
 
 
-def _cluster(seen: DeploymentObservation, worry: OngoingProblem) -> DeploymentAssessment:
+def _cluster(seen: DeploymentObservation, problem: OngoingProblem) -> DeploymentAssessment:
     reasons = seen.verdict.sentence if seen.verdict else ""
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "ClusterInDanger",
-        f"the Raft cluster has not been healthy for {seen.at - worry.at:.0f} s: {reasons}",
+        f"the Raft cluster has not been healthy for {seen.at - problem.at:.0f} s: {reasons}",
         "Restore the voters, and deploy again when `quorumshift verify` passes.",
     )
 
 
-def _cluster_patience(seen: DeploymentObservation, policy: Policy) -> float:
+def _cluster_grace(seen: DeploymentObservation, policy: Policy) -> float:
     """How many seconds the cluster may be unhealthy. A handover changes votes and leader on purpose
     and checks every step itself, so it gets as long as an election may take."""
-    handing_over = seen.rollout.stage(HANDOVER_STAGE) is StageStatus.RUNNING
+    handing_over = seen.deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING
     known_bad = seen.verdict is not None and seen.verdict.decision is Decision.ABORT
     if known_bad and not handing_over:
         return policy.stabilisation_seconds
@@ -345,7 +346,7 @@ def _worries(seen: DeploymentObservation) -> Iterator[str]:
         if check.refused:
             yield f"check {check.name}"
     for alarm in seen.alarms:
-        if alarm.ringing and not seen.rollout.ignores_alarms:
+        if alarm.firing and not seen.deployment.ignores_alarms:
             yield f"alarm {alarm.name}"
     if seen.verdict is not None and seen.verdict.decision is not Decision.PROCEED:
         yield "cluster"
@@ -354,19 +355,13 @@ def _worries(seen: DeploymentObservation) -> Iterator[str]:
 
 
 def _where(seen: DeploymentObservation) -> str:
-    running = [one.name for one in seen.rollout.stages if one.status is StageStatus.RUNNING]
-    done = [one.name for one in seen.rollout.stages if one.status is StageStatus.DONE]
+    running = [one.name for one in seen.deployment.stages if one.status is StageStatus.RUNNING]
+    done = [one.name for one in seen.deployment.stages if one.status is StageStatus.DONE]
     done = done or [check.name for check in seen.checks if check.passed]  # ECS forgets its stages
     place = f"in {running[0]}" if running else f"after {done[-1]}" if done else "before it began"
-    if seen.rollout.traffic is None:
+    if seen.deployment.traffic is None:
         return place
-    return f"{place}, {seen.rollout.traffic.green:g} % of the traffic on green"
-
-
-# The metrics that each poll of a deployment writes for the dashboard.
-#
-# They are written in CloudWatch's embedded metric format: a line in the function's log that
-# CloudWatch turns into metrics by itself.
+    return f"{place}, {seen.deployment.traffic.green:g} % of the traffic on green"
 
 
 NAMESPACE = "quorumshift"
@@ -378,7 +373,7 @@ _UNITS = {GREEN_TRAFFIC: "Percent"}
 def poll_metrics(
     service: str, seen: DeploymentObservation, previous: DeploymentObservation | None
 ) -> dict[str, Any]:
-    """The metrics of one poll. What was not seen is left out.
+    """Build the dashboard's metrics from one poll. What was not observed is left out.
 
     ``LeaderChanges``: by how much the term has grown since the poll before, because a term has at
     most one leader (Raft dissertation, section 3.4). ``Lag``: how many log entries the slowest
@@ -393,13 +388,14 @@ def poll_metrics(
             values[LEADER_CHANGES] = max(0, term - before)
     if seen.verdict is not None and seen.verdict.evidence.lag is not None:
         values[LAG] = seen.verdict.evidence.lag
-    if seen.rollout.traffic is not None:
-        values[GREEN_TRAFFIC] = seen.rollout.traffic.green
-    return {**embedded(service, seen.at, values), "Deployment": seen.rollout.id}
+    if seen.deployment.traffic is not None:
+        values[GREEN_TRAFFIC] = seen.deployment.traffic.green
+    return {**embedded(service, seen.at, values), "Deployment": seen.deployment.id}
 
 
 def embedded(service: str, at: float, values: Mapping[str, float]) -> dict[str, Any]:
-    """Return the log line for these metrics of a service. ``at``: epoch seconds."""
+    """Build a log line in CloudWatch's embedded metric format, from which CloudWatch extracts the
+    metrics. ``at``: epoch seconds."""
     described = {
         "Namespace": NAMESPACE,
         "Dimensions": [[DIMENSION]],

@@ -1,7 +1,7 @@
-"""A deployment as its engine reports it: progress, hooks, alarms and traffic steps.
+"""A deployment as its engine reports it: progress, hook results, alarms and traffic steps.
 
-A *rollout* replaces blue by green once. It passes named stages, moves the traffic by weights, and
-can be stopped and rolled back. The engine is CodeDeploy, or ECS itself.
+A deployment replaces blue with green. It passes named stages, shifts the traffic by weights, and
+can be stopped and rolled back.
 """
 
 from __future__ import annotations
@@ -11,18 +11,20 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Any
 
+from quorumshift.domain.data import stored_as
+
 WAS_STOPPED = "the rollout was stopped"
-"""How the reason begins if a handover turned back because its rollout was stopped."""
+"""The start of the reason if a handover was reversed because its deployment was stopped."""
 _PERCENT = "greenPercent"
-"""The key of the evidence that says at which step of the traffic an answer was given."""
+"""The key of the evidence that holds the traffic step at which a result was returned."""
 UNSENT = "unsent"
-"""The key of the evidence of a yes that ECS only hears if the handover then ends well."""
+"""The key of the evidence that marks a pass which ECS only receives if the handover ends well."""
 ASKED = "asked"
 """The key of the first hook's evidence with the deployment's mark: ECS may not show that again."""
 
 
 class Progress(StrEnum):
-    """How far a rollout has got."""
+    """How far a deployment has got."""
 
     RUNNING = "running"
     SUCCEEDED = "succeeded"
@@ -41,7 +43,7 @@ class StageStatus(StrEnum):
 
 
 class EndedBy(StrEnum):
-    """What ended a rollout that did not succeed."""
+    """What ended a deployment that did not succeed."""
 
     NOTHING = ""
     ALARM = "alarm"
@@ -77,7 +79,7 @@ class Traffic:
 
 @dataclass(frozen=True, slots=True)
 class Deployment:
-    """One rollout, as the engine reports it.
+    """One deployment, as the engine reports it.
 
     ``id``: the deployment's id.
     ``progress``: how far it has got.
@@ -85,16 +87,16 @@ class Deployment:
     ``traffic``: ``None`` if it is not known.
     ``ended_by``: what ended it, if it did not succeed.
     ``message``: what the engine says about that.
-    ``undone_by``: the id of the rollout that rolls this one back.
-    ``undoes``: the id of the rollout that this one rolls back.
+    ``undone_by``: the id of the deployment that rolls this one back.
+    ``undoes``: the id of the deployment that this one rolls back.
     ``revision``: the number of the task definition, if it is known.
     ``ignores_alarms``: no alarm stops it, as its request asked for.
     ``irreversible``: the old version cannot read what the new one stores (``way_back``). The engine
-    does not watch the alarms of such a rollout; we do.
-    ``approve``: where it waits for a person (``approval``).
+    does not watch the alarms of such a deployment; we do.
+    ``approve``: where it waits for an approval (``approval``).
     ``founds``: the service is new, so there is no blue.
     ``unstoppable``: it runs, blue is ending, and the engine refuses to stop it.
-    ``replaced_by``: the id of the rollout that took its place before it had ended. Then nobody
+    ``replaced_by``: the id of the deployment that took its place before it had ended. Then nobody
     rolls it back.
     ``unread``: the words of its mark that this version does not know.
     """
@@ -124,15 +126,14 @@ class Deployment:
 
 @dataclass(frozen=True, slots=True)
 class HookResult:
-    """What a hook, or the handover, found.
+    """The result of a hook, or of the handover.
 
     ``name``: the hook.
-    ``passed``: whether the rollout may go on.
-    ``reason``: in words.
-    ``evidence``: what was seen, for the log.
-    ``consequence``: it did not pass because the rollout had been stopped before. So it is not why
-    the rollout ended.
-    ``unmade``: nothing could be checked, for example because AWS did not answer.
+    ``passed``: whether the deployment may continue.
+    ``reason``: why, in words.
+    ``evidence``: what was observed, for the log.
+    ``consequence``: it failed only because the deployment had already been stopped.
+    ``unmade``: the checks could not run, for example because AWS did not respond.
     """
 
     name: str
@@ -144,7 +145,7 @@ class HookResult:
 
     @property
     def refused(self) -> bool:
-        """Whether it gives a reason to end the rollout."""
+        """Whether it gives a reason to end the deployment."""
         return not self.passed and not self.consequence
 
 
@@ -167,39 +168,34 @@ class Alarm:
     """One alarm of the deployment group.
 
     ``name``: in CloudWatch.
-    ``ringing``: whether it is in ALARM state.
+    ``firing``: whether it is in ALARM state.
     ``reason``: why, as CloudWatch gives it.
     ``off``: it is switched off in the deployment group, so it stops nothing and never counts as
-    ringing.
+    firing.
     """
 
     name: str
-    ringing: bool
+    firing: bool = field(metadata=stored_as("ringing"))
     reason: str = ""
     off: bool = False
 
 
-# Which answer counts if a hook has given several.
-#
-# CodeDeploy asks each hook once and takes the first answer. Before users reach green, that is so
-# with ECS too. But ECS asks the same hook again before each further step of the traffic.
-
-
 def at_step(green: float) -> dict[str, Any]:
-    """The evidence of an answer that is given while green has this share of the users, in
-    percent."""
+    """Build the evidence for a result at this share of the traffic on green, in percent."""
     return {_PERCENT: green} if green else {}
 
 
 def given_at(answer: HookResult, green: float) -> bool:
-    """Whether it was given at this share."""
+    """Whether the result was returned at this share of the traffic."""
     return answer.evidence.get(_PERCENT) == green
 
 
 def answers_that_count(answers: Iterable[HookResult]) -> tuple[HookResult, ...]:
-    """One answer for each hook. ``answers``: all, oldest first.
+    """Select one result for each hook from ``answers``, which are oldest first.
 
-    It is the first one, or the one of the latest step; but a no stays, and replaces an unsent yes.
+    The engine takes a hook's first result. But ECS invokes the same hook again before each further
+    traffic step, and then the latest step's result counts. A failure is final, and it replaces an
+    unsent pass.
     """
     found: dict[str, HookResult] = {}
     for answer in answers:
@@ -208,9 +204,6 @@ def answers_that_count(answers: Iterable[HookResult]) -> tuple[HookResult, ...]:
         if known is None or withdrawn or (known.passed and _PERCENT in answer.evidence):
             found[answer.name] = answer
     return tuple(found.values())
-
-
-# How the traffic moves from blue to green, step by step.
 
 
 @dataclass(frozen=True, slots=True)
@@ -226,37 +219,31 @@ class TrafficStep:
 
 
 def linear(percent: int, interval: int) -> tuple[TrafficStep, ...]:
-    """``percent`` more every ``interval`` minutes, the first at once."""
+    """Return the steps that add ``percent`` every ``interval`` minutes, the first at once."""
     at = range(-(-100 // percent))
     return tuple(TrafficStep(min(100, percent * (n + 1)), interval * n) for n in at)
 
 
 def canary(percent: int, interval: int) -> tuple[TrafficStep, ...]:
-    """``percent`` at once, the rest after ``interval`` minutes."""
+    """Return the steps that shift ``percent`` at once, and the rest after ``interval`` minutes."""
     return TrafficStep(percent, 0), TrafficStep(100, interval)
 
 
 def at_once() -> tuple[TrafficStep, ...]:
-    """All of it."""
+    """Return the single step that shifts all traffic."""
     return (TrafficStep(100, 0),)
 
 
-# Whether a rollout may still change the votes and locks of its service.
-#
-# It may while it runs. After it has failed or was stopped, it may until the votes are back with
-# blue. After it has succeeded it may not: what it replaced is gone. And as soon as another rollout
-# is under way, votes and locks belong to that one.
+def overtaken(deployment: Deployment, another: str) -> str:
+    """Explain why a deployment may no longer change votes and locks; empty if it still may.
 
-
-def overtaken(rollout: Deployment, another: str) -> str:
-    """Why ``rollout`` may not change anything any more, as a sentence. Empty if it still may.
-
-    ``another``: id of a rollout that is under way, and is neither this one nor its rollback.
+    It may while it runs, and after a failure or a stop until the votes are back with blue. It may
+    not after a success, or once ``another`` deployment (not its own rollback) is in progress.
     """
-    if rollout.progress is Progress.RUNNING:
+    if deployment.progress is Progress.RUNNING:
         return ""
     if another:
         return f"{another} is under way: votes and locks belong to it."
-    if rollout.progress is Progress.SUCCEEDED:
-        return f"{rollout.id} has succeeded: there is nothing to go back to."
+    if deployment.progress is Progress.SUCCEEDED:
+        return f"{deployment.id} has succeeded: there is nothing to go back to."
     return ""

@@ -1,4 +1,8 @@
-"""Which revision serves the users, as measured, and which one served before it."""
+"""Determines which revision serves the users, and which one served before it.
+
+The previous revision is not simply the previous number: that one may never have served, or may have
+been rolled back.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,7 @@ class ForwardedGroup:
 
 @dataclass(frozen=True, slots=True)
 class Serving:
-    """``sentence``: which revision serves, in words. ``revision``: ``family:number`` if one
+    """Which revision serves. ``sentence``: in words. ``revision``: ``family:number`` if one
     revision serves all traffic, otherwise empty."""
 
     sentence: str
@@ -30,8 +34,8 @@ class Serving:
 
 
 def who_serves(led: tuple[ForwardedGroup, ...], revisions: Mapping[str, str]) -> Serving:
-    """``revisions``: the address of each task → the ARN of its revision. Groups with weight 0 do
-    not count."""
+    """Determine which revision serves. ``revisions``: the address of each task → the ARN of its
+    revision. Groups with weight 0 do not count."""
     used = [one for one in led if one.weight > 0]
     if not used:
         return Serving("nobody serves: the production listener forwards to no target group")
@@ -63,11 +67,6 @@ def who_serves(led: tuple[ForwardedGroup, ...], revisions: Mapping[str, str]) ->
 
 def _targets(count: int) -> str:
     return f"{count} healthy target{'' if count == 1 else 's'}"
-
-
-# Finds the previous revision: the one that served before the live one.
-#
-# It is not simply the number before: that revision may never have served, or was rolled back.
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +103,7 @@ def previous(serving: int, deployed: Iterable[Deployed], digest: str = "") -> in
 
 
 def served(target: int, deployed: Iterable[Deployed]) -> str:
-    """The digest that a revision which does not serve now ran last; empty: it is not known."""
+    """Return the digest that an earlier revision last ran; empty if it is unknown."""
     for one in deployed:
         if one.revision == target:  # something else than we replaced it
             break
@@ -114,8 +113,8 @@ def served(target: int, deployed: Iterable[Deployed]) -> str:
 
 
 def before_tag_moved(serving: int, deployed: Iterable[Deployed], digest: str) -> Deployed | None:
-    """The deployment with which the live revision got ``digest`` in place of another one. It is
-    irreversible if a later one is."""
+    """Find the deployment that changed the live revision's image to ``digest``. It counts as
+    irreversible if a later deployment is."""
     irreversible = False
     for one in deployed:
         if (one.revision, one.over) != (serving, serving):
@@ -127,10 +126,10 @@ def before_tag_moved(serving: int, deployed: Iterable[Deployed], digest: str) ->
 
 
 def overstepped(target: int, deployed: Iterable[Deployed]) -> int | None:
-    """The revision whose irreversible deployment lies between ``target`` and now; ``None``: there
-    is none. ``deployed``: newest first.
+    """Find the revision whose irreversible deployment lies between ``target`` and now, if any.
 
-    A revision that has served since can read the data, and so can one that was registered later.
+    ``deployed``: newest first. A revision that has served since then can read the data, and so can
+    one that was registered later.
     """
     for one in deployed:
         if one.revision == target:

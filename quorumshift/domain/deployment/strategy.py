@@ -22,11 +22,11 @@ from quorumshift.domain.deployment.progress import (
 from quorumshift.names import HOOKS
 
 RECONCILE = "RECONCILE_SERVICE"
-"""Only when a deployment begins during another one: which of the old tasks stay?"""
+"""The stage that decides which old tasks stay if a deployment starts during another one."""
 TEST_SHIFT = "TEST_TRAFFIC_SHIFT"
-"""ECS asks its hooks on the way forward, and once more in a rollback."""
+"""The stage whose hooks ECS invokes in a deployment, and again in its rollback."""
 CLEAN_UP = "CLEAN_UP"
-"""Blue ends. From then on ECS refuses to stop the deployment."""
+"""The stage in which blue stops. From then on ECS refuses to stop the deployment."""
 SHIFT = "PRODUCTION_TRAFFIC_SHIFT"
 """The users' traffic moves, in one step or in several."""
 BAKE_TIME = "BAKE_TIME"
@@ -44,7 +44,7 @@ _NAMES = {
 }
 """ECS's stage → ours, in their order."""
 STAGES = tuple(_NAMES.values())
-"""The stages of every deployment, whoever makes it, in their order."""
+"""The stages of a deployment with any engine, in order."""
 GUARDED = (RECONCILE, TEST_SHIFT)
 """Where votes may have to go back to blue before tasks end.
 
@@ -57,7 +57,7 @@ DAY_MINUTES = 1440
 
 @dataclass(frozen=True, slots=True)
 class StagesOfHook:
-    """When ECS asks one hook of ours, and how many minutes it waits for the answer."""
+    """The stages at which ECS invokes one of our hooks, and its timeout in minutes."""
 
     hook: str
     stages: tuple[str, ...]
@@ -65,8 +65,8 @@ class StagesOfHook:
 
 
 def stages_of_hooks(last_minutes: int = DAY_MINUTES) -> tuple[StagesOfHook, ...]:
-    """All of them. The last one watches green for as long as its settings say, and is also asked
-    before tasks end in a rollback."""
+    """Return the stages of every hook. The last hook watches green for the configured time, and is
+    also invoked before tasks stop in a rollback."""
     *checks, last = HOOKS
     return (
         *(StagesOfHook(hook, (stage_of_hook(hook),), HOOK_MINUTES) for hook in checks),
@@ -97,16 +97,8 @@ def stages_at(stage: str) -> tuple[DeploymentStage, ...]:
     return tuple(found)
 
 
-# How traffic moves in a deployment that ECS itself makes, as a request or the configuration names
-# it.
-#
-# `blue-green` moves all traffic at once, `linear:10%/1m` 10 % more every minute, and
-# `canary:10%/5m` 10 % at once and the rest after 5 minutes. The names of CodeDeploy's own
-# configurations mean the same, so that a service can change its engine and keep its requests.
-
-
 BLUE_GREEN, LINEAR, CANARY = "BLUE_GREEN", "LINEAR", "CANARY"
-"""ECS's words for them."""
+"""The names of the strategies in ECS's API."""
 _NAMED = re.compile(r"(linear|canary):([1-9][0-9]{0,2})%/([0-9]{1,4})m")
 _OF_CODEDEPLOY = re.compile(
     r"CodeDeployDefault\.ECS(?:(AllAtOnce)|(Linear)(\d+)PercentEvery(\d+)Minutes|"
@@ -121,10 +113,15 @@ _EXAMPLES = "write blue-green, linear:10%/1m or canary:10%/5m"
 
 @dataclass(frozen=True, slots=True)
 class Strategy:
-    """One way to move the traffic.
+    """How ECS shifts the traffic.
 
-    ``kind``: in ECS's word.
-    ``percent``: what green gets at the first step, and with ``LINEAR`` at each.
+    ``blue-green`` shifts all of it at once, ``linear:10%/1m`` 10 % more every minute, and
+    ``canary:10%/5m`` 10 % at once and the rest after 5 minutes. The names of CodeDeploy's
+    predefined configurations mean the same, so that a service can change its engine and keep its
+    requests.
+
+    ``kind``: as ECS's API names it.
+    ``percent``: green's share after the first step; with ``LINEAR``, added at each step.
     ``minutes``: the time between two steps.
     """
 
@@ -134,7 +131,7 @@ class Strategy:
 
     @property
     def steps(self) -> tuple[TrafficStep, ...]:
-        """When green gets how much."""
+        """The steps of the traffic shift."""
         if self.kind == LINEAR:
             return linear(self.percent, self.minutes)
         return canary(self.percent, self.minutes) if self.kind == CANARY else at_once()
@@ -148,7 +145,7 @@ class Strategy:
         """Its part of a service's ``deploymentConfiguration`` (Amazon ECS API Reference,
         DeploymentConfiguration).
 
-        ``bake_minutes``: how long blue stays after the last hook has said yes. That hook has
+        ``bake_minutes``: how long blue stays after the last hook has confirmed. That hook has
         watched green for as long as the configuration says, and the votes moved after that.
         """
         found: dict[str, Any] = {"strategy": self.kind, "bakeTimeInMinutes": bake_minutes}
@@ -187,7 +184,7 @@ def strategy_of(has: Mapping[str, Any]) -> tuple[str, float]:
 
 
 def risk_of_baking(minutes: int) -> str:
-    """What people must know about ECS's bake time, in a sentence."""
+    """Return the warning about ECS's bake time."""
     return (
         f"Blue stays for {minutes} min after its votes have gone (bake_minutes). A rollback in "
         "that time must bring the votes back, which takes longer and needs Lambda."
@@ -219,8 +216,8 @@ def parse_strategy(text: str) -> Strategy:
 
 
 def _advice(name: str) -> str:
-    """What to write for a configuration of CodeDeploy's. A team's own one need not do what its name
-    says, so it is never translated."""
+    """Suggest a strategy in place of a CodeDeploy configuration. A custom one need not do what its
+    name says, so it is never translated."""
     if found := _LIKE_STEPS.search(name):
         nearest = _nearest(found[1].upper(), int(found[2]), int(found[3] or 1))
     elif _LIKE_AT_ONCE.search(name):

@@ -53,14 +53,11 @@ class Position:
     document: dict[str, Any]
 
 
-# How an execution of `deploy` ended, from its status and the last state that it entered.
-
-
 class ExecutionResult(StrEnum):
     """How an execution ended, or that it still runs.
 
     ``REFUSED``: it ended before there was a deployment. Nothing was touched.
-    ``SKIPPED``: another deployment was under way, or nothing new is deployed now, and the request
+    ``SKIPPED``: another deployment was in progress, or nothing new is deployed now, and the request
     asked to be skipped in that case.
     ``FAILED``, ``STOPPED``, ``TIMED_OUT``: there is a deployment, or may be one, and the execution
     ended without seeing how the deployment ended.
@@ -80,7 +77,8 @@ _UNFINISHED = {"ABORTED": ExecutionResult.STOPPED, "TIMED_OUT": ExecutionResult.
 
 
 def ending(status: str, place: Position) -> ExecutionResult:
-    """``status``: as Step Functions calls it."""
+    """Classify an execution by its ``status`` in Step Functions and the last state that it
+    entered."""
     if status in ("RUNNING", "PENDING_REDRIVE"):
         return ExecutionResult.RUNNING
     if status == "SUCCEEDED":
@@ -93,16 +91,11 @@ def ending(status: str, place: Position) -> ExecutionResult:
 
 
 def may_have_deployment(place: Position) -> bool:
-    """Whether there is a deployment, or may be one: while it is being created nobody knows."""
+    """Whether a deployment exists, or may exist because it is being created."""
     if place.state == CREATE_DEPLOYMENT:
         return True
     state = DeployState.read(place.document)
     return bool(state.deployment.id or state.outcome.touched)
-
-
-# Links to pages of the AWS console, made from ARNs.
-#
-# Each partition of AWS has its own console. For a partition that we do not know there is no link.
 
 
 _HOSTS = {
@@ -162,7 +155,7 @@ class _ArnParts(NamedTuple):
 
 
 def _page(arn: str, path: Callable[[_ArnParts], str]) -> str:
-    """Also empty if ``arn`` is no ARN."""
+    """Build a console link. Empty if ``arn`` is invalid, or its partition's console is unknown."""
     kind, *parts = arn.split(":", _ARN_PARTS - 1)
     host = _HOSTS.get(parts[0]) if kind == "arn" and len(parts) == _ARN_PARTS - 1 else None
     if host is None:
@@ -172,8 +165,8 @@ def _page(arn: str, path: Callable[[_ArnParts], str]) -> str:
 
 
 class EventType(StrEnum):
-    """What happened. ``FAILED``: a try of a state failed; others may follow. ``REDRIVEN``: an
-    execution that had ended goes on."""
+    """What happened. ``FAILED``: an attempt of a state failed; others may follow. ``REDRIVEN``: an
+    execution that had ended continues."""
 
     STARTED = "started"
     ENTERED = "entered"

@@ -1,7 +1,7 @@
-"""Times at which nothing new is deployed: ``Fri 16:00 - Mon 06:00`` each week, or once from
-``2026-12-23`` to ``2027-01-02 08:00``.
+"""Deployment freezes: weekly (``Fri 16:00 - Mon 06:00``), or once (from ``2026-12-23`` to
+``2027-01-02 08:00``).
 
-They are read on the clock of one time zone. A day without a time is meant as a whole.
+Times are local to one time zone. A day without a time means the whole day.
 """
 
 from __future__ import annotations
@@ -30,15 +30,14 @@ _MONDAY = datetime(2024, 1, 1)
 
 @dataclass(frozen=True, slots=True)
 class Freeze:
-    """One of them. ``begins``, ``ends``: on the local clock. ``weekly``: it comes back each
-    week."""
+    """One freeze. ``begins``, ``ends``: local times. ``weekly``: it recurs each week."""
 
     begins: datetime
     ends: datetime
     weekly: bool
 
     def until(self, now: datetime) -> datetime | None:
-        """When it ends, if it holds ``now``; both on the local clock."""
+        """Return when the freeze ends, if it is in effect ``now``. Both are local times."""
         ends = self.ends
         if self.weekly:
             ends += ((now - self.begins) // _WEEK) * _WEEK
@@ -47,8 +46,8 @@ class Freeze:
 
 
 def clean_freeze(text: str) -> str:
-    """What people type, in the form that :func:`parse_freeze` reads, also that of earlier releases.
-    ``text`` itself if its meaning is not certain."""
+    """Normalise a freeze as typed, also for an earlier release, to the form that ``parse_freeze``
+    reads. Returns ``text`` unchanged if it is ambiguous."""
     found = _TYPED.fullmatch(" ".join(text.lower().split()))
     if not found:
         return text
@@ -70,7 +69,7 @@ def clean_freeze(text: str) -> str:
 
 
 def parse_freeze(text: str) -> Freeze:
-    """Read one. Raises ``ValueError`` with the rule."""
+    """Parse one freeze. Raises ``ValueError`` with the expected form."""
     if weekly := _WEEKLY.fullmatch(text.strip()):
         begins, ends = (_in_week(*weekly.group(at, at + 1)) for at in (1, 3))
         if begins == ends:
@@ -90,8 +89,8 @@ def parse_freeze(text: str) -> Freeze:
 
 
 def frozen_until(freezes: Iterable[Freeze], now: datetime) -> datetime | None:
-    """When deployments may go on, on the local clock; ``None``: they may now. What one ends and
-    another begins with is one."""
+    """Return the local time at which deployments are allowed again; ``None`` if they are now.
+    Adjacent freezes count as one."""
     every, end = tuple(freezes), now
     for _ in range((len(every) + 1) ** 2):  # more can only mean that there is no end
         later = max((one.until(end) or end for one in every), default=end)
@@ -102,8 +101,8 @@ def frozen_until(freezes: Iterable[Freeze], now: datetime) -> datetime | None:
 
 
 def why_frozen(freezes: str, zone: str, now: float) -> str:
-    """Why nothing new is deployed ``now``, in epoch seconds; empty: it is. ``freezes``: divided by
-    semicolons."""
+    """Describe the freeze in effect ``now`` (epoch seconds); empty if there is none. ``freezes``:
+    separated by semicolons."""
     if not freezes:
         return ""
     from zoneinfo import ZoneInfo, ZoneInfoNotFoundError  # most services have no use for it

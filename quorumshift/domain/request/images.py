@@ -1,4 +1,4 @@
-"""Which images may be deployed, and how the build of one stands.
+"""Decides which images may be deployed, and whether a build has produced its image.
 
 Everybody who may start a deployment may name an image, and the image that runs gets the service's
 secrets. So only images of the service's own repository are allowed, and of those in ``[images]
@@ -82,7 +82,7 @@ def repository(reference: ImageReference) -> str:
 
 
 def repository_of(image: str) -> str:
-    """The same of a task definition's image, which may lack a tag; empty: it is no image."""
+    """Return ``host/name`` of a task definition's image, which may lack a tag; empty if invalid."""
     name = re.sub(r":[^:/]*$", "", image.partition("@")[0])
     try:
         return repository(as_pulled(f"{name}:any"))
@@ -171,12 +171,9 @@ def _covers(entry: str, asked: str) -> bool:
     return asked.startswith(entry[:-1]) if entry.endswith("/*") else asked == entry
 
 
-# Whether a build still runs, has made its image, or has failed.
-
-
 @dataclass(frozen=True, slots=True)
 class BuildStatus:
-    """How a build stands.
+    """The status of a build.
 
     ``id``: the build's.
     ``running``: it has not ended.
@@ -230,6 +227,6 @@ def judge(build: BuildStatus, commit: str, waited: int, deadline: int) -> bool:
 
 def _failed(build: BuildStatus, why: str) -> BuildFailed:
     return BuildFailed(
-        f"build {build.id} made no image, and ended in the phase {build.phase}: {why.rstrip('.')}. "
-        f"Its log: {build.log or 'in the CodeBuild console'}"
+        f"build {build.id} produced no image (phase {build.phase}): {why.rstrip('.')}. "
+        f"Its log is {f'at {build.log}' if build.log else 'in the CodeBuild console'}"
     )

@@ -10,7 +10,7 @@ from typing import Any
 from quorumshift.domain.deployment.progress import TrafficStep
 
 _HIDDEN = ("environment",)
-"""Values below these keys are not shown, because people put secrets there, although they should
+"""Values below these keys are not shown, because operators put secrets there, although they should
 not."""
 _MISSING = object()
 _DEFAULTS: dict[str, Any] = {"cpu": 0, "essential": True, "protocol": "tcp"}
@@ -93,12 +93,9 @@ def _text(value: Any, hidden: bool) -> str | None:
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
 
 
-# What a deployment would do, as far as that is known before it starts.
-
-
 @dataclass(frozen=True, slots=True)
 class Preview:
-    """What would happen.
+    """What a deployment would do, as far as that is known before it starts.
 
     ``before``: ARN of the revision that serves.
     ``after``: ARN of the revision to deploy; ``None``: it is not registered yet.

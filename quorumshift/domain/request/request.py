@@ -45,7 +45,7 @@ BUILD_DEADLINE_SECONDS = 3600
 CURRENT = "current"
 PREVIOUS = "previous"
 FAIL, SKIP, REPLACE = "fail", "skip", "replace"
-"""What to do while another deployment is under way. ``REPLACE``: stop it first."""
+"""What to do while another deployment is in progress. ``REPLACE``: stop it first."""
 WHEN_BUSY = (FAIL, SKIP, REPLACE)
 
 
@@ -66,12 +66,12 @@ class Request:
     ``source``: a commit to build and deploy.
     ``image``: an image to deploy.
     ``task_definition``: a revision to deploy.
-    ``description``: a line for people.
+    ``description``: a line for the operator.
     ``initiator``: who asks.
     ``when_busy``: what to do while another deployment runs.
     ``ignore_alarms``: no alarm stops the deployment.
     ``irreversible``: the revision that serves cannot read what the new one stores.
-    ``approval``: where it waits for a person.
+    ``approval``: where it waits for an approval.
     ``override_freeze``: why it is deployed although nothing new should be now.
     ``skip_snapshot``: the cluster's data are not saved before it.
     ``as_served``: the revision gets the digest that it served, even if its tag has moved.
@@ -93,11 +93,11 @@ class Request:
 
     @property
     def goes_back(self) -> bool:
-        """Whether it can only be meant to go back to what served before."""
+        """Whether the request can only mean a rollback."""
         return self.task_definition == PREVIOUS or self.ignore_alarms
 
     def what(self) -> str:
-        """What is requested, in a few words for people."""
+        """Describe what is requested, in a few words."""
         if self.source:
             return f"commit {self.source.commit} of {self.source.repository}"
         if self.image:
@@ -325,8 +325,8 @@ def _refuse_unwatched(value: Mapping[str, Any]) -> None:
 
 
 def _only_to_go_back(value: Mapping[str, Any], key: str, duty: str) -> None:
-    """A safeguard gives way only to a person who goes back to a revision that served. A new
-    revision, or a scheduled deployment, must obey it."""
+    """Allow a key that disables a safeguard only in an operator's rollback to a revision that has
+    served: not for a new revision, and not on a schedule."""
     if not _flag(value, key):
         return
     if "taskDefinition" not in value:
@@ -353,7 +353,8 @@ def _flag(value: Mapping[str, Any], key: str, *, default: bool = False) -> bool:
 
 
 def _approval(given: Any, usual: tuple[str, ...]) -> tuple[str, ...]:
-    """``True``: where the service's deployments wait, or else before the traffic."""
+    """Read the approvals. ``True`` means the configured ones, or else the one before the
+    traffic."""
     if isinstance(given, bool):
         given = list(usual or [BEFORE_TRAFFIC]) if given else []
     if not isinstance(given, list) or any(each not in APPROVALS for each in given):

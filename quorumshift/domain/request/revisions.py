@@ -15,7 +15,8 @@ def lacking(needed: Mapping[str, str], variables: Mapping[str, str]) -> list[str
 def why_self_promoting(
     revision: str, needed: Mapping[str, str], variables: Mapping[str, str]
 ) -> str:
-    """The refusal, which quotes none of the container's ``variables``; empty: its nodes wait."""
+    """Return the refusal if the nodes would promote themselves, else empty. It quotes none of the
+    container's ``variables``."""
     marks = [f"{name}={needed[name]}" for name in lacking(needed, variables)]
     if not marks:
         return ""

@@ -20,7 +20,7 @@ _ASSETS = files("quorumshift.report.web") / "assets"
 
 
 def as_html(document: dict[str, Any], live: str = "") -> str:
-    """The page with this story. ``live``: where it hears of more; empty: it is a report.
+    """Render the page. ``live``: the URL of its update stream; empty for a saved report.
 
     Its security policy allows the style and the script below, and calls of its own server. What
     others wrote is data, which the script only ever shows as text.
@@ -53,9 +53,6 @@ def _hash(text: str) -> str:
     return f"'sha256-{digest}'"
 
 
-# Everything that the page of a deployment shows, as JSON values.
-
-
 _NOT_SEEN = (ExecutionResult.FAILED, ExecutionResult.STOPPED, ExecutionResult.TIMED_OUT)
 _LAST_SEEN = (
     "The execution did not see how its deployment ended. This page shows what it saw last; "
@@ -64,18 +61,18 @@ _LAST_SEEN = (
 
 
 class PageModel(Timeline):
-    """The chronicle of a deployment, and what it looked like at each moment."""
+    """The data of the page: the deployment's timeline, and its state at each moment."""
 
     def __init__(self, policy: Policy) -> None:
         super().__init__()
-        self._film = SnapshotSeries(policy)
+        self._snapshots = SnapshotSeries(policy)
         self._unseen: list[tuple[Event, Callable[[Event], None]]] = []
         """What the film has yet to take, and how."""
         self._frames = self._told_news = 0
 
     def take(self, event: Event) -> list[TimelineEntry]:
-        """Add one event of ``deploy``, and return its news."""
-        self._unseen.append((event, self._film.take))
+        """Add one event of ``deploy``, and return the new timeline entries."""
+        self._unseen.append((event, self._snapshots.take))
         return super().take(event)
 
     def take_all(self, events: Iterable[Event], of_handovers: Iterable[Event]) -> None:
@@ -86,7 +83,7 @@ class PageModel(Timeline):
 
     def take_handovers(self, events: Iterable[Event]) -> None:
         """Add events of ``handover``."""
-        self._unseen += [(event, self._film.take_handover) for event in events]
+        self._unseen += [(event, self._snapshots.take_handover) for event in events]
 
     def whole(self, execution: Execution, now: float) -> dict[str, Any]:
         """Everything so far, as JSON values. ``now``: epoch seconds."""
@@ -94,10 +91,11 @@ class PageModel(Timeline):
         return self.more(execution, now)
 
     def more(self, execution: Execution, now: float) -> dict[str, Any]:
-        """The same, but of ``frames`` and ``news`` only those that were not returned before."""
+        """Like ``whole``, but with only those ``frames`` and ``news`` that were not returned
+        before."""
         found = record(execution, self.place, now)
         self._develop()
-        frames, news = self._film.frames, self.news
+        frames, entries = self._snapshots.frames, self.entries
         told = {
             "title": titled(found),
             "note": _LAST_SEEN if found["ending"] in _NOT_SEEN else "",
@@ -116,20 +114,20 @@ class PageModel(Timeline):
             ],
             "next": found["next"],
             "frames": frames[self._frames :],
-            "news": list(map(_shown, worth_a_line(news[self._told_news :]))),
+            "news": list(map(_shown, worth_a_line(entries[self._told_news :]))),
         }
-        self._frames, self._told_news = len(frames), len(news)
+        self._frames, self._told_news = len(frames), len(entries)
         return told
 
     def _develop(self) -> None:
-        """Show the film what is new, in the order in which it happened: who begins to watch late
-        reads both histories whole, one after the other."""
+        """Add the pending events to the snapshots in the order of time. A viewer who joins late
+        reads both histories completely, one after the other."""
         for event, take in sorted(self._unseen, key=lambda one: one[0].at):
             take(event)
         self._unseen.clear()
 
 
-def _shown(news: TimelineEntry) -> dict[str, Any]:
-    bad = news.is_failure or news.kind == "task"
-    told = {"at": round(news.at, 2), "kind": word(news), "text": news.text}
+def _shown(entry: TimelineEntry) -> dict[str, Any]:
+    bad = entry.is_failure or entry.kind == "task"
+    told = {"at": round(entry.at, 2), "kind": word(entry), "text": entry.text}
     return {**told, "bad": True} if bad else told

@@ -1,4 +1,4 @@
-"""Reads the story of a deployment from AWS."""
+"""Reads the data of a deployment's page from AWS."""
 
 from __future__ import annotations
 
@@ -18,15 +18,15 @@ if TYPE_CHECKING:
 def read_page_model(
     executions: StepFunctionsExecutions, handovers: HandoverHistories, arn: str, policy: Policy
 ) -> PageModel:
-    """What the execution ``arn`` and its handovers did."""
-    story = PageModel(policy)
+    """Read the histories of the execution ``arn`` and of its handovers."""
+    model = PageModel(policy)
     for event in executions.history(arn):
-        story.take(event)
-    add_handovers(story, handovers)
-    return story
+        model.take(event)
+    add_handovers(model, handovers)
+    return model
 
 
-def add_handovers(story: PageModel, handovers: HandoverHistories) -> None:
-    """Add what the handovers of the story's deployment have done since the last time."""
-    if deployment := table(story.document, "deployment").get("id"):
-        story.take_handovers(handovers.news(str(deployment)))
+def add_handovers(model: PageModel, handovers: HandoverHistories) -> None:
+    """Add the events of the deployment's handovers since the last call."""
+    if deployment := table(model.document, "deployment").get("id"):
+        model.take_handovers(handovers.news(str(deployment)))

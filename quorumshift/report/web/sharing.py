@@ -1,4 +1,4 @@
-"""Takes out of a report what people outside the team should not see."""
+"""Redacts a report for readers outside the team."""
 
 from __future__ import annotations
 
@@ -21,10 +21,8 @@ _SOMEBODY = "somebody"
 
 
 def shared(document: dict[str, Any]) -> dict[str, Any]:
-    """The document without account ids, addresses of tasks and load balancers, and people.
-
-    An address that is a node's becomes the node's name.
-    """
+    """Remove account ids, addresses of tasks and load balancers, and names of operators. A node's
+    address becomes the node's short name."""
     names = {
         node["address"]: node["name"]
         for frame in document["frames"]
@@ -63,13 +61,13 @@ def shared(document: dict[str, Any]) -> dict[str, Any]:
 
 
 def _people(document: dict[str, Any]) -> set[str]:
-    """Who asked, and who approved, rejected or stopped it. News tell it on one line."""
+    """Find the names of those who requested, approved, rejected or stopped the deployment."""
     told = [str(holder[key]) for holder, key in _named(document)]
     return {text for one in told for text in (one, " ".join(one.split())) if text}
 
 
 def _named(document: dict[str, Any]) -> list[tuple[dict[str, Any], str]]:
-    """Where a person's name stands: what holds it, and under which key."""
+    """Find each place that holds an operator's name: the container, and the key."""
     answers = (check.get("evidence") for check in document["checks"])
     places = [(document["facts"], key) for key in ("asked by", "stopped by")]
     places += [(one, "by") for one in answers]

@@ -1,8 +1,8 @@
-"""What a deployment looked like at each moment, from the histories of its executions.
+"""Reconstructs a deployment's state at each moment from the histories of its executions.
 
-The state machine ``deploy`` looks at everything every half minute, and ``handover`` looks at the
-Raft cluster before each step. Each look is a *frame*. A frame only holds what has changed since the
-one before, so that a page with all of them stays small.
+``deploy`` polls everything every half minute, and ``handover`` observes the Raft cluster before
+each step. Each observation becomes a *frame*. A frame holds only what has changed, so that the page
+stays small.
 """
 
 from __future__ import annotations
@@ -52,7 +52,8 @@ _VOTES_MOVE = "AfterAllowTraffic"
 
 
 class SnapshotSeries:
-    """``frames``: JSON objects, oldest first: ``at`` (epoch seconds) and what has changed, of
+    """Collects ``frames``: JSON objects, oldest first, with ``at`` (epoch seconds) and those of
+    these keys that have changed.
 
 
     ``says``: what happens, in a few words.
@@ -89,7 +90,7 @@ class SnapshotSeries:
         if event.type is EventType.ENTERED and event.state in STATES:
             if not STATES[event.state].quiet:
                 self._add(event.at, says=_first_sentence(STATES[event.state].comment))
-        # A wait ends with the look before it, which the handover may have overtaken.
+        # A wait ends with the poll before it, which the handover may have superseded.
         elif event.type is EventType.LEFT and event.document and event.state not in WAITS:
             self._add(event.at, **self._deployment(event.document), **self._approval(event))
 
@@ -114,7 +115,7 @@ class SnapshotSeries:
             self.frames.append({"at": max(last, round(at, 2)), **changed})
 
     def _deployment(self, document: Document) -> dict[str, Any]:
-        """What a look of ``deploy`` shows."""
+        """What a poll of ``deploy`` shows."""
         found: dict[str, Any] = {}
         if known := stages(document):
             found["stages"] = [{"name": one["name"], "status": one["status"]} for one in known]
@@ -127,7 +128,7 @@ class SnapshotSeries:
         return found | self._cluster_of(document)
 
     def _approval(self, event: Event) -> dict[str, Any]:
-        """What a person needs for an answer, while the deployment waits for one."""
+        """What the operator needs for an answer, while the deployment waits for one."""
         document = event.document
         status = {one["name"]: one["status"] for one in stages(document)}
         if self._before_hook is None or status.get(TRAFFIC.stage, "pending") == "pending":
@@ -171,9 +172,9 @@ class SnapshotSeries:
         return self._cluster(seen, table(verdict(document), "evidence"))
 
     def _cluster(self, seen: ClusterObservation, judged: Document) -> dict[str, Any]:
-        """Empty if a later look is shown: ``deploy`` carries its last one from state to state,
-        while the handover looks again and again. ``judged``: the evidence that is known already;
-        empty: it is worked out here."""
+        """Return the nodes and the cluster's figures; empty if a later observation is already
+        shown, because ``deploy`` carries a stale one from state to state. ``judged``: the verdict's
+        evidence; if empty, it is computed here."""
         self._names = Nodes(seen, self._names)
         if seen.at < self._looked:
             return {}
@@ -195,7 +196,7 @@ class SnapshotSeries:
         }
 
     def _handover(self, state: str, document: Document) -> dict[str, Any]:
-        """What a turn of ``handover`` shows. Raises ``KeyError`` and ``ValueError``."""
+        """What an iteration of ``handover`` shows. Raises ``KeyError`` and ``ValueError``."""
         if state == OBSERVE:
             return self._cluster(from_json(ClusterState, document["observation"]).cluster, {})
         refused = ""

@@ -29,7 +29,7 @@ def poll(**observation: Any) -> list[TimelineEntry]:
 
 
 def test_news_is_told_once_and_in_order() -> None:
-    news = replayed("deployed").chronicle.news
+    news = replayed("deployed").timeline.entries
     lines = [f"{one.kind} {one.text}" for one in news if one.kind != "state"]
     assert len(lines) == len(set(lines))
     order = [
@@ -47,7 +47,7 @@ def test_news_is_told_once_and_in_order() -> None:
 
 
 def test_news_of_a_deployment_are_in_the_chapter_of_its_stage() -> None:
-    news = replayed("rolled-back").chronicle.news
+    news = replayed("rolled-back").timeline.entries
     chapters = {one.text: one.chapter for one in news}
     assert chapters["Install running"] == "Deployment: Install"
     assert chapters["the deployment was stopped"] == "Rollback"
@@ -62,7 +62,7 @@ def test_a_cause_that_is_a_sentence_gets_no_second_full_stop() -> None:
 
 
 def test_an_alarm_that_becomes_quiet_again_is_news() -> None:
-    chronicle = Timeline()
+    timeline = Timeline()
     for ringing, says in (
         (False, []),
         (True, ["slow is in ALARM state: r"]),
@@ -70,17 +70,17 @@ def test_an_alarm_that_becomes_quiet_again_is_news() -> None:
     ):
         seen = {"alarms": [{"name": "slow", "ringing": ringing, "reason": "r"}]}
         event = Event(1, 0.0, EventType.LEFT, "PollDeployment", {"observation": seen})
-        assert [one.text for one in chronicle.take(event)] == says
+        assert [one.text for one in timeline.take(event)] == says
 
 
 def test_a_step_that_failed_and_is_tried_again_is_told() -> None:
-    chronicle = Timeline()
-    chronicle.take(Event(1, 0.0, EventType.ENTERED, "VerifyRaft"))
-    news = chronicle.take(
+    timeline = Timeline()
+    timeline.take(Event(1, 0.0, EventType.ENTERED, "VerifyRaft"))
+    news = timeline.take(
         Event(2, 0.0, EventType.FAILED, error="Transient", cause="nobody\nanswers")
     )
     assert [one.text for one in news] == ["VerifyRaft failed: Transient: nobody answers"]
-    assert chronicle.visits == [Visit("VerifyRaft", 0.0, failures=1)]
+    assert timeline.visits == [Visit("VerifyRaft", 0.0, failures=1)]
 
 
 @pytest.mark.parametrize(
@@ -95,19 +95,19 @@ def test_a_step_that_failed_and_is_tried_again_is_told() -> None:
 def test_data_and_states_of_another_version_can_be_read(
     document: dict[str, Any],
 ) -> None:
-    chronicle = Timeline()
-    chronicle.take(Event(1, 0.0, EventType.ENTERED, "StartBuild"))
-    news = chronicle.take(Event(2, 1.0, EventType.ENTERED, "FromTomorrow"))
+    timeline = Timeline()
+    timeline.take(Event(1, 0.0, EventType.ENTERED, "StartBuild"))
+    news = timeline.take(Event(2, 1.0, EventType.ENTERED, "FromTomorrow"))
     assert [(one.kind, one.text, one.chapter) for one in news] == [
         ("state", "FromTomorrow", "Build")
     ]
-    assert chronicle.take(Event(3, 2.0, EventType.LEFT, "FromTomorrow", document)) == []
-    assert ending("ABORTED", chronicle.place) is ExecutionResult.REFUSED
+    assert timeline.take(Event(3, 2.0, EventType.LEFT, "FromTomorrow", document)) == []
+    assert ending("ABORTED", timeline.place) is ExecutionResult.REFUSED
 
 
 def test_every_recording_follows_the_definition() -> None:
     for name in NAMES:
-        visits = replayed(name).chronicle.visits
+        visits = replayed(name).timeline.visits
         assert len(visits) > 15
         for before, after in pairwise(visits):
             state = STATES[before.state]
@@ -137,25 +137,25 @@ def test_a_redriven_execution_goes_on_in_the_state_where_it_had_ended(entered_an
     ]
     history = [*events[: at + 1], *between, *events[at + 1 :]]
     plain, redriven = told(found["described"], events), told(found["described"], history)
-    assert redriven.chronicle.visits == plain.chronicle.visits
+    assert redriven.timeline.visits == plain.timeline.visits
     assert redriven.ending is ExecutionResult.DEPLOYED
     assert set(redriven.lines) - set(plain.lines) == {
         "redrive     redrive 1: the execution goes on where it had ended"
     }
     midway = told({**found["described"], "status": "RUNNING"}, history[: at + 3])
     assert midway.ending is ExecutionResult.RUNNING
-    assert midway.chronicle.state == "VerifyRaft"
+    assert midway.timeline.state == "VerifyRaft"
 
 
 def test_before_the_first_event_nothing_is_known() -> None:
-    chronicle = Timeline()
-    assert (chronicle.state, chronicle.chapter, chronicle.visits) == ("", "", [])
-    chronicle.take(Event(1, 0.0, EventType.ENTERED, "CreateDeployment"))
-    assert (chronicle.state, chronicle.chapter) == ("CreateDeployment", "Deployment")
+    timeline = Timeline()
+    assert (timeline.state, timeline.chapter, timeline.visits) == ("", "", [])
+    timeline.take(Event(1, 0.0, EventType.ENTERED, "CreateDeployment"))
+    assert (timeline.state, timeline.chapter) == ("CreateDeployment", "Deployment")
 
 
 def test_each_stay_is_a_visit_whatever_of_it_was_told() -> None:
-    chronicle = Timeline()
+    timeline = Timeline()
     for at, mark, state in (
         (0.0, EventType.ENTERED, "PollBuild"),
         (1.0, EventType.LEFT, "PollBuild"),
@@ -163,8 +163,8 @@ def test_each_stay_is_a_visit_whatever_of_it_was_told() -> None:
         (3.0, EventType.LEFT, "VerifyRaft"),
         (4.0, EventType.LEFT, "VerifyRaft"),
     ):
-        chronicle.take(Event(1, at, mark, state))
-    assert chronicle.visits == [
+        timeline.take(Event(1, at, mark, state))
+    assert timeline.visits == [
         Visit("PollBuild", 0.0, 1.0),
         Visit("PollBuild", 2.0),
         Visit("VerifyRaft", 3.0, 3.0),
@@ -173,7 +173,7 @@ def test_each_stay_is_a_visit_whatever_of_it_was_told() -> None:
 
 
 def test_what_the_engine_says_is_news_with_its_data() -> None:
-    chronicle = Timeline()
+    timeline = Timeline()
     for event, kind, text, data in (
         (Event(1, 0.0, EventType.STARTED), None, "", {}),
         (Event(2, 0.0, EventType.FAILED, error="Transient"), "error", " failed: Transient", None),
@@ -197,7 +197,7 @@ def test_what_the_engine_says_is_news_with_its_data() -> None:
             {"error": "Failed", "cause": "why"},
         ),
     ):
-        news = chronicle.take(event)
+        news = timeline.take(event)
         assert [one.kind for one in news] == ([kind] if kind else [])
         for one in news:
             assert one.text == text.strip()
@@ -205,16 +205,16 @@ def test_what_the_engine_says_is_news_with_its_data() -> None:
 
 
 def test_an_event_without_data_keeps_the_known_data() -> None:
-    chronicle = Timeline()
-    chronicle.take(Event(1, 0.0, EventType.LEFT, "StartBuild", {"build": {"id": "b:1"}}))
-    chronicle.take(Event(2, 0.0, EventType.ENTERED, "VerifyRaft", {"build": {"id": "b:2"}}))
-    assert chronicle.take(Event(3, 0.0, EventType.LEFT, "VerifyRaft", {})) == []
-    assert chronicle.document == {"build": {"id": "b:1"}}
-    assert chronicle.place.document == {"build": {"id": "b:1"}}
-    assert chronicle.place.state == "VerifyRaft"
+    timeline = Timeline()
+    timeline.take(Event(1, 0.0, EventType.LEFT, "StartBuild", {"build": {"id": "b:1"}}))
+    timeline.take(Event(2, 0.0, EventType.ENTERED, "VerifyRaft", {"build": {"id": "b:2"}}))
+    assert timeline.take(Event(3, 0.0, EventType.LEFT, "VerifyRaft", {})) == []
+    assert timeline.document == {"build": {"id": "b:1"}}
+    assert timeline.place.document == {"build": {"id": "b:1"}}
+    assert timeline.place.state == "VerifyRaft"
 
 
 def test_a_wait_that_no_event_ended_is_no_news() -> None:
-    chronicle = Timeline()
-    chronicle.take(Event(1, 0.0, EventType.ENTERED, "WaitForDeployment", {}))
-    assert chronicle.take(Event(2, 30.0, EventType.FAILED, "", {})) == []
+    timeline = Timeline()
+    timeline.take(Event(1, 0.0, EventType.ENTERED, "WaitForDeployment", {}))
+    assert timeline.take(Event(2, 30.0, EventType.FAILED, "", {})) == []

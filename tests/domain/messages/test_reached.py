@@ -25,11 +25,11 @@ from tests.report.recorded import NAMES, recording
 
 def documents(name: str) -> Iterator[Any]:
     """The execution's data after each event."""
-    chronicle = Timeline()
+    timeline = Timeline()
     for event in recording(name)["events"]:
         if read := read_event(event):
-            chronicle.take(read)
-            yield chronicle.document
+            timeline.take(read)
+            yield timeline.document
 
 
 def reached(name: str) -> list[tuple[str, ...]]:

@@ -57,7 +57,7 @@ def seen(**changes: Any) -> DeploymentObservation:
         at=1000.0,
         waited=15,
         deadline=3600,
-        rollout=RUNNING,
+        deployment=RUNNING,
         cluster=healthy,
         verdict=assess(healthy, POLICY),
     )
@@ -89,7 +89,7 @@ def test_a_rollout_that_goes_on_is_waited_for() -> None:
 def test_a_success_counts_whatever_else_is_seen() -> None:
     ended = replace(RUNNING, progress=Progress.SUCCEEDED)
     assert (
-        assess_deployment(sick(rollout=ended, waited=9999), POLICY).decision
+        assess_deployment(sick(deployment=ended, waited=9999), POLICY).decision
         is DeploymentDecision.SUCCEEDED
     )
 
@@ -126,12 +126,12 @@ def blue_goes(left: int) -> DeploymentObservation:
     found = cluster(("b1", "b2", "b3")[:left], green, voters=green, down=("g1",))
     found = replace(found, desired=3)
     done = replace(RUNNING, stages=(DeploymentStage("AfterAllowTraffic", StageStatus.DONE),))
-    return seen(rollout=done, cluster=found, verdict=assess(found, POLICY))
+    return seen(deployment=done, cluster=found, verdict=assess(found, POLICY))
 
 
 def test_while_blue_ends_only_the_deadline_counts() -> None:
     """Its votes would go back to tasks that no longer exist."""
-    ringing = (Alarm("5xx", ringing=True, reason="so"),)
+    ringing = (Alarm("5xx", firing=True, reason="so"),)
 
     def later(look: DeploymentObservation) -> tuple[str, str]:
         look = replace(look, alarms=ringing, failures=(DIED, DIED, DIED))
@@ -145,8 +145,8 @@ def test_while_blue_ends_only_the_deadline_counts() -> None:
 
 def test_an_ignored_alarm_does_not_stop_the_rollout() -> None:
     ringing = (Alarm("slow", True, "2 datapoints over 1.0"),)
-    ignored = replace(seen().rollout, ignores_alarms=True)
-    looks = [seen(waited=waited, alarms=ringing, rollout=ignored) for waited in (15, 30, 300)]
+    ignored = replace(seen().deployment, ignores_alarms=True)
+    looks = [seen(waited=waited, alarms=ringing, deployment=ignored) for waited in (15, 30, 300)]
     assert decision(follow(*looks)) == ("wait", "")
     assert follow(*looks).alarms == ringing
 
@@ -166,7 +166,11 @@ def test_an_election_is_only_waited_for_until_the_settle_deadline() -> None:
 
 def test_during_the_handover_the_cluster_may_be_unhealthy_for_longer() -> None:
     moving = replace(RUNNING, stages=(DeploymentStage("AfterAllowTraffic", StageStatus.RUNNING),))
-    looks = [sick(1000, rollout=moving), sick(1005, rollout=moving), sick(1010, rollout=moving)]
+    looks = [
+        sick(1000, deployment=moving),
+        sick(1005, deployment=moving),
+        sick(1010, deployment=moving),
+    ]
     assert decision(follow(*looks[:2])) == ("wait", "")
     assert decision(follow(*looks)) == ("danger", "ClusterInDanger")
 
@@ -200,11 +204,11 @@ def test_the_votes_wait_for_a_person_for_a_quarter_of_an_hour() -> None:
 
 def ended(by: EndedBy, **changes: Any) -> DeploymentObservation:
     stopped = replace(RUNNING, progress=Progress.FAILED, ended_by=by, message="said (CODE)")
-    return follow(seen(rollout=stopped, **changes))
+    return follow(seen(deployment=stopped, **changes))
 
 
 def test_a_rollout_that_another_one_replaced_names_it() -> None:
-    look = follow(seen(rollout=replace(RUNNING, progress=Progress.STOPPED, replaced_by="d-9")))
+    look = follow(seen(deployment=replace(RUNNING, progress=Progress.STOPPED, replaced_by="d-9")))
     assert decision(look) == ("failed", "ReplacedByAnother")
     assert look.meaning is not None
     assert "d-9, which quorumshift did not start" in look.meaning.cause
@@ -239,7 +243,7 @@ def test_an_ended_rollout_is_explained_by_what_ended_it() -> None:
 def test_a_failed_hook_without_evidence_is_named_by_its_stage() -> None:
     stages = (DeploymentStage("AfterInstall", StageStatus.FAILED, "no reply"),)
     stopped = Deployment("d-1", Progress.FAILED, stages, ended_by=EndedBy.CHECK, message="failed")
-    meaning = assess_deployment(seen(rollout=stopped), POLICY)
+    meaning = assess_deployment(seen(deployment=stopped), POLICY)
     assert meaning.cause == "stage AfterInstall failed: no reply; failed"
 
 
@@ -247,7 +251,7 @@ def test_a_no_after_the_end_is_not_the_reason() -> None:
     no = HookResult("AfterAllowTraffic", False, "the rollout was stopped", consequence=True)
     stages = (DeploymentStage("AfterAllowTraffic", StageStatus.FAILED, "no answer within an hour"),)
     timed_out = Deployment("d-1", Progress.FAILED, stages, ended_by=EndedBy.CHECK, message="failed")
-    meaning = assess_deployment(seen(rollout=timed_out, checks=(no,)), POLICY)
+    meaning = assess_deployment(seen(deployment=timed_out, checks=(no,)), POLICY)
     assert (meaning.error, meaning.cause) == (
         "RolloutFailed",
         "stage AfterAllowTraffic failed: no answer within an hour; failed",
@@ -269,12 +273,13 @@ def test_an_alarm_stops_an_irreversible_rollout_at_once_but_not_after_the_last_o
     one_way = replace(RUNNING, stages=moving, irreversible=True)
     before = cluster(green=green, voters=("b1", *green))
     after = cluster(green=green, voters=green)
-    assert decision(follow(seen(alarms=ringing, rollout=one_way, cluster=before))) == (
+    assert decision(follow(seen(alarms=ringing, deployment=one_way, cluster=before))) == (
         "danger",
         "AlarmRang",
     )
     looks = [
-        seen(waited=waited, alarms=ringing, rollout=one_way, cluster=after) for waited in (15, 300)
+        seen(waited=waited, alarms=ringing, deployment=one_way, cluster=after)
+        for waited in (15, 300)
     ]
     assert decision(follow(*looks)) == ("wait", "")
     late = replace(looks[0], waited=3600)
@@ -299,7 +304,7 @@ def test_a_larger_service_may_lose_more_green_tasks() -> None:
 )
 def test_an_end_without_a_reason_says_where_to_look(by: EndedBy, advice: str) -> None:
     meaning = assess_deployment(
-        seen(rollout=Deployment("d-1", Progress.FAILED, ended_by=by)), POLICY
+        seen(deployment=Deployment("d-1", Progress.FAILED, ended_by=by)), POLICY
     )
     assert meaning.cause == "the deployment failed: the engine gave no reason"
     assert meaning.advice.startswith(advice)
@@ -326,7 +331,7 @@ def test_the_stages_or_else_the_hooks_tell_how_far_it_came(
 ) -> None:
     stages = (DeploymentStage("Install", install),)
     stopped = Deployment("d-1", Progress.STOPPED, stages, ended_by=EndedBy.REQUEST)
-    look = seen(rollout=stopped, checks=(HookResult("BeforeInstall", passed, ""),))
+    look = seen(deployment=stopped, checks=(HookResult("BeforeInstall", passed, ""),))
     assert assess_deployment(look, POLICY).cause == f"somebody stopped the deployment ({where})"
 
 

@@ -19,7 +19,7 @@ def look(seen: ClusterObservation | None, green: float | None = None) -> Deploym
         at=1700000000.25,
         waited=30,
         deadline=3600,
-        rollout=Deployment("d-1", Progress.RUNNING, traffic=traffic),
+        deployment=Deployment("d-1", Progress.RUNNING, traffic=traffic),
         cluster=seen,
         verdict=None if seen is None else assess(seen, Policy()),
     )

@@ -52,7 +52,7 @@ class MemoryAlarms:
     ringing: bool = False
 
     def describe(self) -> tuple[Alarm, ...]:
-        return Alarm("quiet", ringing=False), Alarm("errors", self.ringing)
+        return Alarm("quiet", firing=False), Alarm("errors", self.firing)
 
 
 @pytest.fixture
@@ -110,7 +110,7 @@ def test_ecs_hears_how_the_handover_ended(votes: HandoverGate, handovers: Memory
 def answer_in_alarm(votes: HandoverGate, service: MemoryService, **how: Any) -> HookReply:
     """Of a deployment of ours, unless ``how`` says otherwise."""
     service.rollout = replace(service.rollout, **{"revision": 2} | how)
-    return replace(votes, alarms=MemoryAlarms(ringing=True)).answer(LAST)
+    return replace(votes, alarms=MemoryAlarms(firing=True)).answer(LAST)
 
 
 @pytest.mark.parametrize("irreversible", [False, True])

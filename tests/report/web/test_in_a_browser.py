@@ -221,11 +221,11 @@ def test_a_person_approves(page: Page) -> None:
     )
     with contextlib.closing(WebView(service, running)) as view:
         for event in deploy:
-            view.story.take(event)
+            view.model.take(event)
             view.show(running)
-            if waits_for_approval(view.story.document):
+            if waits_for_approval(view.model.document):
                 break
-        which.append(str(view.story.document["deployment"]["id"]))
+        which.append(str(view.model.document["deployment"]["id"]))
         page.goto(view.url)
         shows(page, "says", "Green waits for a person")
         assert page.locator("#trial a").get_attribute("href") == "https://lb.example:9090"
