@@ -146,7 +146,7 @@ def spoilt(**changes: Any) -> str:
         ("", "is empty"),
         ("[]", "expected an object"),
         ("{}", "missing at, desired, membership, nodes"),
-        ('{"cluster": 1, "stopped": false}', "Look.cluster: expected an object"),
+        ('{"cluster": 1, "stopped": false}', "ClusterState.cluster: expected an object"),
         (spoilt(desired="three"), "desired: expected int"),
         (spoilt(desired=10**9), "at most"),
         (spoilt(nodes=to_json(fleet(3, 3).nodes * 2)), "two nodes have the address"),

@@ -12,6 +12,7 @@ from typing import Any
 import quorumshift.domain
 import quorumshift.usecases
 import tasks
+from quorumshift.domain.messages.failure import STATUS
 
 
 def _classes() -> Iterator[type]:
@@ -51,6 +52,8 @@ def test_a_code_is_its_name_in_camel_case() -> None:
 
 SAYS_SOMETHING: dict[str, Any] = {
     "Capabilities.membership_list": True,
+    "CaughtError.name": "Unknown",
+    "Failure.command": STATUS,
     "LimitedContract.lacks": ("the removal of members", "the transfer of leadership"),
     "LimitedContract.name": "a contract",
     "LimitedContract.page": "docs/handover.md",
@@ -90,7 +93,7 @@ def test_what_was_not_told_is_nothing() -> None:
     told = {}
     for value in VALUES:
         for name, default in _defaults(value):
-            if dataclasses.is_dataclass(default):
+            if dataclasses.is_dataclass(default) and name not in SAYS_SOMETHING:
                 assert _parts_that_say_something(default) <= SAYS_SOMETHING.keys(), name
             elif not _is_nothing(default) and not _is_number(default):
                 told[name] = default
@@ -98,11 +101,14 @@ def test_what_was_not_told_is_nothing() -> None:
 
 
 def _parts_that_say_something(value: Any) -> set[str]:
-    return {
-        f"{type(value).__name__}.{field.name}"
-        for field in dataclasses.fields(value)
-        if not _is_nothing(getattr(value, field.name))
-    }
+    found = set()
+    for field in dataclasses.fields(value):
+        part = getattr(value, field.name)
+        if dataclasses.is_dataclass(part):
+            found |= _parts_that_say_something(part)
+        elif part:
+            found.add(f"{type(value).__name__}.{field.name}")
+    return found
 
 
 def test_a_value_of_the_domain_is_never_changed() -> None:

@@ -58,7 +58,7 @@ def test_what_is_to_be_copied_can_be_read(block: Block) -> None:
 @pytest.mark.parametrize(
     ("command", "why"),
     [
-        ("quorumshift statsu", "no verb"),
+        ("quorumshift statsu", "no command"),
         ("quorumshift deploy --imgae v2", "--imgae"),
         ("quorumshift rehearse --nodes 4", "refuses"),
         ("make rehearsal", "no target"),

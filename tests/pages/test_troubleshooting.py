@@ -71,7 +71,7 @@ def test_every_output_has_the_name_the_evidence_what_was_done_and_the_next_comma
         "JSON": json.dumps(found),
         "GitHub's summary": as_markdown(found, Timeline()),
         "page": " ".join(str(page[key]) for key in ("title", "cause", "next")),
-        "report": as_html(page),
+        "report": as_html(page).replace(r"\n", " "),  # its data is JSON
     }
     for output, text in outputs.items():
         for part in (failure.name, execution.cause, found["next"]):

@@ -268,7 +268,7 @@ def test_a_snapshot_that_fails_blocks_a_deployment_but_need_not_block_a_rollback
 
     def rollback(*more):
         options = parser("rollback").parse_args(["rollback", "--to", "sample:11", *more])
-        service = SimpleNamespace(wiring=SimpleNamespace(alarms=SimpleNamespace(describe=list)))
+        service = SimpleNamespace(alarms=SimpleNamespace(describe=list))
         return run(rollback_request(options, service, None))
 
     world = run({})

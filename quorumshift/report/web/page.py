@@ -56,7 +56,7 @@ def _hash(text: str) -> str:
 _NOT_SEEN = (ExecutionResult.FAILED, ExecutionResult.STOPPED, ExecutionResult.TIMED_OUT)
 _LAST_SEEN = (
     "The execution did not see how its deployment ended. This page shows what it saw last; "
-    "`quorumshift status` says who serves now."
+    "`quorumshift status` shows what serves now."
 )
 
 
@@ -66,13 +66,13 @@ class PageModel(Timeline):
     def __init__(self, policy: Policy) -> None:
         super().__init__()
         self._snapshots = SnapshotSeries(policy)
-        self._unseen: list[tuple[Event, Callable[[Event], None]]] = []
-        """What the film has yet to take, and how."""
-        self._frames = self._told_news = 0
+        self._pending: list[tuple[Event, Callable[[Event], None]]] = []
+        """The events that the snapshots do not include yet, each with the method that adds it."""
+        self._frames = self._entries = 0
 
     def take(self, event: Event) -> list[TimelineEntry]:
         """Add one event of ``deploy``, and return the new timeline entries."""
-        self._unseen.append((event, self._snapshots.take))
+        self._pending.append((event, self._snapshots.take))
         return super().take(event)
 
     def take_all(self, events: Iterable[Event], of_handovers: Iterable[Event]) -> None:
@@ -83,20 +83,20 @@ class PageModel(Timeline):
 
     def take_handovers(self, events: Iterable[Event]) -> None:
         """Add events of ``handover``."""
-        self._unseen += [(event, self._snapshots.take_handover) for event in events]
+        self._pending += [(event, self._snapshots.take_handover) for event in events]
 
     def whole(self, execution: Execution, now: float) -> dict[str, Any]:
         """Everything so far, as JSON values. ``now``: epoch seconds."""
-        self._frames = self._told_news = 0
+        self._frames = self._entries = 0
         return self.more(execution, now)
 
     def more(self, execution: Execution, now: float) -> dict[str, Any]:
         """Like ``whole``, but with only those ``frames`` and ``news`` that were not returned
         before."""
         found = record(execution, self.place, now)
-        self._develop()
+        self._take_pending()
         frames, entries = self._snapshots.frames, self.entries
-        told = {
+        shown = {
             "title": titled(found),
             "note": _LAST_SEEN if found["ending"] in _NOT_SEEN else "",
             "ending": found["ending"],
@@ -114,20 +114,20 @@ class PageModel(Timeline):
             ],
             "next": found["next"],
             "frames": frames[self._frames :],
-            "news": list(map(_shown, worth_a_line(entries[self._told_news :]))),
+            "news": list(map(_shown, worth_a_line(entries[self._entries :]))),
         }
-        self._frames, self._told_news = len(frames), len(entries)
-        return told
+        self._frames, self._entries = len(frames), len(entries)
+        return shown
 
-    def _develop(self) -> None:
+    def _take_pending(self) -> None:
         """Add the pending events to the snapshots in the order of time. A viewer who joins late
         reads both histories completely, one after the other."""
-        for event, take in sorted(self._unseen, key=lambda one: one[0].at):
+        for event, take in sorted(self._pending, key=lambda one: one[0].at):
             take(event)
-        self._unseen.clear()
+        self._pending.clear()
 
 
 def _shown(entry: TimelineEntry) -> dict[str, Any]:
     bad = entry.is_failure or entry.kind == "task"
-    told = {"at": round(entry.at, 2), "kind": word(entry), "text": entry.text}
-    return {**told, "bad": True} if bad else told
+    shown = {"at": round(entry.at, 2), "kind": word(entry), "text": entry.text}
+    return {**shown, "bad": True} if bad else shown

@@ -27,7 +27,7 @@ def test_an_image_is_there_or_is_waited_for() -> None:
     ("build", "says"),
     [
         (RUNS, "it was still running after 60 minutes"),
-        (replace(DONE, succeeded=False, phase="BUILD", said="exit 2"), "phase BUILD: exit 2"),
+        (replace(DONE, succeeded=False, phase="BUILD", said="exit 2"), r"\(phase BUILD\): exit 2"),
         (replace(DONE, commit="f" * 40), f"checked out {'f' * 40} instead of {COMMIT}"),
         (replace(DONE, commit=""), "an unknown commit"),
         (replace(DONE, image=""), "did not tell the image"),

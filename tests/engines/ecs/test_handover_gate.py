@@ -49,7 +49,7 @@ class MemoryHandovers:
 
 @dataclass
 class MemoryAlarms:
-    ringing: bool = False
+    firing: bool = False
 
     def describe(self) -> tuple[Alarm, ...]:
         return Alarm("quiet", firing=False), Alarm("errors", self.firing)
