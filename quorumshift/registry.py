@@ -26,6 +26,7 @@ SERVERS = {
 ENGINES = {
     "codedeploy": "quorumshift.engines.codedeploy",
     "ecs": "quorumshift.engines.ecs",
+    "rolling": "quorumshift.engines.rolling",
 }
 """``deployment.engine`` → the package that defines ``ENGINE``. The first is the default."""
 

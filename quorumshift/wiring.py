@@ -84,8 +84,8 @@ class Wiring:
 
     @property
     def ecs_service(self) -> tuple[Client, str, str]:
-        """The ECS service: a client, its cluster, its name."""
-        return self.client("ecs"), self.settings.cluster, self.settings.service
+        """The ECS service, or the first of them: a client, its cluster, its name."""
+        return self.client("ecs"), self.settings.cluster, self.settings.ecs_services[0]
 
     @cached_property
     def clock(self) -> Clock:

@@ -27,12 +27,20 @@ if TYPE_CHECKING:
     from quorumshift.config.load_balancer import LoadBalancer
     from quorumshift.config.raft import Database, Discovery, Raft
     from quorumshift.config.reading import checked, load, override
-    from quorumshift.config.service import Environment, GivenNames, Rehearsal, Scaling, Service
+    from quorumshift.config.service import (
+        Cluster,
+        Environment,
+        GivenNames,
+        Rehearsal,
+        Scaling,
+        Service,
+    )
 
 __all__ = [
     "Adopt",
     "Alarms",
     "Build",
+    "Cluster",
     "Configuration",
     "Database",
     "Deployment",

@@ -40,6 +40,11 @@ _NEEDS = {
 """Key → the keys that it requires. These may require others."""
 _NEEDS_BY_RULE = {**_NEEDS, "production_listener": ("load_balancer",)}
 """The same if the engine adds a rule of its own to the listener."""
+_NEEDS_WITHOUT_TRAFFIC = {
+    **_NEEDS,
+    "service": ("cluster", "tasks_security_group", "execution_role"),
+}
+"""The same if the engine needs no load balancer."""
 _JSON_KEY = r"[A-Za-z0-9_.-]{1,100}"
 _ADDRESS = r"(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)\.){3}(?:25[0-5]|2[0-4]\d|1?\d?\d)"
 _ROLE = r"arn:aws[a-z-]*:iam::\d{12}:role/[A-Za-z0-9+=,.@_/-]{1,512}"
@@ -170,8 +175,8 @@ class Adopt:
 def check(configuration: Configuration, origin: Origin) -> None:
     """Raise ``InvalidConfiguration`` for the first rule of this table that is broken."""
     adopt = configuration.adopt
-    by_rule = configuration.created_for_ecs
-    for name, needed in (_NEEDS_BY_RULE if by_rule else _NEEDS).items():
+    needs = _NEEDS_BY_RULE if configuration.created_for_ecs else _NEEDS
+    for name, needed in (needs if configuration.shifts_traffic else _NEEDS_WITHOUT_TRAFFIC).items():
         missing = [f"adopt.{each}" for each in needed if not getattr(adopt, each)]
         if getattr(adopt, name) and missing:
             which, them = ("is", "it") if len(missing) == 1 else ("are", "them")
@@ -216,7 +221,8 @@ def _check_internal(configuration: Configuration, origin: Origin) -> None:
 def _check_subnets(configuration: Configuration, origin: Origin) -> None:
     adopt = configuration.adopt
     wanted = [("private_subnets", "the tasks and the functions run in them")]
-    public = not adopt.load_balancer and not configuration.load_balancer.internal
+    creates = configuration.shifts_traffic and not adopt.load_balancer
+    public = creates and not configuration.load_balancer.internal
     if public:
         wanted.append(("public_subnets", "the stack creates the load balancer in them"))
     elif adopt.public_subnets:

@@ -19,10 +19,10 @@ from quorumshift.config.deployment import (
     Schedule,
     Trial,
 )
-from quorumshift.config.keys import FROM_DATABASE
+from quorumshift.config.keys import FROM_DATABASE, MANAGED, STATIC
 from quorumshift.config.load_balancer import REDIRECTING_PORT, LoadBalancer
 from quorumshift.config.raft import Database, Discovery, Raft
-from quorumshift.config.service import Environment, GivenNames, Rehearsal, Scaling, Service
+from quorumshift.config.service import Cluster, Environment, GivenNames, Rehearsal, Scaling, Service
 from quorumshift.config.settings import GRPC_TRIAL_METHOD
 from quorumshift.names import Names
 
@@ -53,6 +53,7 @@ class Configuration:
     github: GitHub = field(default_factory=GitHub)
     adopt: Adopt = field(default_factory=Adopt)
     rehearsal: Rehearsal = field(default_factory=Rehearsal, kw_only=True)
+    cluster: Cluster = field(default_factory=Cluster, kw_only=True)
     given_names: GivenNames = field(default_factory=GivenNames, metadata={"table": "names"})
 
     @property
@@ -74,6 +75,27 @@ class Configuration:
     def brought_alarms(self) -> list[str] | None:
         """See ``Engine.brought_alarms``."""
         return self._engine.brought_alarms(self)
+
+    @property
+    def shifts_traffic(self) -> bool:
+        """See ``Engine.shifts_traffic``."""
+        return self._engine.shifts_traffic
+
+    @property
+    def ecs_services(self) -> tuple[str, ...]:
+        """The names of the ECS services that run the nodes."""
+        return self.cluster.services or (self.names.service,)
+
+    @property
+    def membership(self) -> str:
+        """``cluster.membership``, or its default."""
+        static = self.cluster.services and not self.raft.bootstrap_port
+        return self.cluster.membership or (STATIC if static else MANAGED)
+
+    @property
+    def watched_alarms(self) -> list[str] | None:
+        """The alarms that the polls read by name. ``None``: the engine lists them."""
+        return None if self.shifts_traffic else list(self.alarms.own)
 
     @property
     def _engine(self) -> Engine:

@@ -125,6 +125,10 @@ class Deployment:
     ``2026-12-23 12:00 - 2027-01-02 08:00``. A rollback is always allowed."""
     freeze_time_zone: str = _time_zone()
     """The time zone of ``freeze``."""
+    node_minutes: int = keyword(15, least=1, most=240)
+    """With ``rolling``: how long one node may take. After that the new version counts as bad."""
+    roll_back_others: bool = keyword(False)
+    """With ``rolling``: a bad deployment that somebody else started is rolled back, not held."""
     options: Any = field(default=None, kw_only=True)
     """The engine's own table, ``[deployment.<engine>]``, if it has one."""
 

@@ -232,6 +232,20 @@ class Scaling:
 
 
 @dataclass(frozen=True, slots=True)
+class Cluster:
+    """``[cluster]``: with the engine ``rolling``, the services that run the nodes."""
+
+    services: tuple[str, ...] = key(
+        (), pattern=r"[A-Za-z0-9_-]{1,255}", allowed="the name of an ECS service"
+    )
+    """One for each node, all in ``names.cluster``. Empty: ``names.service`` runs all nodes."""
+    membership: str = key("", pattern="|managed|static", allowed="managed, static, or empty")
+    """``managed``: a new task joins, and the old member is removed. ``static``: a node comes back
+    under its id, and the members are only read. Empty: ``static`` with ``services`` and without
+    the launcher."""
+
+
+@dataclass(frozen=True, slots=True)
 class Rehearsal:
     """``[rehearsal]``: what only ``quorumshift rehearse`` reads."""
 

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Self, get_args
 
 from quorumshift import registry
 from quorumshift.config.checks import OwnCheck
-from quorumshift.config.keys import DISCOVERIES, FROM_NODES, TLS, TLS_OFF, VERIFY_FULL
+from quorumshift.config.keys import DISCOVERIES, FROM_NODES, MANAGED, TLS, TLS_OFF, VERIFY_FULL
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.existing_service import ExistingService
@@ -84,6 +84,11 @@ class Settings:
     deployment_config: str = _copied("deployment.config")
     termination_wait_minutes: int = _copied("deployment.termination_wait_minutes", 5)
     bake_minutes: int = _copied("deployment.bake_minutes", 0)
+    services: tuple[str, ...] = _copied("cluster.services", ())
+    membership: str = _copied("membership", MANAGED)
+    node_minutes: int = _copied("deployment.node_minutes", 15)
+    roll_back_others: bool = _copied("deployment.roll_back_others", default=False)
+    watched_alarms: list[str] | None = _copied("watched_alarms", None)  # noqa: RUF009 # a field
     poll_seconds: int = _copied("deployment.poll_seconds")
     deadline_minutes: int = _copied("deployment.deadline_minutes")
     irreversible: bool = _copied("deployment.irreversible", default=False)
@@ -125,6 +130,11 @@ class Settings:
     of ours defines. Only the function that starts deployments has it."""
     database_ca: str = ""
     """The file in the package with the certificates to trust; empty: the system's."""
+
+    @property
+    def ecs_services(self) -> tuple[str, ...]:
+        """The names of the ECS services that run the nodes."""
+        return self.services or (self.service,)
 
     @property
     def evidence_group(self) -> str:

@@ -61,6 +61,10 @@ class Engine:
 
     # Configuration
 
+    shifts_traffic: bool = True
+    """Whether it moves users between two target groups, and invokes hooks on the way. If not, a
+    service needs no load balancer."""
+
     @property
     def own_keys(self) -> OwnKeys:
         """Its keys, defaults and rules, which its module ``config`` declares."""
@@ -92,6 +96,10 @@ class Engine:
     has_hook_per_step: bool = False
     """Whether it invokes ``BeforeAllowTraffic`` before each traffic step. If not, the function that
     polls the deployment runs the team's own checks between the steps."""
+
+    polls_in_function: bool = False
+    """Whether a poll does the deployment's steps itself, and lasts ``pollSeconds``. The state
+    machine then waits only a second between two polls, and for no event."""
 
     def check_strategy(self, config: str) -> None:
         """Raise ``ValueError``, which says what to write, if this is no ``deploymentConfig``."""
