@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.codebuild import CodeBuilds
     from quorumshift.adapters.aws.ecr import EcrImages
     from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
-    from quorumshift.adapters.aws.ecs.service import EcsService
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
     from quorumshift.adapters.aws.logs import TaskLogs
     from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
@@ -40,6 +39,7 @@ if TYPE_CHECKING:
     from quorumshift.ports.deployments import AlarmReader, Deployments, DeploymentStarter, Evidence
     from quorumshift.ports.raft import RaftControl
     from quorumshift.ports.system import Clock, SentMessages
+    from quorumshift.ports.tasks import TaskDiscovery
     from quorumshift.servers.base import ServerKind
     from quorumshift.usecases.approvals import ApprovalGate, Approver
     from quorumshift.usecases.bootstrap import Bootstrapper
@@ -98,10 +98,13 @@ class Wiring:
         return self.settings.policy
 
     @cached_property
-    def service(self) -> EcsService:
+    def service(self) -> TaskDiscovery:
         from quorumshift.adapters.aws.ecs.service import EcsService
 
-        return EcsService(*self.ecs_service, self.settings.container, self.engine.task_sets(self))
+        own = self.engine.discovery(self)
+        return own or EcsService(
+            *self.ecs_service, self.settings.container, self.engine.task_sets(self)
+        )
 
     @property
     def server_kind(self) -> ServerKind:
@@ -109,7 +112,8 @@ class Wiring:
 
     @cached_property
     def raft(self) -> RaftControl:
-        return self.server_kind.client(self.settings, self.access, self.client)
+        client = self.server_kind.client(self.settings, self.access, self.client)
+        return self.engine.raft(self, client)
 
     @cached_property
     def access(self) -> Access:

@@ -10,9 +10,10 @@ from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.messages.notice import kept
 from quorumshift.domain.recovery.gaps import METRIC, cannot_observe
 from quorumshift.domain.text import as_json, page
-from tasks.wiring import patience, wiring
+from tasks.wiring import answers_ping, patience, wiring
 
 
+@answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """The schedule's event → ``{"deeds", "failed", "news", "gaps"}``. What fails is tried again at
     the next call.

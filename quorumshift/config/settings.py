@@ -137,6 +137,11 @@ class Settings:
         return self.services or (self.service,)
 
     @property
+    def manages_members(self) -> bool:
+        """Whether the functions admit, promote and remove members."""
+        return self.membership == MANAGED
+
+    @property
     def evidence_group(self) -> str:
         """The log group in which the hooks keep their observations."""
         return evidence_group(self.service)

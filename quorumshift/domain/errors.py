@@ -73,6 +73,10 @@ class CannotRollBack(QuorumshiftError):
     """A deployment has passed its deadline, and also its point of no return."""
 
 
+class DeploymentHeld(QuorumshiftError):
+    """A rolling deployment gets no further node, and is not ours to roll back."""
+
+
 class RollbackFailed(QuorumshiftError):
     """A rollback did not finish."""
 

@@ -25,10 +25,13 @@ if TYPE_CHECKING:
         HookAnswers,
         TrafficPlan,
     )
+    from quorumshift.ports.raft import RaftControl
+    from quorumshift.ports.tasks import TaskDiscovery
     from quorumshift.ports.traffic import TrialRoute
     from quorumshift.usecases.hooks import HookInvocation
     from quorumshift.wiring import Wiring
 
+Handler = Callable[[dict[str, Any]], dict[str, Any]]
 TaskSets = Callable[[Mapping[str, Any]], list[dict[str, Any]]]
 """A service as DescribeServices returns it → its task sets."""
 
@@ -103,6 +106,20 @@ class Engine:
 
     def check_strategy(self, config: str) -> None:
         """Raise ``ValueError``, which says what to write, if this is no ``deploymentConfig``."""
+
+    def handle(
+        self, name: str, wiring: Callable[[], Wiring], event: Any, usual: Handler
+    ) -> dict[str, Any]:
+        """Run the function whose module in ``tasks/`` has this name. ``usual``: its handler."""
+        return usual(event)
+
+    def discovery(self, w: Wiring) -> TaskDiscovery | None:
+        """Build the adapter that lists the tasks. ``None``: that of one service, by task sets."""
+        return None
+
+    def raft(self, w: Wiring, client: RaftControl) -> RaftControl:
+        """Return the server kind's client, or a wrapper of it."""
+        return client
 
     def deployments(self, w: Wiring) -> Deployments:
         """Build the adapter that reads and stops deployments."""

@@ -72,6 +72,12 @@ class TaskDiscovery(Protocol):
     def revisions(self) -> Mapping[str, str]:
         """Address of a running task → ARN of its revision."""
 
+    def live(self) -> str:
+        """ARN of the revision that serves."""
+
+    def digest(self, revision: str) -> str:
+        """The digest that the tasks of a revision (ARN) run; empty: none runs."""
+
 
 class TaskProtection(Protocol):
     """ECS task protection, which the vote locks use.

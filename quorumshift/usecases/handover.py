@@ -195,6 +195,10 @@ class Handover:
         )
         return FinalCheck(found, state.cluster, self._clock.now())
 
+    def apply(self, step: Step, seen: ClusterObservation) -> None:
+        """Try a step once, on a fresh observation. Raises ``ChangeRefused`` and ``Transient``."""
+        self._do(step, _via(seen, 0))
+
     def _do(self, step: Step, via: list[str]) -> None:
         if step.kind in (StepKind.LOCK, StepKind.RELEASE):
             self._locks.apply(step)

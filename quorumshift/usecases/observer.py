@@ -13,7 +13,7 @@ from quorumshift.domain.cluster.policy import LimitedContract, Policy
 from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled, Transient
 from quorumshift.ports.raft import RaftControl
 from quorumshift.ports.system import Clock
-from quorumshift.ports.tasks import TaskDiscovery
+from quorumshift.ports.tasks import Roster, TaskDiscovery
 
 _T = TypeVar("_T")
 PAUSE = 0.5
@@ -121,6 +121,13 @@ class Observer(HealthWait):
         """Observe the cluster now. ``deployment``: the one whose green tasks are meant. Raises
         ``Transient``."""
         roster = self._discovery.roster(deployment)
+        seen = self.of_roster(roster)
+        if deployment is not None:
+            return seen
+        return wait_after_scale_in(seen, roster.scaled_in, self._policy)
+
+    def of_roster(self, roster: Roster) -> ClusterObservation:
+        """Ask the nodes of tasks that are listed already."""
         at = self._clock.now()
         view = self._ask([*(task.address for task in roster.tasks), *roster.stopping])
         seen = combine(
@@ -133,10 +140,7 @@ class Observer(HealthWait):
             replacement=roster.replacement,
             learners_in_all=self._raft.dialect.learners_in_all,
         )
-        seen = replace(seen, unreadable=roster.unreadable)
-        if deployment is not None:
-            return seen
-        return wait_after_scale_in(seen, roster.scaled_in, self._policy)
+        return replace(seen, unreadable=roster.unreadable)
 
     def _ask(self, addresses: Sequence[str]) -> RaftView:
         """Ask the tasks, and the members that are none, too: only a silent one is gone. A labelled

@@ -46,6 +46,17 @@ def pages(
     )
 
 
+def append(logs: Any, group: str, stream: str, line: str, at: float) -> None:
+    """Write one line, and create its stream if it is new. ``at``: epoch seconds."""
+    try:
+        logs.create_log_stream(logGroupName=group, logStreamName=stream)
+    except ClientError as error:
+        if code(error) != "ResourceAlreadyExistsException":
+            raise
+    events = [{"timestamp": int(at * 1000), "message": line}]
+    logs.put_log_events(logGroupName=group, logStreamName=stream, logEvents=events)
+
+
 class EvidenceLog:
     """Implements ``ports.Evidence`` with CloudWatch Logs.
 
@@ -62,19 +73,10 @@ class EvidenceLog:
 
     def write(self, deployment: str, check: HookResult) -> None:
         """Append one result."""
-        try:
-            self._logs.create_log_stream(logGroupName=self._group, logStreamName=deployment)
-        except ClientError as error:
-            if code(error) != "ResourceAlreadyExistsException":
-                raise
         line = json.dumps(to_json(check), ensure_ascii=False)
         if len(line.encode()) > _LONGEST:
             line = json.dumps(to_json(replace(check, reason=check.reason[:2000], evidence={})))
-        self._logs.put_log_events(
-            logGroupName=self._group,
-            logStreamName=deployment,
-            logEvents=[{"timestamp": int(self._clock.now() * 1000), "message": line}],
-        )
+        append(self._logs, self._group, deployment, line, self._clock.now())
 
     def read(self, deployment: str) -> tuple[HookResult, ...]:
         """The results so far, oldest first, one for each hook."""

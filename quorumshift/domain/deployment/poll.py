@@ -164,6 +164,15 @@ def failure_limit(desired: int) -> int:
     return max(3, math.ceil(desired / 2))
 
 
+def first_fault(seen: DeploymentObservation) -> DeploymentAssessment | None:
+    """Why the new version is bad, for an engine that leaves all judgement to the poll."""
+    if len(seen.failures) >= failure_limit(seen.cluster.desired if seen.cluster else 0):
+        return _tasks_do_not_start(seen)
+    if refused := [check for check in seen.checks if check.refused]:
+        return _check_failed(refused[0])
+    return _alarm(seen) if any(alarm.firing for alarm in seen.alarms) else None
+
+
 def _danger(seen: DeploymentObservation, policy: Policy) -> DeploymentAssessment | None:
     desired = seen.cluster.desired if seen.cluster else 0
     if len(seen.failures) >= failure_limit(desired):

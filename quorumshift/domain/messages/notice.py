@@ -130,6 +130,16 @@ def handover_approval_wanted(
     return _asks(service, deployment, HANDOVER, "the handover waits for your approval", text, link)
 
 
+def waits_between_nodes(
+    service: str, deployment: str, title: str, text: str, pause: Pause | None = None
+) -> Notification:
+    """Report why a rolling deployment waits. ``pause``: the approval that it waits for."""
+    text = f"Deployment {deployment}: {text}"
+    if pause:
+        return _asks(service, deployment, pause, title, text, "")
+    return compose(service, title, _about(deployment), text, (_WATCH, STATUS))
+
+
 def _asks(
     service: str, deployment: str, pause: Pause, title: str, text: str, link: str
 ) -> Notification:

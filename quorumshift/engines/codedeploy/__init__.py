@@ -63,12 +63,15 @@ class CodeDeploy(Engine):
         return CodeDeployDeployments(*_group(w), f"{w.settings.cluster}:{w.settings.service}")
 
     def starter(self, w: Wiring) -> DeploymentStarter:
+        from quorumshift.adapters.aws.ecs.service import EcsService
         from quorumshift.engines.codedeploy.starter import CodeDeployStarter
 
         return CodeDeployStarter(
             *_group(w),
             hooks={stage: w.settings.hook_prefix + kebab(stage) for stage in HOOKS},
-            blueprint=lambda: w.service.blueprint(w.settings.port),
+            blueprint=lambda: EcsService(*w.ecs_service, w.settings.container).blueprint(
+                w.settings.port
+            ),
             brought_alarms=w.settings.brought_alarms,
         )
 

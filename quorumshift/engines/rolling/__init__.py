@@ -2,8 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, cast
+
 from quorumshift.config.keys import OwnKeys
 from quorumshift.engines.base import Engine
+
+if TYPE_CHECKING:
+    from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
+    from quorumshift.engines.base import Handler
+    from quorumshift.engines.rolling.fleet import Fleet
+    from quorumshift.engines.rolling.records import RollingDeployments
+    from quorumshift.ports.deployments import AlarmReader
+    from quorumshift.ports.raft import RaftControl
+    from quorumshift.wiring import Wiring
 
 
 class Rolling(Engine):
@@ -28,6 +40,43 @@ class Rolling(Engine):
     def check_strategy(self, config: str) -> None:
         if config != self.all_at_once:
             raise ValueError("must be left out: a rolling deployment shifts no traffic")
+
+    def discovery(self, w: Wiring) -> Fleet:
+        from quorumshift.engines.rolling.fleet import Fleet
+
+        settings = w.settings
+        return Fleet(w.client("ecs"), settings.cluster, settings.ecs_services, settings.container)
+
+    def raft(self, w: Wiring, client: RaftControl) -> RaftControl:
+        from quorumshift.engines.rolling.fleet import NamedMembers
+
+        return client if w.settings.manages_members else cast("RaftControl", NamedMembers(client))
+
+    def deployments(self, w: Wiring) -> RollingDeployments:
+        from quorumshift.engines.rolling.records import RecordLog, RollingDeployments
+
+        def definitions(revision: str) -> EcsTaskDefinitions:
+            from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
+
+            family = revision.rpartition("/")[2].rpartition(":")[0]
+            return EcsTaskDefinitions(
+                w.client("ecs"), family, w.settings.container, lambda: revision
+            )
+
+        log = RecordLog(w.client("logs"), w.settings.evidence_group, w.clock)
+        return RollingDeployments(cast("Fleet", w.service), log, definitions, w.clock)
+
+    def alarms(self, w: Wiring) -> AlarmReader:
+        from quorumshift.engines.rolling.fleet import NamedAlarms
+
+        return NamedAlarms(w.client("cloudwatch"), tuple(w.settings.watched_alarms or ()))
+
+    def handle(
+        self, name: str, wiring: Callable[[], Wiring], event: Any, usual: Handler
+    ) -> dict[str, Any]:
+        from quorumshift.engines.rolling.states import HANDLERS
+
+        return HANDLERS[name](wiring(), event, usual) if name in HANDLERS else usual(event)
 
     # Provisioning
 

@@ -195,10 +195,10 @@ class EcsService:
         self._checked: dict[str, frozenset[str]] = {}
         self._task_sets = task_sets or _listed_task_sets
 
-    def roster(self, deployment: str | None) -> Roster:
+    def roster(self, deployment: str | None, service: dict[str, Any] | None = None) -> Roster:
         """All tasks that run and have an address. Raises ``MissingResource`` if there is no such
-        service, or if a task only has an IPv6 address."""
-        service = self._describe_service()
+        service, or if a task only has an IPv6 address. ``service``: if it is described already."""
+        service = service or self._describe_service()
         sets = self._task_sets(service)
         colours = _colours(sets, deployment)
         arns = self._listed("RUNNING")

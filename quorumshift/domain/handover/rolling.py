@@ -1,0 +1,285 @@
+"""Decides the next step of a rolling deployment, for one service or one for each node.
+
+A task is *current* if its service's primary deployment started it, and *outdated* if not. ECS stops
+an outdated task as soon as it has no lock. So the order of the releases is the order of the update,
+and a rollback is only an update towards another primary deployment.
+
+:func:`next_move` keeps no state. It takes the first of these that applies:
+
+1. Keep the locks in order: renew them, release those of non-members, lock every healthy voter.
+2. Finish the change of members that has begun, or undo it if the gate is closed.
+3. If the gate is open and the cluster can spare a node, begin with the next one: unhealthy nodes
+   first, the leader last.
+
+A node is replaced in one of two ways. *Swap*: a current task runs beside it, gets a vote, and then
+the old member is removed and released. *Restart*: the old task is released first, and the cluster
+is one voter short until its successor votes. A static membership always restarts.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+
+from quorumshift.domain.cluster.observation import Colour, Node, RaftRole, quorum
+from quorumshift.domain.handover.facts import Facts
+from quorumshift.domain.handover.locks import is_ours, is_pinned, lock_step, renewal_step
+from quorumshift.domain.handover.planner import plan
+from quorumshift.domain.handover.steps import Goal, PlanDecision, Step, StepKind
+from quorumshift.domain.text import comma_list
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceTasks:
+    """One ECS service. ``tasks``, ``outdated``: ARNs of tasks that should run."""
+
+    name: str
+    desired: int
+    tasks: frozenset[str]
+    outdated: frozenset[str]
+    surges: bool
+    """Whether ``maximumPercent`` lets ECS start a task before it stops one."""
+    may_retire: bool = True
+    """Whether its outdated tasks may be replaced. Not if its primary deployment is known as bad."""
+
+
+class Gate(Enum):
+    """What the checks between two nodes allow."""
+
+    OPEN = auto()
+    """The next node may begin."""
+    PAUSED = auto()
+    """A swap that has begun is finished, and no other begins."""
+    CLOSED = auto()
+    """A swap that has begun is undone, if the old member is still there."""
+
+
+@dataclass(frozen=True, slots=True)
+class Move:
+    """A step, or what to wait for."""
+
+    reason: str
+    step: Step | None = None
+    at_rest: bool = False
+    """No change of members is under way, and every voter that can be locked is locked."""
+    whole: bool = False
+    """At rest, and all wanted voters are healthy."""
+
+
+def next_move(facts: Facts, services: Sequence[ServiceTasks], gate: Gate, *, managed: bool) -> Move:
+    """Return what to do now. ``managed``: we change the members. Never raises."""
+    return _Cluster(facts, services, gate, managed).move()
+
+
+def lock_move(facts: Facts, services: Sequence[ServiceTasks]) -> Step | None:
+    """Return the next step that renews or takes locks. It is safe beside any other actor."""
+    return _Cluster(facts, services, Gate.CLOSED, managed=False).lock()
+
+
+class _Cluster:
+    def __init__(
+        self, facts: Facts, services: Sequence[ServiceTasks], gate: Gate, managed: bool
+    ) -> None:
+        self.facts, self.services, self.gate, self.managed = facts, services, gate, managed
+        self.seen = seen = facts.observation
+        self.tasks = [node for node in seen.nodes if node.task]
+        self.live = [node for node in seen.voters if node.task]
+        self.healthy = [node for node in self.live if node in facts.health.healthy]
+        least = min(facts.policy.minimum_voters, len(seen.voters))
+        self.wanted = max(seen.desired_voters, least)
+        self.whole = len(self.healthy) == len(seen.voters) >= self.wanted
+
+    def move(self) -> Move:
+        if not self.facts.known or self.seen.unsupported:
+            why = " ".join((*self.seen.unsupported, *self.facts.problems))
+            return _do(self.lock()) or Move(why or self.facts.health.why_leaderless)
+        victim = self._victim()
+        leaving = victim if victim and self._stops_as_voter(victim) else None
+        if locking := _do(self._release_non_members() or self.lock(but=leaving)):
+            return locking
+        if leaving:
+            return self._stop(leaving)
+        if self.managed and (changing := self._change_members(victim)):
+            return changing
+        return Move(self._awaited(victim), at_rest=True, whole=self.whole)
+
+    # Locks
+
+    def lock(self, but: Node | None = None) -> Step | None:
+        if renewal := renewal_step(self.seen, frozenset(), self.facts.policy):
+            return renewal
+        voters = self.healthy if self.facts.known else [one for one in self.live if one.report]
+        for service in self.services:
+            its = [node for node in self.tasks if node.task in service.tasks]
+            free = service.desired - sum(map(self._is_locked, its))
+            unlocked = [n for n in its if n in voters and n is not but and not self._is_locked(n)]
+            if chosen := sorted(unlocked, key=self._is_current)[: max(0, free)]:
+                return lock_step(StepKind.LOCK, chosen, "ECS must not stop a task that votes.")
+        return None
+
+    def _release_non_members(self) -> Step | None:
+        """A static member is listed by name. While it is unreachable its task looks like a
+        non-member, so only ``_stop`` may release it."""
+        for node in self.tasks if self.managed else ():
+            if node.role is RaftRole.NON_MEMBER and is_ours(node, self.seen.at):
+                return lock_step(StepKind.RELEASE, [node], "It is no member, so ECS may stop it.")
+        return None
+
+    # The next node
+
+    def _victim(self) -> Node | None:
+        """The outdated task whose turn it is, or whose swap has begun."""
+        begun = self.managed and (len(self.live) > self.wanted or self._learners())
+        if self.gate is Gate.CLOSED or (self.gate is Gate.PAUSED and not begun):
+            return None
+        outdated = [
+            node
+            for node in (self.live if self.managed else self.tasks)
+            if not self._is_current(node) and self._service(node).may_retire
+        ]
+        free = [node for node in outdated if not is_pinned(node, self.seen.at)]
+        victim = min(free, key=self._turn, default=None)
+        if victim is None or self._awaits_successor():
+            return None
+        spared = len(self.healthy) > quorum(len(self.seen.voters)) and self.whole
+        return victim if spared or victim not in self.healthy else None
+
+    def _turn(self, node: Node) -> tuple[bool, bool, bool, bool, str]:
+        """An unlocked task keeps its turn, because ECS may be stopping it."""
+        has_learner = any(self._service(one) is self._service(node) for one in self._learners())
+        voters = [one for one in self.live if self._service(one) is self._service(node)]
+        begun = has_learner or len(voters) > self._service(node).desired
+        leads = node is self.facts.leader
+        return node in self.healthy, not begun, self._is_locked(node), leads, node.address
+
+    def _awaits_successor(self) -> bool:
+        """Whether an earlier node is still being replaced, or a current one is down."""
+        if self.managed:
+            down = any(self._is_current(n) and n not in self.healthy for n in self.live)
+            return down or not len(self.seen.voters) == len(self.live) >= self.wanted
+        counted = [n for n in self.tasks if n in self.healthy or not self._is_current(n)]
+        return any(
+            sum(node.task in service.tasks for node in counted) < service.desired
+            for service in self.services
+        )
+
+    def _stops_as_voter(self, victim: Node) -> bool:
+        """Whether its task must stop while it votes: it is restarted, or it leads a Raft that
+        cannot move leadership, and its successor votes."""
+        if not self.managed:
+            return True
+        if len(self.live) > self.wanted:
+            return victim is self.facts.leader and not self.facts.capabilities.leadership_transfer
+        return not self._service(victim).surges and not self._spares(self._service(victim))
+
+    def _stop(self, victim: Node) -> Move:
+        if not self._is_locked(victim):
+            return Move(f"ECS has not stopped {victim.address} yet.")
+        if victim is self.facts.leader and self.facts.capabilities.leadership_transfer:
+            others = (node for node in self.healthy if node is not victim)
+            to = max(others, key=self._is_current)
+            why = f"{victim.address} leads, and is next."
+            return Move(why, Step(StepKind.TRANSFER, to.address, to.raft_id, to.task, why))
+        why = "The cluster can spare it." if victim in self.healthy else "It is not healthy."
+        return Move(why, lock_step(StepKind.RELEASE, [victim], why))
+
+    # Changes of members
+
+    def _change_members(self, victim: Node | None) -> Move | None:
+        """Follow the planner to the voters that are wanted now; ``None``: they vote."""
+        goal = self._goal(victim)
+        members = [node for node in self.seen.nodes if node.role is not RaftRole.NON_MEMBER]
+        if set(goal) == {node.address for node in self.seen.voters} == {n.address for n in members}:
+            surplus = len(self.live) > self.wanted
+            return Move(self._awaited(victim)) if surplus else None
+        # The locks are decided above, so the planner gets them as given, and changes only members.
+        nodes = (
+            replace(node, colour=Colour.BLUE, locked_until=math.inf, foreign_until=math.inf)
+            if node.task and (node.role is RaftRole.VOTER or node.address in goal)
+            else replace(node, locked_until=None, foreign_until=None)
+            for node in self.seen.nodes
+        )
+        given = replace(
+            self.seen,
+            nodes=tuple(nodes),
+            desired=max(len(self.seen.nodes), self.wanted),
+            wanted_voters=self.wanted,
+        )
+        found = plan(given, Goal(frozenset(goal)), self.facts.capabilities, self.facts.policy)
+        return None if found.decision is PlanDecision.DONE else Move(found.sentence, found.step)
+
+    def _goal(self, victim: Node | None) -> list[str]:
+        """The addresses that should vote after this swap or repair. It adds and drops one node at
+        most, so that no more than one voter lacks a lock."""
+        keep = list(self.live)
+        if len(keep) > self.wanted:
+            keep = [node for node in keep if node is not (victim or self._surplus())]
+        elif len(keep) < self.wanted:
+            short = (one for one in self.services if self._voters_of(one) < one.desired)
+            keep += [node for one in short for node in self._spares(one)][:1]
+        elif victim and (spares := self._spares(self._service(victim))):
+            keep = [spares[0], *(node for node in keep if node is not victim)]
+        return [node.address for node in keep]
+
+    def _surplus(self) -> Node | None:
+        """The voter to remove if there is one too many, and no outdated one may go. ``None``: a new
+        voter is still catching up."""
+        if self.gate is not Gate.CLOSED and self._awaits_successor():
+            return None
+        return min(
+            self.live,
+            key=lambda node: (
+                node in self.healthy,
+                self._voters_of(self._service(node)) <= self._service(node).desired,
+                self._is_locked(node),
+                node is self.facts.leader,
+                node.address,
+            ),
+        )
+
+    def _spares(self, service: ServiceTasks) -> list[Node]:
+        """Its current tasks that could get a vote, a learner first."""
+        found = (
+            node
+            for node in self.tasks
+            if node.task in service.tasks - service.outdated and not node.other_cluster
+            if node.role is RaftRole.LEARNER or (node.role is RaftRole.NON_MEMBER and node.ready)
+        )
+        return sorted(found, key=lambda node: (node.role is not RaftRole.LEARNER, node.address))
+
+    def _learners(self) -> list[Node]:
+        return [n for n in self.tasks if n.role is RaftRole.LEARNER and self._is_current(n)]
+
+    def _awaited(self, victim: Node | None) -> str:
+        if victim:
+            return f"{self._service(victim).name} has no new task that is ready."
+        if complaints := self.facts.health.complaints:
+            return " ".join(f"{address} {why}." for address, why in sorted(complaints.items()))
+        if not self.whole:
+            return f"{len(self.healthy)} of {self.wanted} voters are there."
+        outdated = [node for node in self.tasks if not self._is_current(node)]
+        if pinned := _addresses(node for node in outdated if is_pinned(node, self.seen.at)):
+            return f"Somebody else protects {pinned}."
+        return f"Outdated tasks still run: {_addresses(outdated)}." if outdated else ""
+
+    def _service(self, node: Node) -> ServiceTasks:
+        return next(service for service in self.services if node.task in service.tasks)
+
+    def _voters_of(self, service: ServiceTasks) -> int:
+        return sum(node.task in service.tasks for node in self.live)
+
+    def _is_current(self, node: Node) -> bool:
+        return node.task not in self._service(node).outdated
+
+    def _is_locked(self, node: Node) -> bool:
+        return node.address in self.facts.locked
+
+
+def _do(step: Step | None) -> Move | None:
+    return Move(step.reason, step) if step else None
+
+
+def _addresses(nodes: Iterable[Node]) -> str:
+    return comma_list(addresses) if (addresses := [node.address for node in nodes]) else ""

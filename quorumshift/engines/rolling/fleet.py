@@ -1,0 +1,270 @@
+"""Reads and updates the ECS services of one cluster, and finds members that are listed by name."""
+
+from __future__ import annotations
+
+import ipaddress
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from botocore.exceptions import ClientError
+
+from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of
+from quorumshift.adapters.aws.client import chunks, code, message
+from quorumshift.adapters.aws.ecs.service import EcsService
+from quorumshift.domain.cluster.observation import Colour, RaftView
+from quorumshift.domain.deployment.progress import Alarm, TaskFailure
+from quorumshift.domain.errors import DeploymentRefused, MissingResource, Transient
+from quorumshift.domain.handover.rolling import ServiceTasks
+from quorumshift.ports.raft import RaftControl
+from quorumshift.ports.tasks import GreenTask, Roster
+
+_AT_ONCE = 10
+"""The most services that one call of DescribeServices takes."""
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """One of ECS's deployments. ``id``: ``ecs-svc/…``. ``revision``: ARN of its task definition.
+    ``at``: when it was created, in epoch seconds."""
+
+    id: str
+    revision: str
+    at: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
+class ServiceState:
+    """One service, as DescribeServices returns it."""
+
+    described: Mapping[str, Any]
+
+    @property
+    def name(self) -> str:
+        """The service's."""
+        return str(self.described["serviceName"])
+
+    @property
+    def primary(self) -> Target:
+        """The deployment that ECS heads for. Raises ``MissingResource``."""
+        for one in self._deployments:
+            if one.get("status") == "PRIMARY":
+                return _target(one)
+        raise MissingResource(
+            f"the service {self.name} has no primary deployment: it is not up yet, or its "
+            "deployment controller is not ECS"
+        )
+
+    @property
+    def replaced(self) -> tuple[Target, ...]:
+        """The other deployments that still have tasks, oldest first."""
+        others = (one for one in self._deployments if one.get("status") != "PRIMARY")
+        found = (_target(one) for one in others if one.get("runningCount"))
+        return tuple(sorted(found, key=lambda target: target.at))
+
+    @property
+    def serving(self) -> str:
+        """ARN of the oldest revision that still has tasks."""
+        return (*self.replaced, self.primary)[0].revision
+
+    @property
+    def surges(self) -> bool:
+        """Whether ECS may start a task before it stops one. It rounds the limit down."""
+        percent = (self.described.get("deploymentConfiguration") or {}).get("maximumPercent") or 200
+        desired = int(self.described["desiredCount"])
+        return desired * int(percent) // 100 > desired
+
+    def why_failed(self, deployment: str) -> str:
+        """Why ECS's circuit breaker or alarms gave this deployment up; empty: they did not."""
+        for one in self._deployments:
+            if one["id"] == deployment and one.get("rolloutState") == "FAILED":
+                return str(one.get("rolloutStateReason") or "ECS gave no reason")
+        return ""
+
+    @property
+    def _deployments(self) -> Sequence[Mapping[str, Any]]:
+        return self.described.get("deployments") or ()
+
+
+def _target(deployment: Mapping[str, Any]) -> Target:
+    created = deployment["createdAt"].timestamp()
+    return Target(str(deployment["id"]), str(deployment["taskDefinition"]), created)
+
+
+def _task_sets(service: Mapping[str, Any]) -> list[dict[str, Any]]:
+    return [{**one, "externalId": one["id"]} for one in service.get("deployments") or ()]
+
+
+class Fleet:
+    """Implements ``ports.TaskDiscovery`` for all services of a cluster.
+
+    While tasks are outdated they are blue, and the current ones are green. Between deployments all
+    are blue.
+    """
+
+    def __init__(self, ecs: Any, cluster: str, services: Sequence[str], container: str) -> None:
+        self._ecs, self._cluster = ecs, cluster
+        self._each = {one: EcsService(ecs, cluster, one, container, _task_sets) for one in services}
+        self._first = self._each[services[0]]
+
+    def services(self) -> tuple[ServiceState, ...]:
+        """All of them, in the configured order. Raises ``MissingResource``."""
+        found = {
+            one["serviceName"]: ServiceState(one)
+            for some in chunks(list(self._each), _AT_ONCE)
+            for one in self._ecs.describe_services(
+                cluster=self._cluster, services=some, include=["TAGS"]
+            )["services"]
+            if one.get("status") == "ACTIVE"
+        }
+        if missing := [name for name in self._each if name not in found]:
+            raise MissingResource(
+                f"there is no active service {missing[0]} in the cluster {self._cluster}; correct "
+                "cluster.services or names.service, and deploy the stack"
+            )
+        return tuple(found[name] for name in self._each)
+
+    def tasks(
+        self, services: Sequence[ServiceState], *, deploying: bool
+    ) -> tuple[Roster, tuple[ServiceTasks, ...]]:
+        """The tasks of all services, and of each one."""
+        rosters = [self._each[one.name].roster(None, dict(one.described)) for one in services]
+        each = tuple(
+            ServiceTasks(
+                name=service.name,
+                desired=roster.desired,
+                tasks=frozenset(task.arn for task in roster.tasks),
+                outdated=frozenset(t.arn for t in roster.tasks if t.colour is not Colour.BLUE),
+                surges=service.surges,
+            )
+            for service, roster in zip(services, rosters, strict=True)
+        )
+        outdated = frozenset().union(*(one.outdated for one in each))
+        current = Colour.GREEN if deploying or outdated else Colour.BLUE
+        joined = Roster(
+            tasks=tuple(
+                replace(task, colour=Colour.BLUE if task.arn in outdated else current)
+                for roster in rosters
+                for task in roster.tasks
+            ),
+            desired=sum(roster.desired for roster in rosters),
+            steady=not outdated and all(len(one.tasks) == one.desired for one in each),
+            stopping=tuple(address for roster in rosters for address in roster.stopping),
+            replacement=rosters[0].replacement,
+            scaled_in=rosters[0].scaled_in if len(rosters) == 1 else None,
+            unreadable=tuple(tag for roster in rosters for tag in roster.unreadable),
+        )
+        return joined, each
+
+    def roster(self, deployment: str | None) -> Roster:
+        """See ``ports.TaskDiscovery``."""
+        return self.tasks(self.services(), deploying=deployment is not None)[0]
+
+    def running(self, deployment: str) -> tuple[GreenTask, ...]:
+        """What the current tasks run."""
+        each = ((self._each[one.name], one.primary.id) for one in self.services())
+        return tuple(task for service, primary in each for task in service.running(primary))
+
+    def failures(self, deployment: str) -> tuple[TaskFailure, ...]:
+        """The current tasks that failed."""
+        return self.failures_of({one.name: one.primary for one in self.services()})
+
+    def failures_of(self, targets: Mapping[str, Target]) -> tuple[TaskFailure, ...]:
+        """The tasks of these deployments that failed. ``targets``: by service."""
+        return tuple(
+            failure
+            for name, one in targets.items()
+            for failure in self._each[name].failures(one.id)
+        )
+
+    def revisions(self) -> dict[str, str]:
+        """Address of a running task → ARN of its task definition."""
+        return {at: arn for one in self._each.values() for at, arn in one.revisions().items()}
+
+    def live(self) -> str:
+        """ARN of the first service's primary revision."""
+        return self._first.live()
+
+    def digest(self, revision: str) -> str:
+        """The digest that the first service runs with this revision; empty: none."""
+        return self._first.digest(revision)
+
+    def deploy(self, service: str, revision: str) -> Target:
+        """Start a deployment of one service, and change nothing else of it. Raises
+        ``DeploymentRefused``."""
+        try:
+            answer = self._ecs.update_service(
+                cluster=self._cluster,
+                service=service,
+                taskDefinition=revision,
+                forceNewDeployment=True,
+            )
+        except ClientError as error:
+            raise DeploymentRefused(
+                f"ECS refused to deploy {revision.rpartition('/')[2]} to the service {service}: "
+                f"{message(error)}"
+            ) from error
+        primary = ServiceState(answer["service"]).primary
+        if primary.revision != revision:
+            raise Transient(f"ECS does not show the new deployment of {service} yet; try again")
+        return primary
+
+    def abandon(self, service: str) -> None:
+        """Have ECS roll back the service's running deployment, if there is one."""
+        listed = self._ecs.list_service_deployments(
+            cluster=self._cluster, service=service, status=["PENDING", "IN_PROGRESS"]
+        )
+        for one in listed["serviceDeployments"]:
+            try:
+                self._ecs.stop_service_deployment(
+                    serviceDeploymentArn=one["serviceDeploymentArn"], stopType="ROLLBACK"
+                )
+            except ClientError as error:
+                if code(error) != "ConflictException":  # it has ended
+                    raise
+
+
+@dataclass(frozen=True, slots=True)
+class NamedAlarms:
+    """Implements ``ports.AlarmReader`` for the alarms of ``alarms.own``."""
+
+    cloudwatch: Any
+    names: tuple[str, ...]
+
+    def describe(self) -> tuple[Alarm, ...]:
+        """Read the state of each."""
+        return alarms_of(self.cloudwatch, AlarmConfiguration(self.names, off=False))
+
+
+class NamedMembers:
+    """Wraps a ``ports.RaftControl`` whose members are listed by DNS name. A member is at the
+    address of the task that reports its id. Otherwise it keeps its name, and has no task."""
+
+    def __init__(self, raft: RaftControl) -> None:
+        self._raft = raft
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._raft, name)
+
+    def observe(self, addresses: Sequence[str]) -> RaftView:
+        """Ask all addresses at once."""
+        view = self._raft.observe(addresses)
+        at = {one.raft_id: address for address, one in view.reports.items() if _is_ip(address)}
+        members = tuple(
+            one if _is_ip(one.address) else replace(one, address=at.get(one.raft_id, one.address))
+            for one in view.members
+        )
+        reports = {
+            address: one
+            for address, one in view.reports.items()
+            if _is_ip(address) or one.raft_id not in at
+        }
+        return replace(view, members=members, reports=reports)
+
+
+def _is_ip(address: str) -> bool:
+    try:
+        ipaddress.ip_address(address)
+    except ValueError:
+        return False
+    return True

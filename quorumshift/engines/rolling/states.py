@@ -1,0 +1,438 @@
+"""What the states of ``deploy`` and the reconcilers do with rolling deployments.
+
+Each function replaces the handler of the same name in ``tasks/``, and returns the same data.
+``usual`` runs that handler.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
+from datetime import datetime
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.deployment.marks import ROOM_SECONDS, build_mark, mark_for
+from quorumshift.domain.deployment.marks import make_room as preempted_by
+from quorumshift.domain.deployment.poll import DeploymentDecision, embedded, poll_metrics
+from quorumshift.domain.errors import (
+    DeploymentActive,
+    DeploymentHeld,
+    InvalidRequest,
+    MissingResource,
+    RollbackFailed,
+)
+from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.messages.notice import kept
+from quorumshift.domain.messages.outcome import Outcome, deployed, failed, rolled_back
+from quorumshift.domain.recovery.gaps import METRIC, cannot_observe
+from quorumshift.domain.recovery.rollback import RollbackDecision
+from quorumshift.domain.request.request import PREVIOUS, REPLACE
+from quorumshift.domain.text import and_list, as_json
+from quorumshift.engines.rolling.fleet import ServiceState
+from quorumshift.engines.rolling.following import FOLLOW, HOW_TO_END_A_HOLD, Follower, abandon
+from quorumshift.engines.rolling.records import Record, Status, deployments_of, id_for, unsettled
+from quorumshift.engines.rolling.roller import (
+    FROZEN,
+    HELD,
+    Roller,
+    RollingObservation,
+    first_observation,
+)
+from quorumshift.usecases.retries import RetryBudget
+from quorumshift.usecases.starting import Preemption, PreemptionDecision
+from quorumshift.usecases.watching import RollbackStatus
+
+if TYPE_CHECKING:
+    from quorumshift.wiring import Wiring
+
+Json = dict[str, Any]
+Usual = Callable[[Json], Json]
+_RETRY_SECONDS = 45.0
+"""How long a function retries AWS if its state is not retried."""
+
+
+def validate_request(w: Wiring, event: Json, usual: Usual) -> Json:
+    """Also takes ``{"follow": true}``: deploy nothing, and guard what ECS is deploying."""
+    given = event.get("input")
+    if not isinstance(given, dict) or FOLLOW not in given:
+        return usual(event)
+    rest = {key: value for key, value in given.items() if key != FOLLOW}
+    if given[FOLLOW] is not True or rest.keys() & {"image", "source", "taskDefinition", "whenBusy"}:
+        raise InvalidRequest("follow: must be true, and cannot name something to deploy")
+    # A freeze cannot refuse what has begun. It holds between the nodes.
+    found = usual({**event, "input": {"overrideFreeze": FOLLOW, **rest}})
+    found["request"]["overrideFreeze"] = rest.get("overrideFreeze", "")
+    if not unsettled(deployments_of(w).fleet.services()):
+        found["skipped"] = "ECS deploys nothing that could be followed"
+    return {**found, FOLLOW: True}
+
+
+def make_room(w: Wiring, event: Json, usual: Usual) -> Json:
+    """Has the execution in the way roll back, and waits for that. A deployment without one is
+    simply superseded."""
+    state, deployments = DeployState.read(event), deployments_of(w)
+    last = state.optional(Preemption, "room") or Preemption(PreemptionDecision.WAIT)
+    other = deployments.newest()
+    if other is None or not other.is_open or last.deployment not in ("", other.id):
+        return dict(to_json(replace(last, decision=PreemptionDecision.FREE)))
+    if last.waited >= ROOM_SECONDS:
+        raise DeploymentActive(
+            f"deployment {other.id} was still being rolled back after {ROOM_SECONDS // 60} "
+            "minutes. Wait for its end (`quorumshift status`), then deploy again"
+        )
+    if other.status is Status.RUNNING:
+        why = preempted_by(state.execution.name, state.request.initiator, state.request.what())
+        w.evidence().write(other.id, why)
+        deployments.stop(other.id)
+    waited, reason = last.waited + state.timing.poll_seconds, f"{other.id} is being rolled back"
+    found = replace(last, reason=reason, waited=waited, deployment=other.id, stopped=True)
+    return dict(to_json(found))
+
+
+def register_task_definition(w: Wiring, event: Json, usual: Usual) -> Json:
+    """The revisions are those of the first service."""
+    if not event.get(FOLLOW):
+        return usual(event)
+    first = deployments_of(w).fleet.services()[0]
+    to = first.primary.revision
+    return {"from": first.serving, "to": to, "image": w.definitions.image(to), "registered": False}
+
+
+def verify_raft(w: Wiring, event: Json, usual: Usual) -> Json:
+    """A deployment that has begun, or that repairs an unfinished one, needs no healthy cluster:
+    each release is checked by itself."""
+    if _continues(w, event):
+        return dict(to_json(w.observer.judge_once(None).verdict))
+    return usual(event)
+
+
+def save_snapshot(w: Wiring, event: Json, usual: Usual) -> Json:
+    """After an unfinished deployment the last snapshot is the one to keep."""
+    last = deployments_of(w).newest()
+    return (
+        {"location": ""} if last and not last.is_finished and _continues(w, event) else usual(event)
+    )
+
+
+def _continues(w: Wiring, event: Json) -> bool:
+    if event.get(FOLLOW):
+        return True
+    deployments = deployments_of(w)
+    last = deployments.newest()
+    return last is not None and last.holds(deployments.fleet.services())
+
+
+def create_deployment(w: Wiring, event: Json, usual: Usual) -> Json:
+    """Records the deployment, and updates every service that an earlier try has not updated."""
+    state, deployments = DeployState.read(event), deployments_of(w)
+    services, last = deployments.fleet.services(), deployments.newest()
+    own = id_for(state.execution.id)
+    adopted = last is not None and last.id == own
+    record = last if last and adopted else _record(w, state, services, last)
+    if not event.get(FOLLOW):
+        wanted = _revisions(w, state, services, record)
+        since = datetime.fromisoformat(state.execution.start_time).timestamp()
+        done = {
+            one.name: one.primary
+            for one in services
+            if one.primary.at >= since and one.primary.revision == wanted[one.name]
+        }
+        if not adopted:
+            _refuse_other(state, last, services, unsettled(services).keys() - done.keys())
+            if w.settings.manages_members:
+                w.preflight.wait_until_votes_rest(state.execution.id, state.execution.start_time)
+        deployments.save(record)
+        deploy = deployments.fleet.deploy
+        targets = {name: done.get(name) or deploy(name, arn) for name, arn in wanted.items()}
+        record = replace(record, targets=targets)
+    elif (
+        not adopted and last and last.is_open and not state.execution.name.startswith(f"{FOLLOW}-")
+    ):
+        _refuse_other(state, last, services, ())
+    deployments.save(record)
+    return {"id": own, "adopted": adopted, "scalingSuspended": False}
+
+
+def _record(
+    w: Wiring, state: DeployState, services: Sequence[ServiceState], last: Record | None
+) -> Record:
+    """A new record. After an unfinished deployment it keeps that one's way back."""
+    request, revision, foreign = state.request, state.revision, bool(state.data.get(FOLLOW))
+    open_ = last if last and not last.is_finished and unsettled(services) else None
+    before = {one.name: one.serving for one in services} | dict(open_.before if open_ else {})
+    automatic = state.execution.name.startswith(f"{FOLLOW}-")
+    bad = open_.bad if open_ and automatic else ()
+    moving = unsettled(services) if foreign else {}
+    targets = {name: one for name, one in moving.items() if one.id not in bad}
+    restores = bool(open_ and open_.bad and targets) and all(
+        one.revision == before[name] for name, one in targets.items()
+    )
+    return Record(
+        id=id_for(state.execution.id),
+        mark=mark_for(
+            state.execution.id,
+            revision.new or services[0].primary.revision,
+            before[services[0].name],
+            irreversible=state.irreversible and not restores,
+            approve=request.approval,
+            was=revision.serves,
+        ),
+        began=w.clock.now(),
+        before=before,
+        targets=targets,
+        foreign=foreign,
+        ungated=restores or request.ignore_alarms,
+        ignores_freeze=bool(request.override_freeze) or request.goes_back,
+        excused=tuple(one.name for one in w.alarms.describe() if one.firing)
+        if open_ and not open_.frozen
+        else (),
+        bad=bad,
+    )
+
+
+def _revisions(
+    w: Wiring, state: DeployState, services: Sequence[ServiceState], record: Record
+) -> dict[str, str]:
+    """Service → ARN of its revision. The request is for the first service. The others get its
+    image, or in a rollback the revision that they had beside that one."""
+    deployments, (first, *others) = deployments_of(w), services
+    new = state.revision.new
+    bases: Mapping[str, str] = {}
+    if state.request.task_definition == PREVIOUS:
+        earlier = (one.before for one in deployments.log.newest_first() if one.id != record.id)
+        bases = next((one for one in earlier if one.get(first.name) == new), {})
+    found = {first.name: new}
+    for service in others:
+        base = bases.get(service.name) or service.primary.revision
+        family = deployments.definitions(base)
+        same = service.name in bases or new == state.revision.old
+        image = family.image(base) if same else w.definitions.image(new)
+        found[service.name], _ = family.with_image(image, base)
+    return found
+
+
+def _refuse_other(
+    state: DeployState,
+    last: Record | None,
+    services: Sequence[ServiceState],
+    moving: Collection[str],
+) -> None:
+    """A held deployment may be superseded by any request, one without an execution by
+    ``replace``."""
+    if last and last.is_open:
+        other = f"deployment {last.id} is under way"
+    elif moving and not (last and last.holds(services)) and state.request.when_busy != REPLACE:
+        other = f"ECS is deploying {and_list(sorted(moving))}"
+    else:
+        return
+    raise DeploymentActive(f"{other}. Wait until it has ended, or stop it, then deploy again")
+
+
+def poll_deployment(w: Wiring, event: Json, usual: Usual) -> Json:
+    """Replaces nodes for ``pollSeconds``."""
+    state = DeployState.read(event)
+    last = state.optional(RollingObservation, "observation")
+    start = last or first_observation(
+        state.deployment.id, w.clock.now(), state.timing.deadline_seconds
+    )
+    seen = Roller(w, deployments_of(w)).poll(start, state.timing.poll_seconds)
+    print(as_json(poll_metrics(w.settings.service, seen, last), indent=None))
+    return dict(to_json(seen))
+
+
+def stop_deployment(w: Wiring, event: Json, usual: Usual) -> Json:
+    """Rolls back what we may roll back. Raises ``DeploymentHeld`` if nothing goes back."""
+    state, deployments = DeployState.read(event), deployments_of(w)
+    last = state.optional(RollingObservation, "observation")
+    record, newest = deployments.find(state.deployment.id), deployments.newest()
+    if record is None or newest is None:
+        raise DeploymentHeld(f"the record of {state.deployment.id} cannot be read")
+    was_running = record.status is Status.RUNNING
+    if newest.id != record.id or (last and last.deployment.replaced_by):
+        return {"wasRunning": False, "progress": "stopped"}
+    if last:  # the log may not show the poll's last lines yet
+        targets = {**record.targets, **last.memory.targets}
+        record = replace(record, targets=targets, ended_by=last.deployment.ended_by)
+    meaning = last.meaning if last and not state.error else None
+    why = meaning.cause if meaning else state.error.message if state.error else "no poll ran"
+    turned = bool(last and last.deployment.undone_by) or record.status is Status.ROLLING_BACK
+    others = w.settings.roll_back_others
+    if record.status is Status.SUCCEEDED:
+        return {"wasRunning": False, "progress": "succeeded"}
+    if turned and record.foreign and not others:
+        record = deployments.turn_back(record)
+    elif meaning and meaning.error in (HELD, FROZEN):
+        record = deployments.hold(record, why, frozen=meaning.error == FROZEN)
+    else:
+        record = abandon(deployments, record, why, others=others)
+    if record.status is Status.HELD:
+        raise DeploymentHeld(f"deployment {record.id} is held")
+    return {"wasRunning": was_running, "progress": record.deployment().progress.value}
+
+
+def poll_rollback(w: Wiring, event: Json, usual: Usual) -> Json:
+    """Replaces the new nodes by old ones, with the same steps. Raises ``RollbackFailed`` and
+    ``DeploymentHeld``."""
+    state, deployments = DeployState.read(event), deployments_of(w)
+    own = state.deployment.id
+    forward = state.optional(RollingObservation, "observation")
+    if forward and forward.deployment.replaced_by:
+        done = RollbackStatus(RollbackDecision.DONE, "", 0, None, forward.deployment, None)
+        return dict(to_json(done))
+    stored = (event.get("rollback") or {}).get("poll")
+    start = first_observation(own, w.clock.now(), state.timing.deadline_seconds)
+    last = from_json(RollingObservation, stored) if stored else start
+    seen = Roller(w, deployments, back=True).poll(last, state.timing.poll_seconds)
+    meaning = seen.meaning
+    if meaning and meaning.decision is DeploymentDecision.DANGER:
+        if record := deployments.find(own):
+            deployments.hold(record, meaning.cause)
+        if meaning.error == HELD:
+            raise DeploymentHeld(f"deployment {own} is held: {meaning.cause}")
+        raise RollbackFailed(f"the rollback of {own} did not finish: {meaning.cause}")
+    waits = meaning is None or meaning.decision is DeploymentDecision.WAIT
+    cluster = seen.cluster
+    if cluster:  # in a report, blue is the revision from before
+        swapped = {Colour.BLUE: Colour.GREEN, Colour.GREEN: Colour.BLUE}
+        nodes = (replace(one, colour=swapped.get(one.colour, one.colour)) for one in cluster.nodes)
+        cluster = replace(cluster, nodes=tuple(nodes))
+    status = RollbackStatus(
+        RollbackDecision.WAIT if waits else RollbackDecision.DONE,
+        seen.waits_for,
+        seen.waited,
+        seen.deployment.undone_by,
+        seen.deployment,
+        cluster,
+    )
+    return {**to_json(status), "poll": to_json(replace(seen, cluster=None, verdict=None))}
+
+
+def verify_outcome(w: Wiring, event: Json, usual: Usual) -> Json:
+    """The last poll has seen the cluster whole and locked. This measures what runs."""
+    return _verified(w, event, lambda state, another: deployed(w.settings.service, state, another))
+
+
+def verify_rollback(w: Wiring, event: Json, usual: Usual) -> Json:
+    """See :func:`verify_outcome`."""
+    service = w.settings.service
+    return _verified(w, event, lambda state, other: rolled_back(service, state, w.policy, other))
+
+
+def _verified(w: Wiring, event: Json, outcome: Callable[[DeployState, str], Outcome]) -> Json:
+    state = DeployState.read(event)
+    last = state.optional(RollingObservation, "observation")
+    undone = state.optional(RollbackStatus, "rollback")
+    ended = (one.deployment for one in (undone, last) if one and one.deployment)
+    another = next((one.replaced_by for one in ended if one.replaced_by), "")
+    found = {
+        "checks": to_json(w.evidence().read(state.deployment.id)),
+        "cluster": to_json(w.observer.judge_once(None).verdict),
+        "serving": _running(w),
+    }
+    return {**to_json(outcome(DeployState.read({**event, "outcome": found}), another)), **found}
+
+
+def _running(w: Wiring) -> str:
+    """Which revisions run, as a sentence."""
+    names = [arn.rpartition("/")[2] for arn in w.service.revisions().values()]
+    each = sorted({name: names.count(name) for name in names}.items())
+    counted = [f"{name} ({count} task{'s' * (count != 1)})" for name, count in each]
+    return f"{and_list(counted)} run{'s' * (len(each) == 1)}" if each else "No task runs"
+
+
+def notify_failed(w: Wiring, event: Json, usual: Usual) -> Json:
+    """Rolls back or holds what is still open, and notifies the operator."""
+    state = DeployState.read(event)
+    try:
+        now, touched = _leave_safe(w, state)
+        now = f"{now}. {_running(w)}" if touched else now
+    except Exception as error:  # noqa: BLE001 # the execution must still reach its end
+        now, touched = f"The votes stay locked. This could not be done: {error}", True
+    outcome = failed(w.settings.service, state, now, touched)
+    retries = RetryBudget(w.clock, w.clock.now() + _RETRY_SECONDS)
+    try:
+        retries.call(partial(w.notifier.publish, outcome.subject, outcome.message))
+    except Exception as error:  # noqa: BLE001 # the cause then says so
+        outcome = outcome.undelivered(error)
+    return {**to_json(outcome), "touched": touched}
+
+
+def _leave_safe(w: Wiring, state: DeployState) -> tuple[str, bool]:
+    """Returns the state of the services, and whether a deployment had begun."""
+    deployments, error = deployments_of(w), state.error
+    why = error.message if error else "its execution has failed"
+    if error and error.name in (HELD, RollbackFailed.__name__):
+        return "No further lock is released, and the locks are renewed", True
+    record = deployments.newest()
+    if record is None or record.id != id_for(state.execution.id):
+        if state.deployment.id or not state.data.get(FOLLOW) or (record and record.is_open):
+            return (
+                ("The votes stay locked", True)
+                if state.deployment.id
+                else (_untouched(w, state), False)
+            )
+        record = _record(w, state, deployments.fleet.services(), record)
+    if record.status is Status.RUNNING:
+        record = abandon(deployments, record, why, others=w.settings.roll_back_others)
+    if record.status is Status.HELD:
+        return f"Deployment {record.id} is held: {HOW_TO_END_A_HOLD}", True
+    if record.status is Status.ROLLING_BACK:
+        return f"Deployment {record.id} is being rolled back; another execution follows that", True
+    return f"Deployment {record.id} has ended ({record.deployment().progress.value})", True
+
+
+def _untouched(w: Wiring, state: DeployState) -> str:
+    build = w.builds.stop(build_mark(state.execution.id)) if state.build.id else ""
+    return (f"Build {build} still ran and was stopped. " if build else "") + "Nothing was touched"
+
+
+def reconcile(w: Wiring, event: Json, usual: Usual) -> Json:
+    """An event: a deployment, a task or an execution has changed."""
+    follower = Follower(w, deployments_of(w), scheduled=False)
+    found = RetryBudget(w.clock, w.clock.now() + _RETRY_SECONDS).call(follower.run)
+    if found is None:
+        return usual(event)
+    _notify(w, found.messages)
+    return {"started": "", "reason": " ".join((*found.actions, *found.failed))}
+
+
+def keep(w: Wiring, event: Json, usual: Usual) -> Json:
+    """The schedule. It alone is enough to guard every deployment."""
+    follower = Follower(w, deployments_of(w), scheduled=True)
+    try:
+        found = RetryBudget(w.clock, w.clock.now() + _RETRY_SECONDS).call(follower.run)
+    except MissingResource:  # a new stack may create its service after the first call
+        raise
+    except Exception as error:
+        _count_gaps(w, 1)
+        w.alerter.report_gaps([cannot_observe(str(error))], w.clock.now())
+        raise
+    if found is None:
+        return usual(event)
+    _count_gaps(w, len(found.gaps))
+    w.alerter.report_gaps(found.gaps, w.clock.now())
+    _notify(w, found.messages)
+    return dict(to_json(found))
+
+
+def _count_gaps(w: Wiring, gaps: int) -> None:
+    print(as_json(embedded(w.settings.service, w.clock.now(), {METRIC: gaps}), indent=None))
+
+
+def _notify(w: Wiring, messages: Sequence[str]) -> None:
+    if messages:
+        notification = kept(w.settings.service, messages)
+        w.notifier.publish(notification.subject, notification.message)
+
+
+HANDLERS: Mapping[str, Callable[[Wiring, Json, Usual], Json]] = {
+    one.__name__: one
+    for one in (
+        *(validate_request, make_room, register_task_definition, verify_raft, save_snapshot),
+        *(create_deployment, poll_deployment, stop_deployment, poll_rollback),
+        *(verify_outcome, verify_rollback, notify_failed, reconcile, keep),
+    )
+}
