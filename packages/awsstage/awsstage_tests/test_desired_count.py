@@ -106,7 +106,3 @@ def test_the_ecs_controller_shows_one_deployment_and_has_no_task_sets(service: S
     assert service.events("steady") == [f"(service {service.name}) has reached a steady state."]
     with pytest.raises(ClientError, match="no task sets"):
         service.ecs.describe_task_sets(cluster=service.name, service=service.name, taskSets=["a"])
-    with pytest.raises(ClientError, match=r"StageDoesNotImplement.*taskDefinition"):
-        service.ecs.update_service(
-            cluster=service.name, service=service.name, taskDefinition=service.definition()
-        )

@@ -186,7 +186,9 @@ def test_failed_health_commands_count_once_the_program_listens(service):
     check = {"command": ["CMD", "sh", "-c", "echo >> runs; exit 1"], "retries": 1}
     late = 'until test -e go; do sleep 0.05; done; exec "$@"'
     program = ["sh", "-c", late, "sh", sys.executable, "-c", SERVER]
-    (task,) = launch(service, define(service, program, healthCheck=check))
+    definition = define(service, program, healthCheck=check)
+    no_successor = {"minimumHealthyPercent": 0, "maximumPercent": 100}
+    (task,) = launch(service, definition, deploymentConfiguration=no_successor)
     runs = disk(service, task) / "runs"
     until(lambda: not task.wanted or (runs.exists() and len(runs.read_text()) >= 2))
     assert task.wanted

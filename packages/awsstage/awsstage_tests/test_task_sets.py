@@ -51,7 +51,7 @@ def test_a_task_that_fails_in_the_middle_of_a_look_is_not_replaced_without_a_pau
     def poll_targets() -> None:
         first.end("Essential container in task exited", CONTAINER_EXITED)
 
-    monkeypatch.setattr(task_set, "_poll_targets", poll_targets)
+    monkeypatch.setattr(task_set, "poll_targets", poll_targets)
     task_set.reconcile(1)
     assert owner.started == [first]
 

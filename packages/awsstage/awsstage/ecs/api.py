@@ -6,7 +6,7 @@ its first request for ECS.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, ClassVar
 
@@ -17,7 +17,7 @@ from moto.ecs.responses import EC2ContainerServiceResponse
 from awsstage.core.loud import NotStaged
 from awsstage.core.times import aware
 from awsstage.ecs import capacity
-from awsstage.ecs.deployment_configuration import ROLLING, read, strategy
+from awsstage.ecs.deployment_configuration import ROLLING, read, strategy, updated
 from awsstage.ecs.deployments import routes
 from awsstage.ecs.deployments.models import ServiceDeployment, shown
 from awsstage.ecs.deployments.revisions import Revision, revised
@@ -183,7 +183,7 @@ REVISING = (
     "platformVersion",
     "taskDefinition",
 )
-"""What of UpdateService is for deployments that shift traffic."""
+"""What of UpdateService is for the deployments that ECS itself makes."""
 
 MOST_LISTED = 100
 LISTED = 20
@@ -249,14 +249,13 @@ class DeploymentResponses(TaskResponses):
         found = {arn: self.scheduler.deployments.revision(arn) for arn in arns}
         return self._found("serviceRevisions", found)
 
-    def _check_shifting(self, configuration: Any, balancers: Any = ()) -> bool:
-        """Whether deployments with this configuration shift traffic. Raises what CreateService and
-        UpdateService refuse then. ``balancers``: the service's, where none are given."""
-        if strategy(configuration) == ROLLING:
-            return False
-        read(configuration)
-        routes.check(self._get_param("loadBalancers") or balancers)
-        return True
+    def _configuration(self, before: Any = None, balancers: Any = ()) -> Mapping[str, Any]:
+        """The deployment configuration under the ECS controller after this call. Raises what
+        CreateService and UpdateService refuse. ``before``, ``balancers``: the service's."""
+        configuration = updated(before, self._get_param("deploymentConfiguration"))
+        if not read(configuration).rolls:
+            routes.check(self._get_param("loadBalancers") or balancers)
+        return configuration
 
     def _revise(self, service: Service, current: Revision | None) -> None:
         """Begin a deployment if UpdateService makes another revision of the service, or if it is
@@ -264,7 +263,9 @@ class DeploymentResponses(TaskResponses):
         record = service.record
         if name := self._get_param("taskDefinition"):
             record.task_definition = self.ecs_backend.describe_task_definition(name).arn
-        record.load_balancers = self._get_param("loadBalancers") or record.load_balancers
+        balancers = self._get_param("loadBalancers")
+        if balancers or (balancers is not None and service.rolls):  # an empty list removes them
+            record.load_balancers = balancers
         network = self._get_param("networkConfiguration")
         record.network_configuration = network or record.network_configuration
         record.platform_version = self._get_param("platformVersion") or record.platform_version
@@ -331,6 +332,8 @@ _FIXED_UNDER_CODE_DEPLOY = (
 _KEPT = (
     "availabilityZoneRebalancing",
     "deploymentConfiguration",
+    "enableECSManagedTags",
+    "enableExecuteCommand",
     "healthCheckGracePeriodSeconds",
 )
 """What moto's record of a service lacks."""
@@ -353,8 +356,9 @@ class Responses(DeploymentResponses):
             raise NotStaged(
                 f"services under the {controller} controller; {' and '.join(_CONTROLLERS)} are"
             )
+        kept = {name: self._get_param(name) for name in _KEPT}
         if controller == "ECS":
-            self._check_shifting(self._get_param("deploymentConfiguration"))
+            kept["deploymentConfiguration"] = self._configuration()
         for registry in self._get_param("serviceRegistries") or []:
             try:
                 self.scheduler.cloud_map.check(registry.get("registryArn", ""))
@@ -379,11 +383,11 @@ class Responses(DeploymentResponses):
                 role_arn=self._get_param("role"),
             )
             record.launch = launch
-            record.kept = {name: self._get_param(name) for name in _KEPT}
+            record.kept = kept
             if record.kept["availabilityZoneRebalancing"] is None:
                 record.kept["availabilityZoneRebalancing"] = _rebalancing(record.kept)
         service = self.scheduler.service(self._cluster(), name)
-        if service.shifts_traffic:
+        if not service.has_task_sets:
             self.scheduler.deployments.begin(service, None)
         return ActionResult({"service": self._changed(service)})
 
@@ -399,8 +403,14 @@ class Responses(DeploymentResponses):
 
     def update_service(self) -> ActionResult:
         """UpdateService. CodeDeploy owns what a deployment changes, until the service is given to
-        the ECS controller; under that a deployment begins. Rolling ones are not staged."""
+        the ECS controller; under that a deployment begins."""
         service = self._service()
+        with service.lock:
+            self._update(service)
+            return ActionResult({"service": self._changed(service)})
+
+    def _update(self, service: Service) -> None:
+        record = service.record
         given = {name for name, value in self._get_params().items() if value is not None}
         moves = self._moves(service)
         for name in _FIXED_UNDER_CODE_DEPLOY if service.has_task_sets and not moves else ():
@@ -410,25 +420,37 @@ class Responses(DeploymentResponses):
                     f"Unable to update {name} on services with a CODE_DEPLOY deployment"
                     " controller. Use AWS CodeDeploy to trigger a new deployment.",
                 )
-        shifts = (moves or not service.has_task_sets) and self._check_shifting(
-            self._get_param("deploymentConfiguration")
-            or service.record.kept["deploymentConfiguration"],
-            service.record.load_balancers,
-        )
-        known = {"cluster", "service", "desiredCount", *_KEPT, *(REVISING if shifts else ())}
+        by_ecs = moves or not service.has_task_sets
+        kept = record.kept | {name: self._get_param(name) for name in _KEPT if name in given}
+        if by_ecs:
+            before = record.kept["deploymentConfiguration"]
+            after = self._configuration(before, record.load_balancers)
+            kept["deploymentConfiguration"] = after
+            if len(service.task_sets) > 1 and service.rolls != (strategy(after) == ROLLING):
+                raise NotStaged("a change to or from the strategy ROLLING during a deployment")
+        known = {"cluster", "service", "desiredCount", *_KEPT, *(REVISING if by_ecs else ())}
+        fixed = {
+            "serviceRegistries": record.service_registries,
+            "propagateTags": record.propagate_tags,
+        }
+        known |= {name for name, value in fixed.items() if self._get_param(name) == value}
         if others := given - known:
             raise NotStaged(f"UpdateService with {', '.join(sorted(others))}")
-        current = self.scheduler.deployments.current(service) if shifts else None
+        current = self.scheduler.deployments.current(service) if by_ecs else None
         if moves:
             service.record.deployment_controller = {"type": "ECS"}
             for task_set in service.task_sets:
                 task_set.of_codedeploy = True
-        service.record.kept.update({name: self._get_param(name) for name in _KEPT if name in given})
+        previous = {**revised(record), "kept": record.kept, "desired_count": record.desired_count}
+        record.kept = kept
         if "desiredCount" in given:
-            service.record.desired_count = self._get_int_param("desiredCount")
-        if shifts:
-            self._revise(service, current)
-        return ActionResult({"service": self._changed(service)})
+            record.desired_count = self._get_int_param("desiredCount")
+        try:
+            if by_ecs:
+                self._revise(service, current)
+        except Exception:  # a call that is refused changes nothing
+            vars(record).update(previous)
+            raise
 
     def _moves(self, service: Service) -> bool:
         """Whether the service goes from CodeDeploy to ECS, which cannot be undone (developer guide,

@@ -14,6 +14,13 @@ from typing import Any
 from moto.ecs.exceptions import ECSException
 
 ROLLING = "ROLLING"
+ROLLING_DEFAULTS = {
+    "strategy": ROLLING,
+    "maximumPercent": 200,
+    "minimumHealthyPercent": 100,
+    "bakeTimeInMinutes": 0,
+    "deploymentCircuitBreaker": {"enable": False, "rollback": False},
+}
 MOST_BAKE_MINUTES = 1440
 BLUE_GREEN, LINEAR, CANARY = "BLUE_GREEN", "LINEAR", "CANARY"
 _OWN = {LINEAR: "linearConfiguration", CANARY: "canaryConfiguration"}
@@ -78,6 +85,23 @@ class Breaker:
 
 
 @dataclass(frozen=True, slots=True)
+class Percentages:
+    """``minimumHealthyPercent`` and ``maximumPercent``."""
+
+    least: int
+    most: int
+
+
+@dataclass(frozen=True, slots=True)
+class EarlySuccess:
+    """A rolling deployment succeeds when ``percent`` of its tasks are healthy. ``deferred``: even
+    while old tasks run."""
+
+    percent: int
+    deferred: bool
+
+
+@dataclass(frozen=True, slots=True)
 class Configuration:
     """``steps``: percent of the production traffic that green gets, and minutes until the next
     step. ``bake``: minutes in which blue goes on running without traffic."""
@@ -87,6 +111,8 @@ class Configuration:
     hooks: tuple[Hook, ...]
     alarms: Alarms
     breaker: Breaker
+    rolls: bool
+    early_success: EarlySuccess | None
 
 
 def strategy(configuration: Mapping[str, Any] | None) -> str:
@@ -94,10 +120,32 @@ def strategy(configuration: Mapping[str, Any] | None) -> str:
     return str((configuration or {}).get("strategy") or ROLLING)
 
 
+def percentages(configuration: Mapping[str, Any] | None) -> Percentages:
+    """Its limits on the number of tasks. Raises ``InvalidParameterException``."""
+    given: dict[str, Any] = {**ROLLING_DEFAULTS, **(configuration or {})}
+    least, most = int(given["minimumHealthyPercent"]), int(given["maximumPercent"])
+    if not 0 <= least <= 100 <= most:
+        raise invalid(
+            f"minimumHealthyPercent must be 0 to 100 and maximumPercent at least 100, not {least}"
+            f" and {most}."
+        )
+    return Percentages(least, most)
+
+
+def updated(before: Mapping[str, Any] | None, given: Mapping[str, Any] | None) -> Mapping[str, Any]:
+    """The configuration of a service of the ECS controller after a call that gives this one. Under
+    ``ROLLING``, what is left out keeps its value or gets its default."""
+    after = given or before or {}
+    if strategy(after) != ROLLING:
+        return after
+    kept = before if before and strategy(before) == ROLLING else {}
+    return {**ROLLING_DEFAULTS, **kept, **after}
+
+
 def read(configuration: Mapping[str, Any]) -> Configuration:
-    """Read one whose strategy is not ``ROLLING``. Raises ``InvalidParameterException``."""
+    """Read and check it. Raises ``InvalidParameterException``."""
     name = strategy(configuration)
-    if name not in (BLUE_GREEN, LINEAR, CANARY):
+    if name not in (ROLLING, BLUE_GREEN, LINEAR, CANARY):
         raise invalid(f"There is no deployment strategy {name}.")
     for other, key in _OWN.items():
         if other != name and configuration.get(key):
@@ -115,7 +163,22 @@ def read(configuration: Mapping[str, Any]) -> Configuration:
         hooks,
         Alarms(watched, bool(alarms.get("rollback"))),
         _breaker(configuration.get("deploymentCircuitBreaker") or {}),
+        name == ROLLING,
+        _early_success(configuration) if name == ROLLING else None,
     )
+
+
+def _early_success(configuration: Mapping[str, Any]) -> EarlySuccess | None:
+    least, raw = percentages(configuration).least, configuration.get("earlySuccessCriteria") or {}
+    if not raw.get("enable"):
+        return None
+    percent, clean_up = raw.get("healthyPercent", -1), raw.get("sourceServiceRevisionCleanup")
+    if not least <= percent <= 100 or clean_up not in ("BLOCKING", "DEFERRED"):
+        raise invalid(
+            f"earlySuccessCriteria needs a healthyPercent from {least} to 100, and a"
+            " sourceServiceRevisionCleanup of BLOCKING or DEFERRED."
+        )
+    return EarlySuccess(percent, clean_up == "DEFERRED")
 
 
 def _steps(name: str, configuration: Mapping[str, Any]) -> tuple[tuple[float, float], ...]:

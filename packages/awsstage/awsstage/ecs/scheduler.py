@@ -12,6 +12,7 @@ from moto.ecs.exceptions import ECSException
 from awsstage.cloudmap.registry import CloudMap
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.ecs.deployments.book import Deployments
+from awsstage.ecs.deployments.uncertain import Uncertain
 from awsstage.ecs.instances import Instances
 from awsstage.ecs.services import Service
 from awsstage.ecs.tasks.agent import Agent
@@ -49,6 +50,11 @@ class Scheduler:
         self._thread: threading.Thread | None = None
         self._started = 0
         self._said = ""
+
+    @property
+    def uncertain(self) -> Uncertain:
+        """How ECS behaves where that is not documented."""
+        return self.deployments.uncertain
 
     def start(self) -> None:
         """Start to manage the services."""
@@ -117,7 +123,7 @@ class Scheduler:
 
     def service(self, cluster: str, name: str) -> Service:
         """By name or ARN. Raises ``ServiceNotFoundException``."""
-        for service in self.services():
+        for service in reversed(self.services()):  # a deleted one may have had the name
             named = service.name == name.rpartition("/")[2]
             if named and service.cluster == cluster.rpartition("/")[2]:
                 return service
@@ -135,9 +141,8 @@ class Scheduler:
     def budget(self, task: TaskRecord) -> tuple[int, int]:
         """(protected tasks, desired count) of the task's service."""
         for service in self.services():
-            tasks = service.tasks()
-            if task in tasks:
-                return sum(1 for t in tasks if t.wanted and t.protected), service.desired
+            if task in service.tasks():
+                return service.protected(), service.desired
         return 0, 0
 
     def _instances_of(self, service: str) -> Instances:

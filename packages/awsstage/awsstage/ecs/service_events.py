@@ -79,6 +79,15 @@ class ServiceEvents:
         name = "TASKSET_SCALE_IN_FAILURE_BY_TASK_PROTECTION"
         self.stands(f"protected {task_set}", text if protected else "", name)
 
+    def blocked(self, is_blocked: bool) -> None:
+        """Whether the two percentages leave a rolling deployment no step."""
+        text = (
+            f"{self._of()} was unable to stop or start tasks during a deployment because of the"
+            " service deployment configuration. Update the minimumHealthyPercent or maximumPercent"
+            " value and try again."
+        )
+        self.stands("blocked", text if is_blocked else "")
+
     def steady(self, task_set: str, is_steady: bool) -> None:
         """Whether a task set is; empty: the whole service."""
         if task_set and not self._has_task_sets:

@@ -1,5 +1,5 @@
-"""One ECS service: its task sets and their tasks. Under the ECS controller it has a single one,
-which the API calls a deployment."""
+"""One ECS service: its task sets and their tasks. Under the ECS controller the API calls them
+deployments."""
 
 from __future__ import annotations
 
@@ -15,11 +15,13 @@ from moto.ecs.exceptions import ECSException
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.ecs import placement
 from awsstage.ecs.capacity import next_provider
-from awsstage.ecs.deployment_configuration import ROLLING, strategy
+from awsstage.ecs.deployment_configuration import ROLLING, percentages, strategy
+from awsstage.ecs.deployments.uncertain import Uncertain
 from awsstage.ecs.instances import Instances
+from awsstage.ecs.rolling import passes
 from awsstage.ecs.service_events import ServiceEvents
 from awsstage.ecs.task_sets import ACTIVE, PRIMARY, STEADY, TaskSet, new_id
-from awsstage.ecs.tasks import discovery, notices
+from awsstage.ecs.tasks import discovery, notices, protection
 from awsstage.ecs.tasks.environment import Host
 from awsstage.ecs.tasks.life import TaskLife
 from awsstage.ecs.tasks.record import (
@@ -28,6 +30,7 @@ from awsstage.ecs.tasks.record import (
     STOPPED,
     Place,
     TaskRecord,
+    now,
 )
 
 REMEMBERED_SECONDS = 3600.0
@@ -41,6 +44,10 @@ class Fargate(Host, Protocol):
     """What tasks run on. ``lacking``: zones and capacity providers without capacity for more."""
 
     lacking: set[str]
+
+    @property
+    def uncertain(self) -> Uncertain:
+        """How ECS behaves where that is not documented."""
 
     def next(self) -> int:
         """The number of the next task ever started: 0, 1, 2, …"""
@@ -60,15 +67,19 @@ class Deployment(Protocol):
 
 class Service:
     """``record`` is moto's: it keeps name, desired count, task definition, network and the like;
-    everything that moves is here. ``deployment``: the newest that ECS itself has made of it."""
+    everything that moves is here. ``deployment``: the newest that ECS itself has made of it.
+    ``lock``: held by a pass of the rolling scheduler, and by whoever changes what it works
+    towards; taken before any lock of a deployment."""
 
     def __init__(self, world: World, record: Any, instances: Instances, fargate: Fargate) -> None:
         self.record = record
         self.instances = instances
         self.task_sets: list[TaskSet] = []
         self.deployment: Deployment | None = None
+        self.lock = threading.RLock()
+        self.created = now()
         self.started = 0
-        self.initial_count = self.desired
+        self.initial_count = self._last_desired = self.desired
         self._world = world
         self._fargate = fargate
         self._ended: list[TaskLife] = []
@@ -76,7 +87,7 @@ class Service:
         self.events = ServiceEvents(world, record)
         self._balance = Rebalancing(self.name, self.events)
         self.instances.write(())
-        if self.shifts_traffic:
+        if not self.has_task_sets:
             return  # its first deployment makes the first tasks
         first = self.add_task_set(
             record.task_definition,
@@ -102,10 +113,10 @@ class Service:
         return bool(self.record.deployment_controller["type"] != "ECS")
 
     @property
-    def shifts_traffic(self) -> bool:
-        """ECS itself deploys it, and not task by task."""
+    def rolls(self) -> bool:
+        """ECS itself deploys it, task by task."""
         chosen = strategy(self.record.kept["deploymentConfiguration"])
-        return not self.has_task_sets and chosen != ROLLING
+        return not self.has_task_sets and chosen == ROLLING
 
     @property
     def desired(self) -> int:
@@ -189,6 +200,29 @@ class Service:
             self.record.load_balancers = list(primary.balancers)
         return primary
 
+    def roll_to(self, task_set: TaskSet) -> None:
+        """Let the rolling scheduler replace all other tasks with this task set's. One that was
+        dropped comes back."""
+        for other in self.task_sets:
+            if other is not task_set and other.status == PRIMARY:
+                complete = other.rollout[0] == "COMPLETED"
+                other.cap = self._last_desired if complete else len(other.present())
+                other.superseded = other.rollout[0] == "IN_PROGRESS"
+        if not any(other is task_set for other in self.task_sets):
+            task_set.lives = []  # they are among the ended ones
+            self.task_sets.append(task_set)
+        task_set.rolls, task_set.cap, task_set.superseded = True, None, False
+        task_set.scale_to(100)
+        self.make_primary(task_set.id)
+
+    def protected(self) -> int:
+        """The tasks that count towards ``DEPLOYMENT_BLOCKED``."""
+        stopping = self.rolls and self._fargate.uncertain.counts_stopping
+        return sum(
+            task.protected and (task.wanted or (stopping and task.last_status != STOPPED))
+            for task in self.tasks()
+        )
+
     def lives(self) -> Iterator[TaskLife]:
         """All its tasks, the stopped ones as long as they are remembered."""
         yield from self._ended
@@ -201,17 +235,38 @@ class Service:
 
     def reconcile(self) -> None:
         """One pass over every task set."""
-        for task_set in list(self.task_sets):
+        task_sets = list(self.task_sets)
+        if self.rolls and self.record.status == "ACTIVE":
+            self._roll()
+            return
+        for task_set in task_sets:
             if self.record.status != "ACTIVE":
                 task_set.drain(even_protected=True)
             task_set.reconcile(self.desired)
             self.events.steady(task_set.id, task_set.stability == STEADY)
+        self._conclude()
+
+    def _roll(self) -> None:
+        for task_set in list(self.task_sets):
+            task_set.poll_targets()
+        with self.lock, protection.CHANGING:
+            if self.rolls and self.task_sets:
+                limits = percentages(self.record.kept["deploymentConfiguration"])
+                uncertain = self._fargate.uncertain
+                passes.run(self.task_sets, self.desired, limits, uncertain, self.events)
+                self._conclude()
+
+    def _conclude(self) -> None:
+        """Drop the task sets that are gone, and report a steady state."""
+        self._last_desired = self.desired
+        for task_set in list(self.task_sets):
             if task_set.gone:
                 self._ended += task_set.lives
                 self.task_sets.remove(task_set)
                 if self.has_task_sets:
                     self.events.deleted(task_set.id)
         steady = bool(self.task_sets) and all(s.stability == STEADY for s in self.task_sets)
+        steady = steady and not (self.rolls and len(self.task_sets) > 1)
         self.events.steady("", steady)
         if steady and len(self.task_sets) == 1:
             self._rebalance(self.task_sets[0])
@@ -235,7 +290,8 @@ class Service:
 
     def describe(self) -> dict[str, Any]:
         """The service as DescribeServices answers it."""
-        return _describe(self, self.events.all())
+        with self.lock:
+            return _describe(self, self.events.all())
 
     def stopped(self, task_set: TaskSet, tasks: list[TaskRecord]) -> None:
         """Report that the scheduler ends these."""
@@ -260,6 +316,8 @@ class Service:
         self.events.placed(task_set.id, provider, is_placed=bool(places))
         if not places:
             return None
+        if self.rolls:  # of equally full zones, one where this deployment has fewest
+            places.sort(key=lambda place: sum(task.place.zone == place.zone for task in own))
         # Each capacity provider spreads its own tasks (developer guide, service rebalancing).
         alike = [task for task in staying if task.provider == provider]
         task = self._record(task_set, provider, placement.emptiest(places, alike))
@@ -358,11 +416,15 @@ def _is_about_to_deactivate(task: TaskRecord) -> bool:
 def _describe(service: Service, events: list[dict[str, Any]]) -> dict[str, Any]:
     """``events``: the newest first."""
     record = service.record
-    sets = [task_set.describe(service.desired) for task_set in service.task_sets]
+    task_sets = list(service.task_sets)
+    sets = [task_set.describe(service.desired) for task_set in task_sets]
+    if service.rolls:
+        sets = [each | _rollout(one) for each, one in zip(sets, task_sets, strict=True)]
     return {
         "serviceArn": record.arn,
         "serviceName": service.name,
         "clusterArn": record.cluster_arn,
+        "createdAt": service.created,
         "loadBalancers": record.load_balancers,
         "serviceRegistries": record.service_registries,
         "status": record.status
@@ -389,7 +451,9 @@ def _deployments(service: Service, sets: list[dict[str, Any]]) -> dict[str, Any]
     """What ECS's own controller shows: the newest revision first."""
     current = service.deployment
     busy = current is not None and current.active
-    shown = sorted(sets, key=lambda each: each["status"] != PRIMARY)
+    shown = sorted(
+        sets[::-1] if service.rolls else sets, key=lambda each: each["status"] != PRIMARY
+    )
     return {
         "deployments": [_deployment(each, busy) for each in shown],
         "currentServiceRevisions": [
@@ -402,6 +466,16 @@ def _deployments(service: Service, sets: list[dict[str, Any]]) -> dict[str, Any]
             for task_set in service.task_sets
         ],
         **({"currentServiceDeployment": current.arn} if current else {}),
+    }
+
+
+def _rollout(task_set: TaskSet) -> dict[str, Any]:
+    state, reason = task_set.rollout
+    usual = f"ECS deployment {task_set.id} {state.lower().replace('_', ' ')}."
+    return {
+        "rolloutState": state,
+        "rolloutStateReason": reason or usual,
+        "failedTasks": task_set.failed_tasks(),
     }
 
 
@@ -419,12 +493,15 @@ def _deployment(task_set: dict[str, Any], busy: bool) -> dict[str, Any]:
         "platformVersion",
         "platformFamily",
         "networkConfiguration",
+        "rolloutState",
+        "rolloutStateReason",
+        "failedTasks",
     )
     return {
+        "rolloutState": "COMPLETED" if steady else "IN_PROGRESS",
         **{key: task_set[key] for key in same if key in task_set},
         "status": PRIMARY if task_set["status"] == PRIMARY else ACTIVE,
         "desiredCount": task_set["computedDesiredCount"],
-        "rolloutState": "COMPLETED" if steady else "IN_PROGRESS",
     }
 
 

@@ -40,6 +40,10 @@ LEAST_GRACE = 10.0
 """Real seconds after a task's start in which the load balancer's verdict on it does not count.
 A task that has never been healthy has :data:`REAL_START`: seven nodes that start at once, and
 compile their libraries, need more than ten."""
+WARM_UP = 40.0
+"""AWS's seconds until the rolling scheduler counts a task without any health check as healthy
+(API reference, ``minimumHealthyPercent``)."""
+LEAST_WARM_UP = 1.0
 
 
 def back_off(failures: int) -> float:
@@ -79,7 +83,11 @@ class Owner(Protocol):
 class TaskSet:
     """``scale``: percent of the service's desired count. ``grace``: AWS's seconds in which the load
     balancer's verdict does not end a task. ``places``: where its tasks may run.
-    ``of_codedeploy``: it was made before ECS took the service over from CodeDeploy."""
+    ``of_codedeploy``: it was made before ECS took the service over from CodeDeploy.
+
+    Under the rolling scheduler, which sets ``rolls``: ``rollout`` is its ``rolloutState`` and the
+    reason. ``cap``: the desired count of one that is being replaced. ``launches``: it may start
+    tasks. ``superseded``: another deployment began before it had completed."""
 
     world: World
     arn: str
@@ -99,6 +107,11 @@ class TaskSet:
     started_by: str = ""
     scale: float = 100.0
     of_codedeploy: bool = False
+    rolls: bool = False
+    rollout: tuple[str, str] = ("COMPLETED", "")
+    cap: int | None = None
+    launches: bool = True
+    superseded: bool = False
     created: datetime = field(default_factory=now)
     stability: str = STABILIZING
     stability_at: datetime = field(default_factory=now)
@@ -110,6 +123,7 @@ class TaskSet:
     _looked: float = 0.0
     _well: set[str] = field(default_factory=set)
     _once_well: set[str] = field(default_factory=set)
+    _unhealthy_in: dict[str, str] = field(default_factory=dict)
     _forced: bool = False
 
     @property
@@ -121,7 +135,8 @@ class TaskSet:
         """``computedDesiredCount``: rounded up, as documented."""
         if self.status == DRAINING:
             return 0
-        return math.ceil(service_desired * self.scale / 100)
+        share = math.ceil(service_desired * self.scale / 100)
+        return share if self.cap is None else min(share, self.cap)
 
     def present(self) -> list[TaskRecord]:
         """Those that run or are on their way up."""
@@ -138,6 +153,25 @@ class TaskSet:
     def pending(self) -> int:
         """Tasks on their way up."""
         return sum(1 for task in self.present() if task.last_status != RUNNING)
+
+    def healthy(self) -> int:
+        """Tasks that pass all their health checks."""
+        return sum(map(self.is_healthy, self.tasks))
+
+    def failed_tasks(self, *, resets: bool = True) -> int:
+        """Tasks that failed to start. ``resets``: since the last one that became healthy."""
+        count = 0
+        for task in self.tasks:
+            if task.failed:
+                count += 1
+            elif resets and self.was_healthy(task):
+                count = 0
+        return count
+
+    @property
+    def scaling_reason(self) -> str:
+        """The ``stoppedReason`` of a task that a scale-in or a deployment stops."""
+        return f"Scaling activity initiated by (deployment {self.id})"
 
     @property
     def revision_arn(self) -> str:
@@ -164,20 +198,22 @@ class TaskSet:
         self._stop_ill()
         desired = self.desired(service_desired)
         wanted = self.present()
-        self._note_failed_starts()  # of all that are not in ``wanted`` any more
-        self.owner.impaired(self, self._failures > 1)
+        self.note_failed_starts()  # of all that are not in ``wanted`` any more
         leaving = [task for task in wanted if task.leaving]
         room = math.floor(desired * self.owner.most_percent / 100) - desired
         missing = desired + min(len(leaving), room) - len(wanted)
-        if missing > 0 and time.monotonic() >= self._not_before:
-            for _ in range(missing):
-                if (life := self.owner.spawn(self)) is None:
-                    break
-                self.lives.append(life)
-                self._attempts[life.task.arn] = self._attempt
+        self.start(missing)
         self._scale_in(wanted, max(0, -missing))
-        self._let_go(leaving, sum(map(self._fit, wanted)) - desired + (room < 1))
-        self._note_stability(desired)
+        self._let_go(leaving, sum(map(self.is_healthy, wanted)) - desired + (room < 1))
+        self.note_stability(desired)
+
+    def start(self, count: int) -> None:
+        """Start so many tasks, unless failed starts call for a pause or capacity is lacking."""
+        for _ in range(count if time.monotonic() >= self._not_before else 0):
+            if (life := self.owner.spawn(self)) is None:
+                break
+            self.lives.append(life)
+            self._attempts[life.task.arn] = self._attempt
 
     def _let_go(self, leaving: list[TaskRecord], count: int) -> None:
         """End so many of the tasks that are replaced: their successors are there, or
@@ -191,19 +227,25 @@ class TaskSet:
         may_end = [task for task in wanted if self._forced or not task.protected]
         peers = [task for task in self.owner.tasks() if task.wanted] if surplus else []
         chosen = placement.first_to_end(may_end, peers, surplus)
-        reason = f"Scaling activity initiated by (deployment {self.id})"
-        ended = [task for task in chosen if task.end(reason, SCHEDULER)]
+        ended = [task for task in chosen if task.end(self.scaling_reason, SCHEDULER)]
         if ended:
             self.owner.stopped(self, ended)
         self.owner.held(self, len(wanted) - len(may_end) if len(chosen) < surplus else 0)
 
     def _stop_ill(self) -> None:
-        for task in self.tasks:
-            if task.wanted and task.health == UNHEALTHY:
-                task.end("Task failed container health checks", SCHEDULER)
-        self._poll_targets()
+        self.poll_targets()
+        for task in self.present():
+            if reason := self.failed_check(task):
+                task.end(reason, SCHEDULER)
 
-    def _poll_targets(self) -> None:
+    def failed_check(self, task: TaskRecord) -> str:
+        """Why the task is unhealthy, as a ``stoppedReason``; empty if it is not."""
+        if task.health == UNHEALTHY:
+            return "Task failed container health checks"
+        group = self._unhealthy_in.get(task.arn)
+        return f"Task failed ELB health checks in (target-group {group})" if group else ""
+
+    def poll_targets(self) -> None:
         """Target health, not at every turn: it is a call."""
         if time.monotonic() < self._looked + (0.5 if self.stability == STEADY else 0.15):
             return
@@ -216,16 +258,16 @@ class TaskSet:
             if all(states.get(task.address) in ("healthy", "unused") for states in groups)
         }
         self._once_well |= self._well
+        self._unhealthy_in = {}
         for balancer, states in zip(self.balancers, groups, strict=False):
             for task in running:
                 age = (now() - task.times["startedAt"]).total_seconds()
                 least = LEAST_GRACE if task.address in self._once_well else REAL_START
                 grace = max(least, self.world.real(self.grace))
                 if states.get(task.address) == "unhealthy" and age > grace:
-                    group = balancer["targetGroupArn"]
-                    task.end(f"Task failed ELB health checks in (target-group {group})", SCHEDULER)
+                    self._unhealthy_in[task.arn] = balancer["targetGroupArn"]
 
-    def _note_failed_starts(self) -> None:
+    def note_failed_starts(self) -> None:
         """Tasks that ended before they ever were well make the next start wait longer; tasks that
         start together count once."""
         for task in self.tasks:
@@ -242,20 +284,32 @@ class TaskSet:
                     self._failures += 1
                     pause = max(LEAST_BACK_OFF, self.world.real(back_off(self._failures)))
                     self._not_before = time.monotonic() + pause
+        self.owner.impaired(self, self._failures > 1)
 
-    def _fit(self, task: TaskRecord) -> bool:
+    def was_healthy(self, task: TaskRecord) -> bool:
+        """It has started well, also in the eyes of the load balancer."""
+        return task.proved and (not self.balancers or task.address in self._once_well)
+
+    def is_healthy(self, task: TaskRecord) -> bool:
         """It runs, and its health checks and those of the load balancer say that it is well."""
         checked = bool(task.container.get("healthCheck"))
         return (
             task.wanted
             and task.last_status == RUNNING
             and task.address in self._well
-            and (not checked or task.health == HEALTHY)
+            and (task.health == HEALTHY if checked else self._is_warm(task))
         )
 
-    def _note_stability(self, desired: int) -> None:
+    def _is_warm(self, task: TaskRecord) -> bool:
+        if self.balancers or not self.rolls:
+            return True
+        age = (now() - task.times["startedAt"]).total_seconds()
+        return age >= max(LEAST_WARM_UP, self.world.real(WARM_UP))
+
+    def note_stability(self, desired: int) -> None:
+        """Note whether it has so many tasks, all of them healthy."""
         wanted = self.present()
-        steady = len(wanted) == desired and all(map(self._fit, wanted))
+        steady = len(wanted) == desired and all(map(self.is_healthy, wanted))
         stability = STEADY if steady else STABILIZING
         if stability != self.stability:
             self.stability = stability

@@ -24,6 +24,7 @@ Number = Callable[[str, str], int]
 """(target group ARN, target id) → how often it was registered anew."""
 
 _CONDITIONS = ("path-pattern", "host-header", "http-request-method", "http-header")
+_TCP = ("TCP", "TLS", "TCP_UDP")
 _NOT_STICKY = (
     "AWS refuses this action: You must enable group stickiness on a rule if you enabled target "
     "stickiness on one of its target groups"
@@ -62,8 +63,9 @@ class Reader:
 
     def _listener(self, listener: Any, balancer: str, idle: float) -> Listener:
         where = f"listener {listener.port} of {balancer}"
-        if listener.protocol != "HTTP":
-            self.troubles.append(f"{where}: {listener.protocol} is served as plain HTTP")
+        tcp = listener.protocol in _TCP
+        if listener.protocol != (plain := "TCP" if tcp else "HTTP"):
+            self.troubles.append(f"{where}: {listener.protocol} is served as plain {plain}")
         own = sorted(listener._non_default_rules.values(), key=lambda rule: int(rule.priority))
         rules = [
             rule
@@ -71,7 +73,7 @@ class Reader:
             if rule is not None
         ]
         rules.append(Rule((), self._action(listener.default_actions, where)))
-        return Listener(listener.arn, balancer, int(listener.port), idle, tuple(rules))
+        return Listener(listener.arn, balancer, int(listener.port), idle, tuple(rules), tcp)
 
     def _rule(self, conditions: Iterable[Mapping[str, Any]], actions: Any, at: str) -> Rule | None:
         read = []
@@ -161,6 +163,7 @@ def _health(group: Any) -> HealthCheck:
         int(group.healthy_threshold_count),
         int(group.unhealthy_threshold_count),
         str((getattr(group, "matcher", None) or {}).get("HttpCode") or "200"),
+        group.health_check_protocol in _TCP,
     )
 
 

@@ -59,7 +59,8 @@ class Stage:
         return self.world.client("elbv2")
 
     def definition(self, behaviour: str = "normal", **container: Any) -> str:
-        """Push an image and register a task definition with it; its ARN."""
+        """Push an image and register a task definition with it; its ARN. ``None`` leaves a key
+        of the container out."""
         tag = uuid.uuid4().hex[:8]
         image = images.push(
             self.world, self.name, tag, MODULE, {"VERSION": tag, "BEHAVIOUR": behaviour}
@@ -69,22 +70,21 @@ class Stage:
             "interval": 5,
             "retries": 2,
         }
+        app = {
+            "name": "app",
+            "image": image,
+            "portMappings": [{"containerPort": PORT}],
+            "healthCheck": check,
+            "stopTimeout": 2,
+            **container,
+        }
         described = self.ecs.register_task_definition(
             family=self.name,
             networkMode="awsvpc",
             requiresCompatibilities=["FARGATE"],
             cpu="256",
             memory="512",
-            containerDefinitions=[
-                {
-                    "name": "app",
-                    "image": image,
-                    "portMappings": [{"containerPort": PORT}],
-                    "healthCheck": check,
-                    "stopTimeout": 2,
-                    **container,
-                }
-            ],
+            containerDefinitions=[{key: value for key, value in app.items() if value is not None}],
         )
         return str(described["taskDefinition"]["taskDefinitionArn"])
 

@@ -25,6 +25,7 @@ from awsstage.ecs.deployments.models import (
     ServiceDeployment,
 )
 from awsstage.ecs.deployments.revisions import Revision, revised
+from awsstage.ecs.deployments.rolling import RollingLifecycle
 from awsstage.ecs.deployments.uncertain import Survivor, Uncertain
 from awsstage.ecs.services import Service
 from awsstage.elb import forwarding
@@ -55,11 +56,15 @@ class Deployments:
         asked = dict(service.record.kept["deploymentConfiguration"])
         configuration = read(asked)
         watch = AlarmWatch(self._world, configuration.alarms)
-        with self._lock:
+        with service.lock, self._lock:
             earlier = [one for one in self.of(service) if one.active]
             deployment = service.deployment = ServiceDeployment(
                 self._new(service), source, configuration, asked, watch, self.uncertain
             )
+            if configuration.rolls:
+                known = [self._revisions.get(one.revision_arn) for one in service.task_sets]
+                replacing = (source, deployment.target)
+                deployment.others = [one for one in known if one and one not in replacing]
             self._deployments[deployment.arn] = deployment
             for one in earlier:
                 with one.changed:
@@ -81,7 +86,7 @@ class Deployments:
         with self._lock:
             for task_set in service.task_sets:
                 if task_set.status == "PRIMARY":
-                    made = Revision(service, task_set, revised(service.record))
+                    made = Revision(service, task_set, revised(service.record), completed=True)
                     return self._revisions.setdefault(task_set.revision_arn, made)
         return None
 
@@ -146,23 +151,36 @@ class Deployments:
         record = service.record
         task_set = service.add_task_set(
             record.task_definition,
-            balancers=[],
+            balancers=record.load_balancers if service.rolls else [],
             network=record.network_configuration,
             launch=service.launch(),
             scale=0.0,
         )
-        service.make_primary(task_set.id)
-        revision = self._revisions[task_set.revision_arn] = Revision(
-            service, task_set, revised(record)
-        )
+        if service.rolls:
+            task_set.launches, task_set.rollout = False, ("IN_PROGRESS", "")
+            service.roll_to(task_set)
+        else:
+            service.make_primary(task_set.id)
+        revision = Revision(service, task_set, revised(record))
+        with self._lock:
+            self._revisions[revision.arn] = revision
         return revision
+
+    def _last_completed(self, service: Service) -> Revision | None:
+        with self._lock:
+            newest = reversed(self._revisions.values())
+            return next((one for one in newest if one.service is service and one.completed), None)
 
     def _act(self, deployment: ServiceDeployment, earlier: Sequence[threading.Thread]) -> None:
         """What a deployment's thread does."""
         for thread in earlier:
             thread.join()
-        standing = self._standing(deployment)
         service = deployment.target.service
+        if deployment.configuration.rolls:
+            completed = self._last_completed(service)
+            RollingLifecycle(self._world, deployment, completed, self._new).run()
+            return
+        standing = self._standing(deployment)
         how = self.uncertain.survivor
         deployment.source = choose_survivor(self._world, standing, self.of(service), how)
         deployment.others = [one for one in standing if one is not deployment.source]

@@ -25,13 +25,7 @@ def threshold(breaker: Breaker, desired: int) -> int:
 
 def failures(breaker: Breaker, revision: Revision) -> int:
     """Of the revision's tasks, so far."""
-    count = 0
-    for task in revision.task_set.tasks:
-        if task.failed:
-            count += 1
-        elif task.proved and breaker.resets:
-            count = 0
-    return count
+    return revision.task_set.failed_tasks(resets=breaker.resets)
 
 
 def describe(breaker: Breaker, revision: Revision, *, active: bool) -> dict[str, Any]:

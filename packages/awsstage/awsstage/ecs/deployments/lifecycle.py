@@ -15,7 +15,6 @@ from awsstage.ecs.deployments.models import (
     PRE_PRODUCTION,
     PRODUCTION,
     ROLLBACK_FAILED,
-    ROLLBACK_IN_PROGRESS,
     ROLLBACK_SUCCESSFUL,
     STOPPED,
     SUCCESSFUL,
@@ -24,7 +23,6 @@ from awsstage.ecs.deployments.models import (
 from awsstage.ecs.deployments.revisions import Revision
 from awsstage.ecs.deployments.run import STAGE_LIMIT, Run
 from awsstage.ecs.deployments.uncertain import Protected
-from awsstage.ecs.tasks.record import now
 
 
 class Lifecycle(Run):
@@ -40,10 +38,9 @@ class Lifecycle(Run):
                 self.finish(SUCCESSFUL, deployment.target, *ended)
             except Failed as why:
                 deployment.watch.stop()
-                Rollback(self.world, deployment).run(why)
+                self._roll_back(why)
         except Stopped as why:
-            deployment.turn(STOPPED, str(why))
-            notices.notify_state(self.world, deployment.target, "FAILED", str(why))
+            self._stopped(why)
         except (Deleted, StageEnds):
             return
         except Exception as error:  # noqa: BLE001 # a broken engine is a failed deployment, and reported
@@ -56,13 +53,24 @@ class Lifecycle(Run):
             deployment.watch.stop()
         self.say(f"{deployment.status}{f': {deployment.reason}' if deployment.reason else ''}")
 
-    def _forward(self) -> None:
+    def _roll_back(self, why: Failed) -> None:
+        Rollback(self.world, self.deployment).run(why)
+
+    def _stopped(self, why: Stopped) -> None:
+        self.deployment.turn(STOPPED, str(why))
+        notices.notify_state(self.world, self.deployment.target, "FAILED", str(why))
+
+    def _start(self) -> None:
         deployment = self.deployment
         with deployment.changed:
             self.go_on()
             deployment.start()
         self.say("started")
         self.notify_begin(deployment.target)
+
+    def _forward(self) -> None:
+        deployment = self.deployment
+        self._start()
         if deployment.others and deployment.source is not None:
             self._reconcile(deployment.source)
         self._find_routes()
@@ -169,13 +177,7 @@ class Rollback(Run):
     def run(self, why: Failed) -> None:
         """To the end of the deployment."""
         deployment, source = self.deployment, self.deployment.source
-        deployment.rollback = {"reason": str(why), "startedAt": now()}
-        deployment.reached = deployment.production, deployment.test
-        with deployment.changed:
-            deployment.turn(ROLLBACK_IN_PROGRESS, str(why))
-            if isinstance(deployment.interruption, Failed):
-                deployment.interruption = None  # it has had its effect
-        self.say(str(why))
+        self.begin_rollback(why)
         notices.notify_state(self.world, deployment.target, "FAILED", str(why))
         target = deployment.target
         target.service.events.tell(

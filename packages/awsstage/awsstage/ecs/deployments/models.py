@@ -101,7 +101,8 @@ class ServiceDeployment(Acted):
     @property
     def breaker(self) -> Breaker:
         """The circuit breaker that works for it."""
-        return self.configuration.breaker if self.uncertain.breaks_circuit else Breaker()
+        works = self.configuration.rolls or self.uncertain.breaks_circuit
+        return self.configuration.breaker if works else Breaker()
 
     @property
     def bake(self) -> float:

@@ -29,12 +29,14 @@ def revised(record: Any) -> dict[str, Any]:
 
 @dataclass(eq=False)
 class Revision:
-    """``made_of``: see :func:`revised`. ``routes``: since its deployment knows them."""
+    """``made_of``: see :func:`revised`. ``routes``: since its deployment knows them.
+    ``completed``: it was deployed successfully."""
 
     service: Service
     task_set: TaskSet
     made_of: dict[str, Any]
     routes: Routes | None = None
+    completed: bool = False
 
     @property
     def arn(self) -> str:
@@ -50,9 +52,13 @@ class Revision:
 
     def restore(self) -> None:
         """Let the service be this again."""
+        self.restore_record()
+        self.service.make_primary(self.task_set.id)
+
+    def restore_record(self) -> None:
+        """Let the service's record say this again."""
         for name, value in self.made_of.items():
             setattr(self.service.record, name, value)
-        self.service.make_primary(self.task_set.id)
 
     def is_steady(self) -> bool:
         """All tasks that it should have run, and are well."""

@@ -12,10 +12,10 @@ from awsstage.ecs.deployment_configuration import PAUSE
 from awsstage.ecs.deployments import notices
 from awsstage.ecs.deployments.errors import ROLLED_BACK, Failed
 from awsstage.ecs.deployments.hooks import FAILED, SUCCEEDED, TIMED_OUT, Asked, ask
-from awsstage.ecs.deployments.models import ServiceDeployment
+from awsstage.ecs.deployments.models import ROLLBACK_IN_PROGRESS, ServiceDeployment
 from awsstage.ecs.deployments.revisions import Revision
 from awsstage.ecs.deployments.uncertain import Protected
-from awsstage.ecs.tasks.record import STOPPED
+from awsstage.ecs.tasks.record import STOPPED, now
 
 STAGE_LIMIT = 24 * 3600.0
 """AWS's seconds that a stage may last (developer guide, blue/green workflow)."""
@@ -44,6 +44,7 @@ class Run(Actor):
         with self.deployment.changed:
             self.go_on()
             self.forget(*ended)
+            revision.completed, revision.task_set.rollout = True, ("COMPLETED", "")
             self.deployment.turn(status)
         said = f"ECS deployment {revision.task_set.id} completed."
         notices.notify_state(self.world, revision, "COMPLETED", said)
@@ -51,6 +52,17 @@ class Run(Actor):
             f"(service {revision.service.name}) (deployment {revision.task_set.id}) deployment"
             " completed."
         )
+
+    def begin_rollback(self, why: Failed) -> None:
+        """The deployment has failed, and is rolled back from now on."""
+        deployment = self.deployment
+        deployment.rollback = {"reason": str(why), "startedAt": now()}
+        deployment.reached = deployment.production, deployment.test
+        with deployment.changed:
+            deployment.turn(ROLLBACK_IN_PROGRESS, str(why))
+            if isinstance(deployment.interruption, Failed):
+                deployment.interruption = None  # it has had its effect
+        self.say(str(why))
 
     def enter(self, stage: str) -> None:
         """The next stage begins, unless the deployment was interrupted."""

@@ -10,6 +10,8 @@ from typing import Literal
 Protected = Literal["wait", "leave", "end"]
 Survivor = Literal["serving", "completed"]
 Back = Literal["ask-move-end", "move-ask-end", "move-end-ask"]
+Released = Literal["at-once", "late"]
+RollingHooks = Literal["none", "pre-scale-up", "all"]
 
 
 @dataclass
@@ -74,6 +76,24 @@ class Uncertain:
 
     ``resets_weights``: a deployment that rolls back shows the weights as they are, or still those
     that it had asked for before.
+
+    The rest are for the strategy ROLLING alone.
+
+    ``stops_released``: the scheduler stops a surplus task as soon as its protection ends, or five
+    minutes later.
+
+    ``counts_stopping``: a stopping task that is still protected counts towards
+    ``DEPLOYMENT_BLOCKED`` until it has stopped, or not.
+
+    ``rolling_hooks``: no lifecycle hook is invoked; or those of PRE_SCALE_UP, before the first new
+    task; or also those of the later stages, after the last old task.
+
+    ``superseded``: the protected tasks of an unfinished deployment that a second one supersedes.
+    The second succeeds and leaves them until their protection ends, or waits for them, or (against
+    the guide) stops them like any other. While they run they count towards ``maximumPercent``.
+
+    ``rollback_keeps_tasks``: a rollback is a new deployment, which replaces the old revision's
+    tasks too. Or the old deployment is PRIMARY again, and keeps its tasks.
     """
 
     protected: Protected = "wait"
@@ -97,3 +117,8 @@ class Uncertain:
     tells_failed_hooks: bool = True
     resets_weights: bool = True
     codedeploy_protects: bool = True
+    stops_released: Released = "at-once"
+    counts_stopping: bool = True
+    rolling_hooks: RollingHooks = "none"
+    superseded: Protected = "leave"
+    rollback_keeps_tasks: bool = False

@@ -26,7 +26,8 @@ MOST_MINUTES = 2880
 MOST_TASKS = 10
 MOST_ASKED = 100
 """Tasks in one call of UpdateTaskProtection, and of GetTaskProtection."""
-_one_at_a_time = threading.Lock()
+CHANGING = threading.Lock()
+"""Held while protection changes, and from a scheduler's observation of it to its stops."""
 
 Find = Callable[[str], TaskRecord | None]
 Answer = dict[str, list[dict[str, Any]]]
@@ -54,10 +55,10 @@ def update(
     answer: Answer = {"protectedTasks": [], "failures": []}
     for name in names:
         task = find(name)
-        with _one_at_a_time:
+        with CHANGING:
             failure = _failure(name, task, enabled, budget)
             if task is not None and failure is None:
-                task.protected_until = until if enabled else 0.0
+                task.protected_until = until if enabled else min(task.protected_until, time.time())
         if task is None or failure is not None:
             answer["failures"].append(failure or {})
             continue

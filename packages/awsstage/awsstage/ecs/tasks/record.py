@@ -49,7 +49,8 @@ class TaskRecord:
     ``initial_count``: how many tasks the service was made with.
     ``pid``: of the container's process, while it runs.
     ``proved``: it has been healthy or, without a health check, has run for a while.
-    ``protected_until``: epoch seconds.
+    ``rejected``: a rolling scheduler stopped it as unhealthy before it ever passed all checks.
+    ``protected_until``: epoch seconds; in the past once its protection has ended.
     ``times``: DescribeTasks' time stamps by name.
     ``told``, ``noticed``: its state as last reported to the event log and to EventBridge.
     """
@@ -75,6 +76,7 @@ class TaskRecord:
     image_digest: str = ""
     pid: int | None = None
     proved: bool = False
+    rejected: bool = False
     protected_until: float = 0.0
     tags: dict[str, str] = field(default_factory=dict)
     times: dict[str, datetime] = field(default_factory=lambda: {"createdAt": now()})
@@ -108,7 +110,8 @@ class TaskRecord:
     def failed(self) -> bool:
         """It has ended before it ever was well, and nobody wanted that."""
         by_itself = self.stop_code in (FAILED_TO_START, CONTAINER_EXITED)
-        return not self.wanted and not self.proved and (by_itself or self.health == UNHEALTHY)
+        unproved = not self.proved and (by_itself or self.health == UNHEALTHY)
+        return not self.wanted and (unproved or self.rejected)
 
     def listed_tags(self) -> list[dict[str, str]]:
         """The tags as ECS lists them."""

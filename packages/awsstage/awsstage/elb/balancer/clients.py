@@ -19,6 +19,7 @@ from awsstage.elb.balancer.heads import (
     read_response,
 )
 from awsstage.elb.balancer.routing import Forward, Router, choose_target
+from awsstage.elb.balancer.streams import Stream
 
 
 class Listener:
@@ -37,9 +38,10 @@ class Listener:
     async def open(self, address: str) -> None:
         """Begin to listen. Raises ``OSError``."""
         loop = asyncio.get_running_loop()
-        self.server = await loop.create_server(
-            lambda: Client(self), address, self.spec.port, backlog=512
-        )
+        self.server = await loop.create_server(self._accept, address, self.spec.port, backlog=512)
+
+    def _accept(self) -> asyncio.Protocol:
+        return Stream(self.router.default.choose(None)) if self.spec.tcp else Client(self)
 
     def close(self) -> None:
         """Stop listening; clients that wait are sent away, requests under way finish."""

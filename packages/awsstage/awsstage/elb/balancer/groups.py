@@ -269,6 +269,10 @@ async def ask(spec: state.Target, check: state.HealthCheck, source: str, timeout
     port = check.port or spec.port
     try:
         async with asyncio.timeout(timeout):
+            if check.tcp:
+                _, writer = await asyncio.open_connection(spec.id, port, local_addr=(source, 0))
+                writer.close()
+                return HEALTHY
             status = await _get(spec.id, port, check.path, source)
     except TimeoutError:
         return "unhealthy", "Target.Timeout", "Request timed out"

@@ -33,14 +33,14 @@ class Forward:
         self._sums = list(accumulate(weight for _, weight in self._shares))
         self._sticky = bool(action.sticky)
 
-    def choose(self, request: Request) -> Group | None:
-        """The group for this request; ``None`` when every weight is 0."""
+    def choose(self, request: Request | None) -> Group | None:
+        """The group for this request, or for a TCP connection; ``None`` when every weight is 0."""
         shares = self._shares
         if len(shares) == 1:
             return shares[0][0]
         if not shares:
             return None
-        if self._sticky and request.cookie:
+        if self._sticky and request and request.cookie:
             held = read_cookie(request.cookie, GROUP_COOKIE)
             for group, _ in shares:
                 if group.spec.arn == held:
@@ -76,6 +76,11 @@ class Router:
 
     def __init__(self, rules: tuple[state.Rule, ...], groups: Mapping[str, Group]) -> None:
         self._rules = [(rule.conditions, Forward(rule.action, groups)) for rule in rules]
+
+    @property
+    def default(self) -> Forward:
+        """The action of the default rule."""
+        return self._rules[-1][1]
 
     def route(self, request: Request) -> Forward | None:
         """The action of the first rule that holds."""

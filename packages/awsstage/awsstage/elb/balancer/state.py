@@ -14,7 +14,8 @@ from typing import Any
 @dataclass(frozen=True, slots=True)
 class HealthCheck:
     """How a group's targets are asked. ``port`` 0 is the port that takes the traffic.
-    ``codes`` is AWS's matcher: ``200``, ``200,204`` or ``200-299``."""
+    ``codes`` is AWS's matcher: ``200``, ``200,204`` or ``200-299``. ``tcp``: a connection is
+    enough."""
 
     path: str
     port: int
@@ -23,6 +24,7 @@ class HealthCheck:
     healthy: int
     unhealthy: int
     codes: str
+    tcp: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,13 +93,15 @@ class Rule:
 
 @dataclass(frozen=True, slots=True)
 class Listener:
-    """``rules`` in the order of their priorities, the default last."""
+    """``rules`` in the order of their priorities, the default last. ``tcp``: it passes connections
+    on, not requests."""
 
     arn: str
     balancer: str
     port: int
     idle_timeout: float
     rules: tuple[Rule, ...]
+    tcp: bool = False
 
 
 @dataclass(frozen=True, slots=True)

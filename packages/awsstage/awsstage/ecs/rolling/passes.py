@@ -1,0 +1,99 @@
+"""Runs one pass of the rolling scheduler over a service: observes, decides, starts and stops.
+
+It runs during a deployment and between deployments alike. A service's task sets are what the API
+calls its ``deployments``.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+
+from awsstage.ecs import placement
+from awsstage.ecs.deployment_configuration import Percentages
+from awsstage.ecs.deployments.uncertain import Uncertain
+from awsstage.ecs.rolling.decision import Decision, Deployment, State, Task, decide, limits
+from awsstage.ecs.service_events import ServiceEvents
+from awsstage.ecs.task_sets import PRIMARY, TaskSet
+from awsstage.ecs.tasks.record import SCHEDULER, STOPPED, TaskRecord
+
+LATE_SECONDS = 300.0
+"""AWS's seconds from the end of a protection to the stop, where that is ``late``."""
+
+
+def run(
+    task_sets: Sequence[TaskSet],
+    desired: int,
+    percentages: Percentages,
+    uncertain: Uncertain,
+    events: ServiceEvents,
+) -> None:
+    """One pass. ``task_sets``: the oldest first; one of them is the primary."""
+    (primary,) = [one for one in task_sets if one.status == PRIMARY]
+    old = [one for one in task_sets if one is not primary]
+    tasks = _observe(primary, old, uncertain)
+    for task_set in task_sets:
+        task_set.note_failed_starts()  # after the observation, so that no pause is skipped
+    decision = decide(
+        _deployment(primary, desired),
+        [_deployment(one, desired) for one in old],
+        tasks,
+        *limits(desired, percentages.least, percentages.most),
+    )
+    for task_set in old:
+        task_set.cap = min(task_set.desired(desired), decision.old_count)
+    for task_set in task_sets:
+        _act(task_set, decision)
+        task_set.note_stability(task_set.desired(desired))
+    events.blocked(decision.blocked)
+    for task_set in old:
+        empty = all(task.last_status == STOPPED for task in task_set.tasks)
+        if empty and primary.launches and primary.healthy() >= desired:
+            task_set.drain()
+
+
+def _deployment(task_set: TaskSet, desired: int) -> Deployment:
+    return Deployment(task_set.id, task_set.desired(desired), task_set.launches)
+
+
+def _observe(primary: TaskSet, old: Sequence[TaskSet], uncertain: Uncertain) -> list[Task]:
+    """The tasks in the order in which they are stopped: of the newest deployment first, and in
+    each so that the zones stay balanced."""
+    late = primary.world.real(LATE_SECONDS) if uncertain.stops_released == "late" else 0.0
+    wanted = [task for one in (primary, *old) for task in one.present()]
+    observed = []
+    for task_set in (primary, *reversed(old)):
+        overridden = task_set.superseded and uncertain.superseded == "end"
+        tasks = [task for task in task_set.tasks if task.last_status != STOPPED]
+        free = [task for task in tasks if overridden or time.time() >= task.protected_until + late]
+        first = placement.first_to_end([task for task in free if task.wanted], wanted, len(free))
+        observed += [
+            Task(task.id, task_set.id, _state(task_set, task), task not in free)
+            for task in first + [task for task in tasks if task not in first]
+        ]
+    return observed
+
+
+def _state(task_set: TaskSet, task: TaskRecord) -> State:
+    if not task.wanted:
+        return State.STOPPING
+    if task_set.failed_check(task):
+        return State.UNHEALTHY
+    if not task_set.is_healthy(task):
+        return State.STARTING
+    return State.RETIRING if task.leaving else State.HEALTHY
+
+
+def _act(task_set: TaskSet, decision: Decision) -> None:
+    chosen = {task.id for task in decision.stop}
+    scaled_in = []
+    for task in [task for task in task_set.tasks if task.id in chosen]:
+        if reason := task_set.failed_check(task):
+            task.rejected = not task_set.was_healthy(task)
+            task.end(reason, SCHEDULER)
+        elif task.end(task.leaving or task_set.scaling_reason, SCHEDULER):
+            scaled_in.append(task)
+    if scaled_in:
+        task_set.owner.stopped(task_set, scaled_in)
+    task_set.owner.held(task_set, sum(task.deployment == task_set.id for task in decision.held))
+    task_set.start(decision.start.count(task_set.id))

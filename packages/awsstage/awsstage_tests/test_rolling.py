@@ -1,0 +1,352 @@
+"""Rolling deployments, with real tasks."""
+
+from __future__ import annotations
+
+import http.client
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from typing import Any
+
+import pytest
+from botocore.exceptions import ClientError
+
+from awsstage.core.world import World
+from awsstage.ecs.deployments.uncertain import Protected, RollingHooks, Uncertain
+from awsstage.ecs.engine import EcsEngine
+from awsstage.ecs.rolling import passes
+from awsstage.testing.service import PORT, Stage, address, engine, service, stage, until
+from awsstage.testing.service_deployments import ENDED
+from awsstage.testing.waiting import heard
+
+pytestmark = pytest.mark.slow
+
+__all__ = ["engine", "service"]
+
+BREAKER = {"enable": True, "thresholdConfiguration": {"type": "COUNT", "value": 2}}
+
+
+class Rolling:
+    """A service of the stage's cluster that has finished its first deployment, without a load
+    balancer unless one is given. ``old``: its first tasks."""
+
+    def __init__(
+        self, stage: Stage, count: int = 1, percents: str = "100/200", name: str = "", **more: Any
+    ) -> None:
+        self.stage, self.ecs, self.name = stage, stage.ecs, name or stage.name
+        least, most = map(int, percents.split("/"))
+        self.first = self.ecs.create_service(
+            cluster=stage.name,
+            serviceName=self.name,
+            desiredCount=count,
+            launchType="FARGATE",
+            networkConfiguration=stage.network,
+            deploymentConfiguration={"minimumHealthyPercent": least, "maximumPercent": most},
+            **{"taskDefinition": stage.definition(), **more},
+        )["service"]
+        self.end(self.first["currentServiceDeployment"])
+        self.old = self.arns()
+
+    def update(self, **change: Any) -> str:
+        made = self.ecs.update_service(cluster=self.stage.name, service=self.name, **change)
+        return made["service"]["currentServiceDeployment"]
+
+    def deploy(self, behaviour: str = "normal", **configuration: Any) -> str:
+        definition = self.stage.definition(behaviour)
+        return self.update(taskDefinition=definition, deploymentConfiguration=configuration)
+
+    def described(self) -> dict[str, Any]:
+        found = self.ecs.describe_services(cluster=self.stage.name, services=[self.name])
+        return found["services"][0]
+
+    def shown(self, *keys: str) -> list[tuple[Any, ...]]:
+        return [tuple(one[key] for key in keys) for one in self.described()["deployments"]]
+
+    def look(self, arn: str) -> dict[str, Any]:
+        found = self.ecs.describe_service_deployments(serviceDeploymentArns=[arn])
+        return found["serviceDeployments"][0]
+
+    def end(self, arn: str, status: str = "SUCCESSFUL") -> dict[str, Any]:
+        until(lambda: self.look(arn)["status"] in ENDED)
+        assert self.look(arn)["status"] == status, self.look(arn)
+        return self.look(arn)
+
+    def arns(self, **filters: str) -> list[str]:
+        listed = self.ecs.list_tasks(cluster=self.stage.name, serviceName=self.name, **filters)
+        return listed["taskArns"]
+
+    def task(self, arn: str) -> dict[str, Any]:
+        return self.ecs.describe_tasks(cluster=self.stage.name, tasks=[arn])["tasks"][0]
+
+    def held(self) -> list[str]:
+        """Wait until protection holds the deployment; the new tasks."""
+        until(lambda: self.stage.events("under protection"))
+        return [arn for arn in self.arns() if arn not in self.old]
+
+
+@pytest.fixture(autouse=True)
+def uncertain(engine: EcsEngine, monkeypatch: pytest.MonkeyPatch) -> Iterator[Uncertain]:
+    monkeypatch.setattr(engine.deployments, "uncertain", Uncertain())
+    errors = engine.world.events.all("error")
+    yield engine.uncertain
+    assert engine.world.events.all("error") == errors
+
+
+def test_two_services_roll_at_once_and_waiters_see_the_end(service: Stage) -> None:
+    stops_first, starts_first = Rolling(service, 1, "0/100", "other"), Rolling(service)
+    began = datetime.now(UTC)
+    arns = stops_first.deploy(), starts_first.update(forceNewDeployment=True)
+    service.ecs.get_waiter("services_stable").wait(
+        cluster=service.name,
+        services=["other", service.name],
+        WaiterConfig={"Delay": 0.1, "MaxAttempts": 600},
+    )
+    for one, arn in zip((stops_first, starts_first), arns, strict=True):
+        old, (new,) = one.task(one.old[0]), map(one.task, one.arns())
+        assert (old["lastStatus"], new["healthStatus"]) == ("STOPPED", "HEALTHY")
+        assert (old["stoppedAt"] < new["createdAt"]) == (one is stops_first)
+        assert (new["startedAt"] < old["stoppingAt"]) == (one is starts_first)
+        assert new["group"] == f"service:{one.name}"
+        # Terraform finds the service deployment by the number of a PRIMARY that is new.
+        ((primary, created),) = one.shown("id", "createdAt")
+        assert (primary, created > began) == (new["startedBy"], True)
+        (listed,) = service.ecs.list_service_deployments(
+            cluster=service.name, service=one.name, createdAt={"after": began}
+        )["serviceDeployments"]
+        assert listed["targetServiceRevisionArn"].endswith(primary.removeprefix("ecs-svc"))
+        assert one.end(listed["serviceDeploymentArn"])["serviceDeploymentArn"] == arn
+        assert one.shown("rolloutState", "failedTasks") == [("COMPLETED", 0)]
+    service.ecs.delete_service(cluster=service.name, service="other", force=True)
+
+
+def test_protection_releases_one_task_at_a_time(service: Stage) -> None:
+    balancer = {"targetGroupArn": service.blue, "containerName": "app", "containerPort": PORT}
+    rolling = Rolling(service, 2, "100/150", loadBalancers=[balancer])
+    service.protect(rolling.old)
+    deployment = rolling.deploy()
+    (new,) = rolling.held()
+    assert rolling.shown("status", "rolloutState", "desiredCount", "runningCount") == [
+        ("PRIMARY", "IN_PROGRESS", 2, 1),
+        ("ACTIVE", "COMPLETED", 1, 2),
+    ]
+    (source,) = rolling.look(deployment)["sourceServiceRevisions"]
+    found = service.ecs.describe_service_revisions(serviceRevisionArns=[source["arn"]])
+    assert found["serviceRevisions"][0]["taskDefinition"] == rolling.first["taskDefinition"]
+    assert service.protect([new])["failures"][0]["reason"] == "DEPLOYMENT_BLOCKED"
+    service.protect(rolling.old[1:], on=False)
+    until(lambda: service.events("reason 1 tasks under protection"))
+    assert [rolling.task(arn)["lastStatus"] for arn in rolling.old] == ["RUNNING", "STOPPED"]
+    assert rolling.look(deployment)["status"] == "IN_PROGRESS"
+    service.protect(rolling.old[:1], on=False)
+    rolling.end(deployment)
+    targets = service.elb.describe_target_health(TargetGroupArn=service.blue)
+    assert {
+        one["Target"]["Id"]
+        for one in targets["TargetHealthDescriptions"]
+        if one["TargetHealth"]["State"] == "healthy"
+    } == set(map(address, service.tasks()))
+
+
+@pytest.mark.parametrize(("behaviour", "keeps"), [("exit", True), ("unhealthy", False)])
+def test_the_circuit_breaker_rolls_back(
+    service: Stage, world: World, uncertain: Uncertain, behaviour: str, keeps: bool
+) -> None:
+    uncertain.rollback_keeps_tasks = keeps
+    pattern = {"detail-type": ["ECS Deployment State Change"], "resources": [service.arn]}
+    events, rolling = heard(world, pattern), Rolling(service)
+    deployment = rolling.deploy(behaviour, deploymentCircuitBreaker=BREAKER | {"rollback": True})
+    (bad,), (first,) = rolling.shown("id")
+    ended = rolling.end(deployment, "ROLLBACK_SUCCESSFUL")
+    assert ended["deploymentCircuitBreaker"]["status"] == "TRIGGERED"
+    ((last, definition),) = rolling.shown("id", "taskDefinition")
+    assert definition == rolling.described()["taskDefinition"] == rolling.first["taskDefinition"]
+    assert (last == first) == (rolling.arns() == rolling.old) == keeps
+    until(lambda: len(events()) == 6)
+    details = [event["detail"] for event in events()[2:]]
+    assert [(one["eventName"][19:], one["deploymentId"]) for one in details] == [
+        ("IN_PROGRESS", bad),
+        ("FAILED", bad),
+        ("IN_PROGRESS", last),
+        ("COMPLETED", last),
+    ]
+    assert details[2]["reason"].endswith(f"breaker: rolling back to deploymentId {first}.")
+
+
+def test_without_rollback_a_failed_deployment_stays_until_the_next(service: Stage) -> None:
+    rolling = Rolling(service)
+    failed = rolling.deploy("exit", deploymentCircuitBreaker=BREAKER | {"rollback": False})
+    rolling.end(failed, "STOPPED")
+    assert rolling.shown("rolloutState", "failedTasks") == [("FAILED", 2), ("COMPLETED", 0)]
+    service.engine.kill(rolling.old[0])
+    (successor,) = until(lambda: set(rolling.arns()) - set(rolling.old))
+    assert rolling.task(successor)["taskDefinitionArn"] == rolling.first["taskDefinition"]
+    rolling.end(rolling.deploy())
+    assert rolling.shown("rolloutState") == [("COMPLETED",)]
+
+
+@pytest.mark.parametrize(
+    ("rollback", "status"), [(True, "ROLLBACK_SUCCESSFUL"), (False, "STOPPED")]
+)
+def test_an_alarm_counts_after_the_last_old_task(
+    service: Stage, world: World, uncertain: Uncertain, rollback: bool, status: str
+) -> None:
+    uncertain.rollback_keeps_tasks = True
+    rolling, cloudwatch = Rolling(service), world.client("cloudwatch")
+    cloudwatch.put_metric_alarm(
+        AlarmName=service.name,
+        Namespace="none",
+        MetricName="none",
+        Statistic="Sum",
+        Period=60,
+        EvaluationPeriods=1,
+        Threshold=1,
+        ComparisonOperator="GreaterThanThreshold",
+        TreatMissingData="ignore",
+    )
+    alarms = {"alarmNames": [service.name], "enable": True, "rollback": rollback}
+    deployment = rolling.deploy(alarms=alarms, bakeTimeInMinutes=1440)
+    until(lambda: rolling.shown("rolloutState") == [("IN_PROGRESS",)])
+    cloudwatch.set_alarm_state(AlarmName=service.name, StateValue="ALARM", StateReason="test")
+    assert rolling.end(deployment, status)["alarms"]["status"] == "TRIGGERED"
+    (task,) = service.tasks()
+    assert (task["taskDefinitionArn"] == rolling.first["taskDefinition"]) == rollback
+
+
+def test_a_requested_rollback_waits_for_a_protected_new_task(service: Stage) -> None:
+    rolling = Rolling(service, 2, "100/150")
+    service.protect(rolling.old)
+    deployment = rolling.deploy()
+    (new,) = rolling.held()
+    service.protect(rolling.old[:1], on=False)
+    until(lambda: not service.protect([new])["failures"])
+    service.ecs.stop_service_deployment(serviceDeploymentArn=deployment, stopType="ROLLBACK")
+    until(lambda: rolling.look(deployment)["status"] == "ROLLBACK_IN_PROGRESS")
+    service.protect(rolling.old[1:], on=False)
+    waiting = [("IN_PROGRESS", 2), ("FAILED", 1)]
+    until(lambda: rolling.shown("rolloutState", "runningCount") == waiting)
+    assert new in rolling.arns()
+    service.protect([new], on=False)
+    rolling.end(deployment, "ROLLBACK_SUCCESSFUL")
+
+
+@pytest.mark.parametrize("superseded", ["leave", "wait", "end"])
+def test_a_second_deployment_and_the_protected_task_of_the_first(
+    service: Stage, uncertain: Uncertain, superseded: Protected
+) -> None:
+    uncertain.superseded = superseded
+    rolling = Rolling(service)
+    first = rolling.deploy(bakeTimeInMinutes=1440)
+    until(lambda: len(rolling.shown("id")) == 1)
+    between = rolling.arns()
+    service.protect(between)
+    second = rolling.deploy(bakeTimeInMinutes=0)
+    rolling.end(first, "STOPPED")
+    if superseded == "wait":
+        rolling.held()
+        with pytest.raises(AssertionError, match="did not happen"):
+            until(lambda: rolling.look(second)["status"] in ENDED, 1)
+        service.protect(between, on=False)
+    rolling.end(second)
+    assert (between[0] in rolling.arns()) == (superseded == "leave")
+
+
+def test_early_success_and_a_late_stop(service: Stage, uncertain: Uncertain) -> None:
+    uncertain.stops_released = "late"
+    rolling = Rolling(service)
+    service.protect(rolling.old)
+    early = {"enable": True, "healthyPercent": 100, "sourceServiceRevisionCleanup": "DEFERRED"}
+    rolling.end(rolling.deploy(earlySuccessCriteria=early))
+    released = datetime.now(UTC)
+    assert not service.protect(rolling.old, on=False)["failures"]
+    stopping = until(lambda: rolling.task(rolling.old[0]).get("stoppingAt"))
+    assert (stopping - released).total_seconds() >= service.world.real(passes.LATE_SECONDS)
+
+
+def test_a_stopping_task_and_the_number_of_protected_ones(
+    service: Stage, uncertain: Uncertain
+) -> None:
+    slow = [{"Key": "deregistration_delay.timeout_seconds", "Value": "3000"}]
+    service.elb.modify_target_group_attributes(TargetGroupArn=service.blue, Attributes=slow)
+    balancer = {"targetGroupArn": service.blue, "containerName": "app", "containerPort": PORT}
+    rolling = Rolling(service, loadBalancers=[balancer])
+    service.protect(rolling.old)
+    service.ecs.stop_task(cluster=service.name, task=rolling.old[0])
+    successor = until(rolling.arns)
+    assert service.protect(successor)["failures"][0]["reason"] == "DEPLOYMENT_BLOCKED"
+    uncertain.counts_stopping = False
+    assert not service.protect(successor)["failures"]
+
+
+@pytest.mark.parametrize(
+    ("hooks", "stages"),
+    [("none", []), ("pre-scale-up", ["PRE_SCALE_UP"]), ("all", ["PRE_SCALE_UP", "POST_SCALE_UP"])],
+)
+def test_which_hooks_are_invoked(
+    service: Stage, uncertain: Uncertain, hooks: RollingHooks, stages: list[str]
+) -> None:
+    uncertain.rolling_hooks = hooks
+    rolling = Rolling(service)
+    pause = {"targetType": "PAUSE", "lifecycleStages": ["PRE_SCALE_UP", "POST_SCALE_UP"]}
+    arn = rolling.deploy(lifecycleHooks=[pause])
+    for name in stages:
+        until(lambda name=name: rolling.look(arn).get("lifecycleStage") == name)
+        (hook,) = until(lambda: rolling.look(arn)["lifecycleHookDetails"])
+        assert (rolling.arns() == rolling.old) == (name == "PRE_SCALE_UP")
+        service.ecs.continue_service_deployment(serviceDeploymentArn=arn, hookId=hook["hookId"])
+    rolling.end(arn)
+
+
+def test_what_begins_no_deployment_and_what_blocks_one(service: Stage) -> None:
+    rolling = Rolling(service, 0, "100/133")
+    unmapped = {"targetGroupArn": service.blue, "containerName": "app", "containerPort": 1}
+    for change, message in [
+        ({"deploymentConfiguration": {"maximumPercent": 99}}, "at least 100"),
+        ({"loadBalancers": [unmapped], "desiredCount": 5}, "container port 1"),
+    ]:
+        with pytest.raises(ClientError, match=message):
+            rolling.update(**change)
+    assert (rolling.described()["desiredCount"], rolling.described()["loadBalancers"]) == (0, [])
+    same = rolling.update(desiredCount=1, taskDefinition=rolling.first["taskDefinition"])
+    assert same == rolling.first["currentServiceDeployment"]
+    until(lambda: [task["healthStatus"] for task in service.tasks()] == ["HEALTHY"])
+    deployment = rolling.deploy()
+    until(lambda: service.events("unable to stop or start tasks"))
+    assert rolling.update(deploymentConfiguration={"maximumPercent": 200}) == deployment
+    rolling.end(deployment)
+
+
+def test_behind_a_network_load_balancer_and_in_cloud_map(world: World, engine: EcsEngine) -> None:
+    made = stage(world, engine)
+    elb, names, vpc = made.elb, world.client("servicediscovery"), made.subnets()[0]["VpcId"]
+    subnets = made.network["awsvpcConfiguration"]["subnets"]
+    (nlb,) = elb.create_load_balancer(Name=f"{made.name}-net", Subnets=subnets, Type="network")[
+        "LoadBalancers"
+    ]
+    group = elb.create_target_group(
+        Name=f"{made.name}-tcp", Protocol="TCP", Port=PORT, VpcId=vpc, TargetType="ip"
+    )["TargetGroups"][0]["TargetGroupArn"]
+    quick = [{"Key": "deregistration_delay.timeout_seconds", "Value": "5"}]
+    elb.modify_target_group_attributes(TargetGroupArn=group, Attributes=quick)
+    forward = [{"Type": "forward", "TargetGroupArn": group}]
+    elb.create_listener(
+        LoadBalancerArn=nlb["LoadBalancerArn"], Protocol="TCP", Port=17379, DefaultActions=forward
+    )
+    begun = names.create_private_dns_namespace(Name=f"{made.name}.local", Vpc=vpc)
+    operation = names.get_operation(OperationId=begun["OperationId"])["Operation"]
+    registry = names.create_service(
+        Name="node",
+        NamespaceId=operation["Targets"]["NAMESPACE"],
+        DnsConfig={"DnsRecords": [{"Type": "A", "TTL": 1}]},
+    )["Service"]["Arn"]
+    rolling = Rolling(
+        made,
+        loadBalancers=[{"targetGroupArn": group, "containerName": "app", "containerPort": PORT}],
+        serviceRegistries=[{"registryArn": registry}],
+    )
+    # It answers 500, which a health check by TCP does not notice.
+    rolling.end(rolling.update(taskDefinition=made.definition("unhealthy", healthCheck=None)))
+    assert engine.resolve(f"node.{made.name}.local") == list(map(address, made.tasks()))
+    connection = http.client.HTTPConnection(nlb["DNSName"], 17379, timeout=10)
+    connection.request("GET", "/")
+    answer = connection.getresponse()
+    assert (answer.status, answer.version, answer.read()) == (500, 10, b"OK")
+    made.end()
