@@ -33,7 +33,7 @@ _SENDING_SECONDS = 300
 
 @dataclass(frozen=True, slots=True)
 class Bootstrapper:
-    """The ports are described in ``ports``. All methods raise ``Transient``."""
+    """Names the bootstrap nodes, and sends them the record. All methods raise ``Transient``."""
 
     service: str
     observer: Observer

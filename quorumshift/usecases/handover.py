@@ -1,4 +1,4 @@
-"""What the states of the handover do: look, do the planned step, and check whether blue may end."""
+"""Does the handover's I/O: observes, does the planned step, and checks whether blue may stop."""
 
 from __future__ import annotations
 
@@ -24,27 +24,27 @@ from quorumshift.usecases.retries import why_superseded
 from quorumshift.usecases.vote_locks import VoteLocks
 
 RETRY_SECONDS = 10.0
-"""How long a step is tried again while Raft says *not yet*: its connections are too young, or a
-learner is about to catch up. Real seconds, as the cluster counts them."""
+"""How long a step is retried while Raft refuses it as too early: its connections are too young, or
+a learner is about to catch up. Real seconds, as the cluster counts them."""
 TRY_EVERY_SECONDS = 0.1
 """The pause between two tries."""
 STARTS_SECONDS = 2.0
-"""How long an admission waits for the learner's first answer. Later turns wait for a slower one."""
+"""How long an admission waits for the learner's first answer. Later iterations wait for a slower
+one."""
 _MAY_BE_EARLY = (StepKind.ADMIT, StepKind.PROMOTE, StepKind.REMOVE)
 """The steps that Raft may refuse only because they come too early."""
 _WHY_ENDED = "quorumshift: it leads a Raft that cannot move leadership, and has to leave"
 """What ECS shows as the reason."""
 FRESH_SECONDS = 1.0
-"""How old the look may be on which blue is told that it may end."""
+"""The greatest age of the observation on which blue is allowed to stop."""
 
 
 @dataclass(frozen=True, slots=True)
 class FinalCheck:
-    """Whether blue may end.
+    """Whether blue may stop.
 
-    ``found``: the answer, with its evidence.
-    ``cluster``: what was seen.
-    ``at``: when the look was over, in epoch seconds.
+    ``found``: the hook's result, with its evidence. ``cluster``: the observation. ``at``: when that
+    was complete, in epoch seconds.
     """
 
     found: HookResult
@@ -53,7 +53,7 @@ class FinalCheck:
 
 
 class Handover:
-    """One instance for a service. ``end_task``: see ``ports.ServiceSize.stop``."""
+    """The handover of one service. ``end_task``: see ``ports.ServiceSize.stop``."""
 
     def __init__(
         self,
@@ -75,8 +75,8 @@ class Handover:
         self._policy = policy
 
     def observe(self, deployment: str | None) -> ClusterState:
-        """Nodes, votes and locks, and how the deployment stands. ``None``: no deployment is meant;
-        then the look says whether one is under way."""
+        """Observe nodes, votes, locks and the deployment. With ``None``, the result names the
+        deployment that is under way, if there is one."""
         if deployment is None:
             return ClusterState(self._observer.observe(None), False, self.busy())
         rollout = self._deployments.brief(deployment)
@@ -89,11 +89,11 @@ class Handover:
         return self._deployments.active() or ""
 
     def act(self, planned: Iteration, state: ClusterState, deployment: str | None) -> StepResult:
-        """Do the planned step, unless the deployment or a voter has changed since the look: no
-        function may have been able to run for minutes.
+        """Do the planned step, unless the deployment or a voter has changed since the observation,
+        which may be minutes old if Lambda was throttled.
 
-        If Raft refuses the step or does not reply, the result says so, and the next look shows
-        whether it was done. Raises ``Transient`` if AWS does not answer.
+        If Raft refuses the step or does not reply, the result has the reason, and the next
+        observation shows whether it was done. Raises ``Transient`` if AWS does not answer.
         """
         step, seen = planned.plan.step, state.cluster
         if step is None:
@@ -124,15 +124,15 @@ class Handover:
                 return StepResult("")
 
     def _await_learner(self, address: str, leader: list[str]) -> None:
-        """Saves a turn that could only wait, and Step Functions waits whole seconds. Nothing is
-        decided here: the next look shows whether the learner may vote. The leader is asked too,
-        because a learner cannot sign us in."""
+        """Wait briefly for a new learner's first answer, which saves an iteration and its pause of
+        whole seconds. The next observation decides whether it may vote. The leader is asked too,
+        because a learner cannot authenticate us."""
         asked, deadline = [*leader, address], self._clock.now() + STARTS_SECONDS
         while address not in self._raft.observe(asked).reports and self._clock.now() < deadline:
             self._clock.sleep(TRY_EVERY_SECONDS)
 
     def _changed(self, state: ClusterState, deployment: str | None) -> str | None:
-        """What has changed about the deployment since the look; ``None``: nothing."""
+        """What has changed about the deployment since the observation; ``None``: nothing."""
         if deployment is None:
             busy = self.busy()
             if busy == state.busy:
@@ -147,8 +147,8 @@ class Handover:
         return None
 
     def _back(self, step: Step, seen: ClusterObservation) -> list[str]:
-        """The silent voters that the step gives up, and that answer now. It was planned as costing
-        no healthy vote. A green task that loses its lock may end at once."""
+        """The unreachable voters that the step gives up, and that answer now. It was planned as
+        costing no healthy vote. A green task that loses its lock may end at once."""
         removed = step.address if step.kind is StepKind.REMOVE else None
         released = step.tasks if step.kind is StepKind.RELEASE else ()
         unreachable = [
@@ -179,12 +179,12 @@ class Handover:
         return [address for address in others if address not in answer]
 
     def refreshed(self, last: FinalCheck, deployment: str) -> FinalCheck:
-        """``last``, or a new look if it is no longer fresh."""
+        """``last``, or a new observation if it is no longer fresh."""
         fresh = self._clock.now() - last.at <= FRESH_SECONDS
         return last if fresh else self.final_check(deployment)
 
     def final_check(self, deployment: str) -> FinalCheck:
-        """Whether every blue task may end now."""
+        """Whether every blue task may stop now."""
         state = self.observe(deployment)
         guard = termination_guard(state.cluster, Colour.BLUE, self._policy)
         found = HookResult(

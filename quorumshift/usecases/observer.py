@@ -1,4 +1,4 @@
-"""Looks at the whole cluster, and looks again until it is healthy, in danger, or too late."""
+"""Observes the whole cluster, and polls until it is healthy or unsafe, or the deadline passes."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from quorumshift.ports.tasks import TaskDiscovery
 
 _T = TypeVar("_T")
 PAUSE = 0.5
-"""The pause between two looks, in seconds."""
+"""The pause between two observations, in seconds."""
 
 
 @dataclass(frozen=True, slots=True)
 class HealthCheck:
-    """The last look, and the verdict on it and the looks before."""
+    """The last observation, and the verdict on it and those before."""
 
     observation: ClusterObservation
     verdict: Verdict
@@ -41,8 +41,7 @@ def retry_until(ask: Callable[[], _T], clock: Clock, deadline: float) -> _T:
 
 
 class HealthWait:
-    """Looks again until the cluster is healthy, in danger, or the policy's deadline has passed, in
-    real seconds."""
+    """Polls until the cluster is healthy or unsafe, or the policy's deadline has passed."""
 
     def __init__(
         self,
@@ -51,23 +50,25 @@ class HealthWait:
         clock: Clock,
         policy: Policy,
     ) -> None:
-        """``look``: observes the cluster for a deployment. ``contract``: see ``health.assess``."""
+        """``observe``: observes the cluster for a deployment. ``contract``: words for messages."""
         self._look = look
         self._contract = contract
         self._clock = clock
         self._policy = policy
 
     def judge_once(self, deployment: str | None) -> HealthCheck:
-        """Look once, and judge that."""
+        """Poll once, and judge that."""
         seen = self._look(deployment)
         return HealthCheck(seen, self._assess(seen))
 
     def wait_until_healthy(self, deployment: str | None) -> HealthCheck:
-        """Look until one look shows a healthy cluster. At the deadline the last look counts."""
+        """Poll until one observation shows a healthy cluster. At the deadline the last observation
+        counts."""
         return self._until(deployment, lambda _, later: self._assess(later))
 
     def wait_until_steady(self, deployment: str | None) -> HealthCheck:
-        """Look until two looks, ``stabilisation_seconds`` apart, show the same healthy cluster."""
+        """Poll until two observations, ``stabilisation_seconds`` apart, show the same healthy
+        cluster."""
         return self._until(
             deployment,
             lambda earlier, later: steady(earlier, later, self._policy, self._contract),
@@ -108,7 +109,7 @@ class HealthWait:
 
 
 class Observer(HealthWait):
-    """Looks at ECS and Raft."""
+    """Observes ECS and Raft."""
 
     def __init__(
         self, discovery: TaskDiscovery, raft: RaftControl, clock: Clock, policy: Policy
@@ -139,8 +140,8 @@ class Observer(HealthWait):
         return wait_after_scale_in(seen, roster.scaled_in, self._policy)
 
     def _ask(self, addresses: Sequence[str]) -> RaftView:
-        """Ask the tasks, and the members that are none, too: only a silent one is gone. A labelled
-        replica stays anyway, so nobody waits for its answer."""
+        """Ask the tasks, and also the members without a task: only an unreachable one is gone. A
+        labelled replica stays anyway, so its answer is not waited for."""
         view = self._raft.observe(addresses)
         others = {member.address for member in view.members if not member.replica} - set(addresses)
         return self._raft.observe([*addresses, *sorted(others)]) if others else view

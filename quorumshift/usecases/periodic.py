@@ -48,21 +48,21 @@ _LONGEST_PAUSE = 30.0
 
 @dataclass(frozen=True, slots=True)
 class PeriodicResult:
-    """What one look of the keeper led to."""
+    """The result of one run of the periodic reconciler."""
 
     actions: tuple[str, ...] = field(metadata=stored_as("deeds"))
     """What was done."""
     failed: tuple[str, ...] = ()
     """What was not done, and why, a sentence each."""
     messages: tuple[str, ...] = field(default=(), metadata=stored_as("news"))
-    """What people must be told, a sentence each; only what they have not been told today."""
+    """What to notify the operator of, a sentence each; nothing that was already sent today."""
     gaps: tuple[Gap, ...] = ()
     """Why the quorum is not guarded."""
 
 
 @dataclass(frozen=True, slots=True)
 class PeriodicReconciler:
-    """The ports are described in ``ports``. ``bootstrapper``: runs first, if there is one."""
+    """Repairs what executions have left behind. ``bootstrapper``: runs first, if there is one."""
 
     observer: Observer
     locks: VoteLocks
@@ -111,7 +111,7 @@ class PeriodicReconciler:
         return replace(kept, failed=(*kept.failed, f"bootstrap: {why}")) if why else kept
 
     def observe(self) -> PeriodicObservation:
-        """Observe everything that the keeper decides from. Raises ``Transient``."""
+        """Observe everything that the periodic reconciler decides from. Raises ``Transient``."""
         since = datetime.fromtimestamp(self.clock.now() - LONGEST_SECONDS, UTC).isoformat()
         ours = self.history.newest_of_ours(since)
         moving = bool(self.handovers.running())
@@ -147,7 +147,7 @@ class PeriodicReconciler:
         return self._with_foreign(facts)
 
     def _with_foreign(self, facts: PeriodicObservation) -> PeriodicObservation:
-        """Add the other rollout, unless it has our mark, and only was not listed yet."""
+        """Add the other deployment, unless it has our mark, and only was not listed yet."""
         if not facts.other:
             return facts
         rollout = self.deployments.brief(facts.other)
@@ -209,7 +209,7 @@ class PeriodicReconciler:
                 self.locks.renew(seen)
 
     def _do(self, deed: PeriodicAction, facts: PeriodicObservation) -> str:
-        """Do one action. Returns what people should know about it; empty: nothing."""
+        """Do one action. Returns a message for the operator; empty: there is none."""
         rollout = facts.deployment
         if deed is PeriodicAction.HOLD:
             self.locks.step_towards_quorum(facts.cluster)
@@ -252,14 +252,14 @@ class PeriodicReconciler:
         return ""
 
     def _let_go(self, facts: PeriodicObservation) -> None:
-        """Give back locks that protect no vote, unless votes are being moved or a deployment has
-        begun since the look."""
+        """Release locks that protect no vote, unless votes are being moved or a deployment has
+        begun since the observation."""
         if self.handovers.running() or (not facts.under_way and self.deployments.active()):
             return
         self.locks.release(locks_to_release(facts, self.policy))
 
     def _finish_replacement(self, seen: ClusterObservation) -> str:
-        """End a replacement whose command has ended before. People are told if the node stays."""
+        """Finish a replacement whose command has died. Returns a message if the node stays."""
         if self.replacer.finish_if_over(seen, self.policy) is not ReplacementProgress.LATE:
             return ""
         task = seen.replacement.task if seen.replacement else ""
@@ -275,27 +275,24 @@ class PeriodicReconciler:
         return f"{said}it. It goes on as before." + (f" {kept}." if kept else "")
 
     def _about(self, facts: PeriodicObservation) -> str:
-        """What a message is about, and the day, so that people are told once a day while it
-        lasts."""
+        """What a message is about, and the day, so that the operator is notified once a day while
+        it lasts."""
         about = facts.deployment or "votes"
         return f"{about}-{datetime.fromtimestamp(self.clock.now(), UTC):%Y-%m-%d}"
 
 
-# Notifies the operator of what quorumshift cannot repair.
-
-
 @dataclass(frozen=True, slots=True)
 class Alerter:
-    """The ports are described in ``ports``."""
+    """Notifies the operator of what quorumshift cannot repair."""
 
     service: str
     notifier: Notifier
     sent: SentMessages
 
     def report_unreconciled(self, seen: ClusterObservation | None, reason: str) -> None:
-        """Tell what is wrong. Of the same lost quorum people are told once a day.
+        """Notify the operator that the votes cannot be moved; of the same lost quorum once a day.
 
-        ``seen``: the last look, if there was one. ``reason``: why nothing more can be done.
+        ``seen``: the last observation, if there was one. ``reason``: why nothing more can be done.
         """
         lost = find_lost_quorum(seen) if seen else None
         if seen is None or lost is None:

@@ -1,9 +1,9 @@
 """Between deployments: moves votes to the tasks, resumes stopped handovers, and replaces nodes.
 
-When a crash, a Spot interruption or a retirement ends a task, its vote stays: it counts for the
+When a crash, a Spot interruption or a retirement stops a task, its vote stays: it counts for the
 quorum and never answers. The task that ECS starts instead has no vote. The handover's planner
-puts that in order, within the serving task set. It cannot help if a voter is silent though its
-task runs, or if what is seen contradicts itself. People are told if that lasts until the settle
+repairs that, within the serving task set. It cannot help if a voter is unreachable though its task
+runs, or if the observation is inconsistent. The operator is notified if that lasts until the settle
 deadline.
 """
 
@@ -38,21 +38,22 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Reconciled:
-    """What a look between deployments led to."""
+    """The result of one reconciliation."""
 
     started: str
     """The name of the execution that was started; empty: none is needed, or one runs already."""
     reason: str
     """Why it was started, or why not."""
     alarming: bool = False
-    """Whether people must know the reason."""
+    """Whether the operator must know the reason."""
     blocked: bool = False
     """Whether votes should move, and cannot."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reconciler:
-    """The ports are described in ``ports``. ``bootstrapper``: runs first, if there is one."""
+    """Starts a handover when votes and tasks differ. ``bootstrapper``: runs first, if there is
+    one."""
 
     handover: Handover
     handovers: Handovers
@@ -62,7 +63,7 @@ class Reconciler:
 
     def reconcile(self) -> Reconciled:
         """Start an execution of ``handover`` if a vote is not where a task is. Without a quorum the
-        execution waits whether it comes back, and else tells people."""
+        execution waits for it to come back, and otherwise notifies the operator."""
         if self.bootstrapper:
             if missing := self.bootstrapper.ensure():
                 return Reconciled("", missing)
@@ -92,16 +93,13 @@ class Reconciler:
 
 
 def voters_without_task(cluster: ClusterObservation) -> tuple[str, ...]:
-    """Addresses of the voters whose task has ended."""
+    """Addresses of the voters whose task has stopped."""
     return tuple(node.address for node in cluster.voters if node.task is None)
-
-
-# Resumes a handover that somebody stopped, or finds that CodeDeploy needs an answer instead.
 
 
 @dataclass(frozen=True, slots=True)
 class HandoverResumer:
-    """The ports are described in ``ports``."""
+    """Resumes a handover that somebody stopped, or finds that its hook must be failed instead."""
 
     deployments: DeploymentReader
     handovers: Handovers
@@ -130,17 +128,14 @@ class HandoverResumer:
         return recovery_of(replace(ended, stopped=False), rollout, LONGEST_SECONDS)
 
 
-# Replaces a node without a deployment.
-#
-# One more task is wanted, and a record says who leaves. The rest follows from what is seen: the
-# votes follow the tasks, as always between deployments, and leave out the one in the record.
-# Whoever sees that it has left brings the number of tasks back: the command, or the keeper if the
-# command has ended before.
-
-
 @dataclass(frozen=True, slots=True)
 class NodeReplacer:
-    """The ports are described in ``ports``."""
+    """Replaces a node without a deployment.
+
+    It raises the desired count by one, and records which task leaves. The votes then follow the
+    tasks, as always between deployments, and leave that one out. Whoever sees that it has left
+    restores the desired count: the command, or the periodic reconciler if the command has died.
+    """
 
     size: ServiceSize
     scaling: AutoScaling
@@ -148,7 +143,8 @@ class NodeReplacer:
     def begin(self, replacement: Replacement) -> None:
         """Want one more task, and have the node leave. Repeating it does no harm.
 
-        The record comes first: with it the keeper puts everything back, whatever happens next.
+        The record comes first: with it the periodic reconciler puts everything back, whatever
+        happens next.
         """
         self.size.remember(replacement)
         self.scaling.suspend(scaling_name(replacement))
@@ -160,7 +156,7 @@ class NodeReplacer:
         """Like :meth:`finish_if_over`, for whoever has begun ``ours``.
 
         A missing record does not mean that the node has left: ECS may not show it yet, or the
-        keeper has given up. Then only the task tells how it stands.
+        periodic reconciler has given up. Then the task alone shows the progress.
         """
         if seen.replacement and seen.replacement.task == ours.task:
             return self.finish_if_over(seen, policy)
@@ -186,5 +182,5 @@ class NodeReplacer:
 
 
 def scaling_name(replacement: Replacement) -> str:
-    """For whom automatic scaling is suspended."""
+    """Return the name under which a replacement suspends automatic scaling."""
     return f"replace-{replacement.task}"

@@ -27,9 +27,11 @@ _TO_FINISH = 30.0
 
 @dataclass(frozen=True, slots=True)
 class QuorumRecovery:
-    """The ports are described in ``ports``. ``restart``: ``None`` if the service does not offer
-    it. ``snapshots``: ``None`` if none are saved. ``bootstrapper``: ``None`` if the service
-    bootstraps itself."""
+    """Plans and carries out the recovery of a lost quorum.
+
+    ``restart``: ``None`` if the service does not offer it. ``snapshots``: ``None`` if none are
+    saved. ``bootstrapper``: ``None`` if the service bootstraps itself.
+    """
 
     observer: Observer
     restart: MemberRestart | None
@@ -40,10 +42,10 @@ class QuorumRecovery:
     bootstrapper: Bootstrapper | None = None
 
     def plan(self) -> RecoveryPlan:
-        """Look, and plan. Nothing changes. Raises ``Transient`` if AWS does not answer.
+        """Observe and plan, without a change. Raises ``Transient`` if AWS does not answer.
 
-        ECS replaces tasks that cannot join, again and again, and a task that has just started says
-        nothing for a moment. So this looks again until all answer, or the deadline passes.
+        ECS keeps replacing tasks that cannot join, and a new task is unreachable for a moment. So
+        this polls until all answer, or the deadline passes.
         """
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         while True:
@@ -74,8 +76,8 @@ class QuorumRecovery:
         return plan_restore(found, seen, data, self.snapshots.newest())
 
     def recover(self, way: str, seconds: float) -> Recovered:
-        """Go this way, if two looks, a stabilisation time apart, show that it is the only one. Then
-        have the other tasks join.
+        """Recover by ``way``, if two observations, a stabilisation time apart, both lead to it.
+        Then have the other tasks join.
 
         ``way``: see ``RecoveryPlan.way``. ``seconds``: how long the caller may still run; a restore
         gets what is left of them.
@@ -127,12 +129,9 @@ def _is_alone(seen: ClusterObservation, address: str) -> bool:
     return confirmed and [node.address for node in seen.voters] == [address]
 
 
-# Saves the data of the Raft cluster.
-
-
 @dataclass(frozen=True, slots=True)
 class Snapshots:
-    """See ``ports``."""
+    """Saves snapshots of the Raft cluster's data."""
 
     observer: Observer
     source: SnapshotSource

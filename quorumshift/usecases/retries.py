@@ -1,4 +1,4 @@
-"""Retries calls that AWS does not answer, and waits for deployments that it does not show yet."""
+"""Retries calls that AWS does not answer, and reads deployments that it may not show yet."""
 
 from __future__ import annotations
 
@@ -18,19 +18,24 @@ PAUSE_SECONDS = 10.0
 RESERVE_SECONDS = 200.0
 """Kept of the function's time for the last try, which may have to wait for the cluster and for
 AWS."""
+IN_FLIGHT_SECONDS = 65.0
+"""How long the function of ``CreateDeployment`` may still work after its execution was stopped: its
+last try, and none after it."""
+PAUSE = 2.0
+"""Seconds between two observations."""
 
 
 @dataclass(frozen=True, slots=True)
 class RetryBudget:
-    """``until``: no try begins after this time, in epoch seconds."""
+    """A time limit for retries. ``until``: no try begins after this time, in epoch seconds."""
 
     clock: Clock
     until: float
 
     @classmethod
     def of(cls, context: object, clock: Clock) -> RetryBudget:
-        """Retries until shortly before the invocation of ``context`` must end. A call without a
-        context of Lambda, by a test or a person, gets one try."""
+        """Return the budget that ends shortly before the Lambda invocation of ``context`` times
+        out. Without such a context there is one try."""
         told = getattr(context, "get_remaining_time_in_millis", None)
         left = told() / 1000 - RESERVE_SECONDS if told else 0.0
         return cls(clock, clock.now() + left)
@@ -48,22 +53,9 @@ class RetryBudget:
                 self.clock.sleep(PAUSE_SECONDS)
 
 
-# Waits for deployments that exist, or may exist, and that AWS does not show yet.
-#
-# Stopping an execution does not stop the function that is running. So `CreateDeployment` may still
-# create a deployment that nobody follows.
-
-
-IN_FLIGHT_SECONDS = 65.0
-"""How long the function of ``CreateDeployment`` may still work after its execution was stopped: its
-last try, and none after it."""
-PAUSE = 2.0
-"""Seconds between two looks."""
-
-
 def describe_asked(deployments: DeploymentReader, deployment: str) -> Deployment:
-    """The deployment that the engine asks a hook about. It exists, so if AWS does not know it, this
-    raises ``Transient``."""
+    """Describe the deployment whose hook was invoked. It exists, so if AWS does not show it yet,
+    this raises ``Transient``."""
     try:
         return deployments.describe(deployment)
     except MissingResource as error:
@@ -73,18 +65,18 @@ def describe_asked(deployments: DeploymentReader, deployment: str) -> Deployment
 def find_deployment(
     deployments: DeploymentReader, clock: Clock, execution: str, since: str, ended: float
 ) -> str | None:
-    """The id of the deployment that ``execution`` started after ``since``, or ``None``. This waits
-    for as long as a function may still run that was running when the execution ended (``ended``:
-    epoch seconds)."""
+    """Return the id of the deployment that ``execution`` started after ``since``, or ``None``.
+
+    Stopping an execution does not stop its running function, so ``CreateDeployment`` may still
+    create a deployment that nobody follows. This waits for as long as that function may run after
+    ``ended`` (epoch seconds).
+    """
     deadline = min(ended, clock.now()) + IN_FLIGHT_SECONDS
     while (found := deployments.of_execution(execution, since)) is None:
         if clock.now() >= deadline:
             return None
         clock.sleep(PAUSE)
     return found
-
-
-# Asks CodeDeploy whether votes and locks still belong to a deployment.
 
 
 def other_deployment(
@@ -109,7 +101,7 @@ def describe_owner(deployments: DeploymentReader, deployment: str) -> tuple[Depl
 
 
 def why_superseded(deployments: DeploymentReader, rollout: Deployment) -> str:
-    """Why votes and locks no longer belong to this deployment; empty: they do (``overtaken``)."""
+    """Return why votes and locks no longer belong to this deployment; empty: they do."""
     if rollout.progress is Progress.RUNNING:  # CodeDeploy runs one at a time
         return ""
     return overtaken(rollout, other_deployment(deployments, rollout.id, rollout.undone_by))

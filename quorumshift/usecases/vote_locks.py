@@ -1,4 +1,4 @@
-"""Takes, renews and gives back vote locks."""
+"""Takes, renews and releases vote locks."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ change meanwhile, so it may take twice as many."""
 
 
 class VoteLocks:
-    """One instance for a service."""
+    """Sets and releases the vote locks of one service."""
 
     def __init__(self, observer: Observer, protection: TaskProtection, policy: Policy) -> None:
         self._observer = observer
@@ -36,10 +36,10 @@ class VoteLocks:
         self._policy = policy
 
     def lock_quorum(self, deployment: str) -> ClusterObservation:
-        """Lock a quorum of the voters, and return what is seen then.
+        """Lock a quorum of the voters, and return the observation after that.
 
         Raises ``ChangeRefused`` if ECS does not protect so many tasks, unless the policy allows
-        that, and ``Transient`` if no node tells who votes.
+        that, and ``Transient`` if the membership is unknown.
         """
         seen = self._observer.observe(deployment)
         for _ in range(_MOST_STEPS):
@@ -84,10 +84,10 @@ class VoteLocks:
             self._release_lost_votes(tasks)
 
     def _release_lost_votes(self, tasks: Sequence[str]) -> None:
-        """Give back the locks that were just made on tasks that no longer vote.
+        """Release the locks that were just set on tasks that no longer vote.
 
-        A handover may have taken a task's vote and then its lock since the look. A handover that
-        takes a vote later sees the lock and gives it back itself.
+        A handover may have removed a task's vote and then its lock since the observation. A
+        handover that removes a vote later sees the lock and releases it itself.
         """
         seen = self._observer.observe(None)
         if seen.membership_unknown:
@@ -98,7 +98,7 @@ class VoteLocks:
             self.release(nodes, "It lost its vote while it was locked.")
 
     def keep_needed(self, seen: ClusterObservation) -> None:
-        """While no deployment is under way: give back the locks that nothing needs, also those that
+        """While no deployment is under way: release the locks that nothing needs, also those that
         an earlier execution left behind, and lock every vote if the votes follow the tasks."""
         if unneeded := unneeded_locks(seen, self._policy):
             self.release(unneeded)
@@ -106,7 +106,7 @@ class VoteLocks:
             self.lock_all(without_locks(seen, unneeded))
 
     def release(self, nodes: Sequence[Node], reason: str = "No vote needs it any more.") -> None:
-        """Give back our locks on these nodes."""
+        """Release our locks on these nodes."""
         self.apply(lock_step(StepKind.RELEASE, nodes, reason))
 
     def apply(self, step: Step) -> None:

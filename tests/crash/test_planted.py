@@ -317,7 +317,7 @@ def an_end_unlocks_what_runs(patch: Patch) -> None:
 
 def alarms_of_the_raft_are_not_read(patch: Patch) -> None:
     """Blue ends though the cluster takes no writes."""
-    for where in ("handover.guard", "handover.obstacles", "cluster.health"):
+    for where in ("handover.obstacles", "cluster.health"):
         patch.setattr(f"quorumshift.domain.{where}.alarms", lambda observation: ())
 
 

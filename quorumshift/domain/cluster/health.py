@@ -1,12 +1,16 @@
-"""Decides whether the cluster is healthy: one observation in, one verdict out.
+"""Decides whether the cluster is healthy, and whether the tasks of one colour may stop.
 
-A node is the leader only if it is in the highest term seen, and a majority of the voters follow
-it. A node that claims to lead in a lower term is a stale leader. Two claims in one term are
-waited for: etcd tells the term of the last *applied* entry, so for some milliseconds a new leader
-and the old one may show the same term.
+A node is the leader only if it is in the highest term seen, and a majority of the voters follow it.
+A node that claims to lead in a lower term is a stale leader. Two claims in one term are waited for:
+etcd reports the term of the last *applied* entry, so for some milliseconds a new leader and the old
+one may show the same term.
 
-A voter is healthy if it answered in time, is in the leader's term, and is only a few entries
-behind the leader (dissertation, sections 3.4 and 3.10).
+A voter is healthy if it answered in time, is in the leader's term, and is only a few entries behind
+the leader (dissertation, sections 3.4 and 3.10).
+
+The cluster is healthy if it has a leader, takes writes, and has enough healthy voters for the
+policy's tolerance. What is not known is never *proceed*, and an observation without nodes is
+*abort*.
 """
 
 from __future__ import annotations
@@ -32,6 +36,11 @@ from quorumshift.domain.cluster.policy import (
     limited_nodes,
 )
 from quorumshift.domain.text import comma_list
+
+_PIECED_TOGETHER = (
+    "The member list is pieced together, as allow_inferred permits. A member that does not answer "
+    "may be missing from it."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +104,7 @@ def health_of(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
 
 
 def claimants(observation: ClusterObservation) -> tuple[Node, ...]:
-    """The members that say that they lead, in the highest term seen."""
+    """Return the members that claim to lead in the highest term seen."""
     members = [node for node in observation.nodes if node.role is not RaftRole.NON_MEMBER]
     term = max((node.report.term for node in members if node.report), default=0)
     return tuple(node for node in members if _follows(node, node, term))
@@ -136,10 +145,7 @@ def lag_of(node: Node, leader: Node) -> int:
 def membership_problems(
     observation: ClusterObservation, policy: Policy, contract: LimitedContract = UNNAMED_CONTRACT
 ) -> tuple[str, ...]:
-    """Why the member list cannot be trusted, a sentence each; empty: it can.
-
-    ``contract``: how to tell people about nodes with limited capabilities.
-    """
+    """Return why the member list cannot be trusted, a sentence each; empty: it can."""
     reasons = tuple(observation.unknown)
     if observation.membership is Membership.CONFIRMED or _allowed(observation, policy):
         return reasons
@@ -154,7 +160,7 @@ def membership_problems(
 
 
 def alarms(observation: ClusterObservation) -> tuple[str, ...]:
-    """Why the cluster refuses writes though it answers, as its voters say; empty: it takes them."""
+    """Return why the cluster refuses writes, as its voters report it; empty: it takes them."""
     reported: dict[str, list[str]] = {}
     for node in observation.voters:
         for alarm in node.report.alarms if node.report else ():
@@ -168,8 +174,8 @@ def alarms(observation: ClusterObservation) -> tuple[str, ...]:
 def never_confirmable(
     observation: ClusterObservation, health: ClusterHealth, policy: Policy
 ) -> bool:
-    """Whether the member list cannot be trusted, however long one waits: the leader cannot tell it,
-    and the policy does not allow a list that is pieced together."""
+    """Whether waiting cannot confirm the member list: the leader cannot list its members, and the
+    policy does not allow an inferred list."""
     return (
         observation.membership is Membership.INFERRED
         and not policy.allow_inferred
@@ -198,22 +204,14 @@ def _allowed(observation: ClusterObservation, policy: Policy) -> bool:
 
 
 def _follows(node: Node, leader: Node, term: int) -> bool:
-    """Whether ``node`` says in ``term`` that ``leader`` leads. A leader follows itself."""
+    """Whether ``node`` follows ``leader`` in ``term``. A leader follows itself."""
     report = node.report
     return report is not None and report.term == term and report.leader == leader.raft_id
 
 
-# Is the cluster healthy? One observation in, one verdict out.
-#
-# Healthy means: a majority of the voters follow one leader, the cluster takes writes, and there are
-# enough healthy voters (see `reading`) that as many of them as the policy requires may fail without
-# loss of the quorum. What is not known is never *proceed*, and an observation without nodes is
-# *abort*.
-
-
 class Decision(StrEnum):
-    """``PROCEED``: known to be safe. ``WAIT``: not known yet, look again until the deadline.
-    ``ABORT``: known to be unsafe."""
+    """What a verdict allows. ``PROCEED``: known to be safe. ``WAIT``: not known yet; poll until the
+    deadline. ``ABORT``: known to be unsafe."""
 
     PROCEED = "proceed"
     WAIT = "wait"
@@ -222,7 +220,7 @@ class Decision(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class HealthEvidence:
-    """What a verdict rests on. Nodes are addresses, sorted."""
+    """What a verdict is based on. Nodes are addresses, sorted."""
 
     term: int | None
     """The highest term seen."""
@@ -243,7 +241,7 @@ class HealthEvidence:
     lag: int | None
     """How many log entries the slowest healthy voter is behind the leader."""
     membership: Membership
-    """How the member list was learnt."""
+    """How the member list was obtained."""
     at: float
     """When this was seen, in epoch seconds."""
 
@@ -257,7 +255,7 @@ class Verdict:
     reasons: tuple[str, ...]
     """Why, at least one sentence, also for *proceed*."""
     evidence: HealthEvidence
-    """What it rests on."""
+    """What it is based on."""
 
     @property
     def sentence(self) -> str:
@@ -268,10 +266,7 @@ class Verdict:
 def assess(
     observation: ClusterObservation, policy: Policy, contract: LimitedContract = UNNAMED_CONTRACT
 ) -> Verdict:
-    """Judge one observation. Never raises.
-
-    ``contract``: how to tell people about nodes with limited capabilities.
-    """
+    """Judge whether one observation shows a healthy cluster. Never raises."""
     health = health_of(observation, policy)
     evidence = evidence_of(observation, health)
     decision, reasons = _judge(observation, health, policy, contract)
@@ -319,7 +314,7 @@ def steady(
 
 
 def evidence_of(observation: ClusterObservation, health: ClusterHealth) -> HealthEvidence:
-    """The evidence in one observation and its reading."""
+    """Collect the evidence for a verdict from one observation."""
     voters = observation.voters
     leader = health.leader
     return HealthEvidence(
@@ -389,12 +384,6 @@ def _judge_voters(
     return Decision.ABORT, tuple(reasons)
 
 
-_PIECED_TOGETHER = (
-    "The member list is pieced together, as allow_inferred permits. A member that does not answer "
-    "may be missing from it."
-)
-
-
 def _judge_without_leader(
     voters: Sequence[Node], health: ClusterHealth
 ) -> tuple[Decision, tuple[str, ...]]:
@@ -453,15 +442,12 @@ def _seconds(first: ClusterObservation, second: ClusterObservation) -> str:
     return f"{second.at - first.at:.1f} s"
 
 
-# May every task of one colour end at this instant?
-
-
 def termination_guard(observation: ClusterObservation, ending: Colour, policy: Policy) -> Verdict:
-    """*Proceed* only if the cluster keeps its quorum and the required tolerance when every task of
-    ``ending`` ends now. *Wait*: not known yet.
+    """Judge whether every task of the colour ``ending`` may stop now: *proceed* only if the quorum
+    and the required tolerance remain.
 
-    The member of an ended task stays in the cluster, so the quorum is counted from all voters of
-    today. In the evidence only the voters that stay are healthy.
+    The member of a stopped task stays in the cluster, so the quorum is counted from all present
+    voters. In the evidence only the voters that stay are healthy.
     """
     health = health_of(observation, policy)
     evidence = evidence_of(observation, health)

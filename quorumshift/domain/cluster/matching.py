@@ -1,14 +1,14 @@
-"""Which task is which Raft member: one observation from what ECS and Raft told.
+"""Matches ECS tasks with Raft members, and builds one observation from both.
 
-A node that answers says which member it is, and that counts. A silent task is taken for the member
-that is listed at its address, unless the task has come after it. A member that is listed at the
-address of another node becomes a node of its own, without a task. What contradicts itself goes into
-``unknown``, and nothing is changed while there is something in it.
+A node that answers reports which member it is, and that counts. An unreachable task is taken for
+the member that is listed at its address, unless the task is younger than the member. A member that
+is listed at the address of another node becomes a node of its own, without a task. Inconsistencies
+go into ``unknown``, and nothing is changed while there are any.
 
-A member that answers and is no task of the service runs elsewhere, and is not ours to remove. If it
-learns, as a read replica does, it is left out, unless it takes the place that our next voter needs.
-If it votes, or takes that place, nothing is changed. A learner that is labelled as a read replica
-need not answer.
+A member that answers and is no task of the service runs elsewhere, and is not ours to remove. A
+learner of that sort, such as a read replica, is left out, unless it takes the learner slot that our
+next voter needs. If it votes, or takes that slot, nothing is changed. A learner that is labelled as
+a read replica need not answer.
 """
 
 from __future__ import annotations
@@ -30,6 +30,17 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.text import and_list
 
+_NOT_OUR_VOTER = (
+    "{} votes and answers, but is no task of the service. Votes are only handed over among the "
+    "tasks of one service: make it a learner, or remove it from the Raft configuration."
+)
+_REPLICA_AS_TASK = (
+    "{} is labelled as a read replica, but a task of the service has that address, and tasks get "
+    "votes. Remove that member from the Raft configuration, and run replicas as another service."
+)
+CALM_SECONDS = 600.0
+"""How long after a scale-in additional tasks wait for their votes."""
+
 
 def combine(
     *,
@@ -43,15 +54,14 @@ def combine(
     replacement: Replacement | None = None,
     learners_in_all: int | None = None,
 ) -> ClusterObservation:
-    """Combine what ECS and Raft told into one observation.
+    """Combine the replies of ECS and Raft into one observation.
 
-    ``stopping``: addresses of tasks that were told to stop and still run; they are not among
-    ``tasks``. ``wanted_voters``, ``replacement``: as of the observation. ``learners_in_all``: as
-    of the dialect.
+    ``stopping``: addresses of tasks that are being stopped and still run; they are not among
+    ``tasks``. ``learners_in_all``: see ``Capabilities``.
 
     Every task and every listed member appears in exactly one node, except learners that run
-    elsewhere, and no two nodes have the same address. From the report of a task that is no member
-    only ``connections`` is kept: its users may stay after its vote has gone.
+    elsewhere, and no two nodes have the same address. From the report of a non-member only
+    ``connections`` is kept: its users may stay after its vote has gone.
     """
     everybody = tuple(tasks)
     by_address = {task.address: task for task in everybody}
@@ -93,18 +103,8 @@ def combine(
     )
 
 
-_NOT_OUR_VOTER = (
-    "{} votes and answers, but is no task of the service. Votes are only handed over among the "
-    "tasks of one service: make it a learner, or remove it from the Raft configuration."
-)
-_REPLICA_AS_TASK = (
-    "{} is labelled as a read replica, but a task of the service has that address, and tasks get "
-    "votes. Remove that member from the Raft configuration, and run replicas as another service."
-)
-
-
 def _no_room_for_learners(replicas: Sequence[str], in_all: int | None) -> list[str]:
-    """Why no task could get a vote, if learners that run elsewhere take every place."""
+    """Why no task could get a vote, if learners that run elsewhere take every learner slot."""
     if in_all is None or len(replicas) < in_all:
         return []
     does, them = ("learns", "it") if len(replicas) == 1 else ("learn", "them")
@@ -144,7 +144,7 @@ def _places(
     successors: Collection[str],
 ) -> dict[str, str]:
     """Raft id → the address of the member's node. All addresses are different. ``successors``:
-    addresses whose silent voters are gone."""
+    addresses whose unreachable voters are gone."""
     reported = {address: report.raft_id for address, report in sorted(reports)}
     places = {}
     for raft_id, member in members.items():
@@ -217,25 +217,18 @@ def _nodes_of_unclear_clusters(nodes: Sequence[Node]) -> list[str]:
     ]
 
 
-# While a service is scaled in and out again and again, its new tasks do not vote.
-#
-# Each vote that moves is a change of the cluster's membership, and ECS cannot end a task before its
-# vote has left. So after a scale-in, additional tasks wait for their votes. If they are not wanted
-# any more, ECS ends them at once, and no vote has moved. Nothing that takes a vote away waits.
-
-
-CALM_SECONDS = 600.0
-"""How long after a scale-in additional tasks wait for their votes."""
-
-
 def wait_after_scale_in(
     seen: ClusterObservation, scaled_in: float | None, policy: Policy
 ) -> ClusterObservation:
-    """``seen``, in which no more tasks should vote than do now, if the service was scaled in a
-    short while ago.
+    """Return ``seen``, with no more desired voters than vote now if the service was scaled in
+    recently.
 
-    ``scaled_in``: see ``ports.Roster``. If the policy requires more voters than there are, that
-    many should vote at once. A node that a person replaces needs a successor at once, too.
+    This keeps a service that scales in and out repeatedly from changing its membership each time.
+    If the additional tasks are soon unwanted again, ECS can stop them at once, and no vote has
+    moved.
+
+    ``scaled_in``: see ``ports.Roster``. Removals never wait. Nor do the voters that the policy
+    requires, or the successor of a node that the operator replaces.
     """
     if scaled_in is None or seen.at - scaled_in >= CALM_SECONDS or seen.replacement:
         return seen

@@ -1,9 +1,9 @@
-"""What is known of a Raft cluster at one time: its nodes, who votes, and what each node says.
+"""Holds what is known of a Raft cluster at one time: its nodes, its voters, and their reports.
 
 A *node* is one task of the service together with its Raft member, if it has one. Either may be
 missing; ``matching`` decides which task is which member. Within one observation a node is known by
-its address: a task has an address before it has a Raft id, and a member keeps its address after
-its task has ended.
+its address: a task has an address before it has a Raft id, and a member keeps its address after its
+task has stopped.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from quorumshift.domain.data import once_stored_as, stored_as
 class Colour(StrEnum):
     """Which task set a node belongs to.
 
-    ``NONE``: to neither. Its task has ended, or belongs to a later deployment, or was left over.
+    ``NONE``: to neither. Its task has stopped, or belongs to a later deployment, or was left over.
     """
 
     BLUE = "blue"
@@ -27,7 +27,7 @@ class Colour(StrEnum):
 
 
 class RaftRole(StrEnum):
-    """A node's place in the Raft cluster. ``NON_MEMBER``: it is no member."""
+    """A node's role in the Raft cluster."""
 
     NON_MEMBER = "outside"
     LEARNER = "learner"
@@ -35,10 +35,11 @@ class RaftRole(StrEnum):
 
 
 class Membership(StrEnum):
-    """How the member list was learnt.
+    """Where the member list comes from.
 
-    ``CONFIRMED``: read through a quorum. ``LOCAL``: one node's own view, which may be old.
-    ``INFERRED``: pieced together, because the service cannot tell it. ``UNKNOWN``: no node told it.
+    ``CONFIRMED``: read through a quorum. ``LOCAL``: one node's own view, which may be stale.
+    ``INFERRED``: derived from the nodes' reports, because the server cannot list its members.
+    ``UNKNOWN``: no node returned it.
     """
 
     CONFIRMED = "confirmed"
@@ -50,8 +51,8 @@ class Membership(StrEnum):
 class NodeCapabilities(StrEnum):
     """What a node's software can do with the membership while the node leads.
 
-    ``FULL``: tell the member list, admit, promote and remove members, and hand leadership over.
-    ``LIMITED``: admit and promote members, and nothing else.
+    ``FULL``: list, admit, promote and remove members, and transfer leadership. ``LIMITED``: admit
+    and promote members, and nothing else.
     """
 
     FULL = "full"
@@ -64,7 +65,7 @@ def _capabilities(joins_only: object) -> NodeCapabilities:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """What one member says about itself. Indexes count log entries."""
+    """What one member reports about itself. Indexes count log entries."""
 
     raft_id: str
     """Its own Raft id."""
@@ -77,13 +78,13 @@ class Report:
     applied_index: int
     """The last entry that it has applied."""
     voters: frozenset[str] | None = None
-    """The Raft ids of the voters, as it knows them; ``None``: the service cannot tell."""
+    """The Raft ids of the voters, as it knows them; ``None``: the service cannot report it."""
     capabilities: NodeCapabilities = field(
         default=NodeCapabilities.FULL, metadata=once_stored_as("joinsOnly", _capabilities)
     )
     """What it can do while it leads."""
     connections: int | None = None
-    """How many users are connected to it; ``None``: it does not tell."""
+    """How many users are connected to it; ``None``: it does not report it."""
     alarms: tuple[str, ...] = ()
     """Why its cluster refuses writes, or what else is wrong; each with what to do about it."""
     learns: bool = False
@@ -99,22 +100,22 @@ class RaftMember:
     address: str
     """Where the other members expect it."""
     role: RaftRole = field(metadata=stored_as("standing"))
-    """Whether it learns or votes."""
+    """Whether it is a learner or a voter."""
     replica: bool = False
     """Whether it is a learner that is labelled as a read replica."""
 
 
 @dataclass(frozen=True, slots=True)
 class RaftView:
-    """What the Raft cluster told: its member list, and a report for each address that answered."""
+    """The Raft cluster's replies: its member list, and a report from each address that answered."""
 
     members: tuple[RaftMember, ...]
     """The member list."""
     membership: Membership
-    """How the member list was learnt."""
+    """How the member list was obtained."""
     reports: Mapping[str, Report]
-    """The report from each address that answered in time, member or not. Which member is at an
-    address is what its report says."""
+    """The report from each address that answered in time, member or not. The Raft id in a report
+    decides which member is at that address."""
     unknown: tuple[str, ...] = ()
     """Why the member list is not confirmed, a sentence each."""
     unsupported: tuple[str, ...] = field(default=(), metadata=stored_as("unworkable"))
@@ -127,7 +128,7 @@ class RaftView:
 
 @dataclass(frozen=True, slots=True)
 class Task:
-    """One task of the service, as ECS tells it. Times are epoch seconds."""
+    """One task of the service, as ECS describes it. Times are epoch seconds."""
 
     arn: str
     """The task's ARN."""
@@ -138,18 +139,18 @@ class Task:
     ready: bool
     """Whether it runs and passes its health check, if it has one."""
     locked_until: float | None = None
-    """When its ECS task protection ends; ``None``: it is not protected."""
+    """When its ECS task protection expires; ``None``: it is not protected."""
     foreign_until: float | None = None
-    """When protection that is not ours ends; ``None``: there is none (see ``lock_record``)."""
+    """When protection that is not ours expires; ``None``: there is none (see ``lock_record``)."""
     zone: str = ""
     """Its availability zone; empty: not known."""
     spot: bool = False
     """Whether it runs on Fargate Spot, so that AWS may take it back."""
     leaving: bool = False
-    """Whether a person replaces it, and its vote may go now."""
+    """Whether the operator replaces it, and its vote may go now."""
     successor: bool = False
-    """Whether an ended task had its address before, and it has never had a lock, as every vote has
-    between deployments. So a silent voter at its address is not this task."""
+    """Whether it reuses the address of a stopped task, and has never been locked. Between
+    deployments every voter is locked, so an unreachable voter at this address is not this task."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,21 +164,21 @@ class Node:
     colour: Colour
     """The task set that its task belongs to."""
     role: RaftRole = field(metadata=stored_as("standing"))
-    """Its place in the Raft cluster."""
+    """Its role in the Raft cluster."""
     task: str | None = None
-    """The ARN of its task; ``None``: the task has ended."""
+    """The ARN of its task; ``None``: the task has stopped."""
     ready: bool = False
     """Whether its task runs and passes its health check."""
     locked_until: float | None = None
-    """When its task's ECS protection ends, in epoch seconds; ``None``: it is not protected."""
+    """When its task's ECS protection expires, in epoch seconds; ``None``: it is not protected."""
     raft_id: str | None = None
     """Its Raft id; ``None``: it is no member."""
     report: Report | None = None
-    """What it says about itself; ``None``: it did not answer in time, or is no member."""
+    """What it reports about itself; ``None``: it did not answer in time, or is no member."""
     connections: int | None = None
-    """How many users are connected to it, member or not; ``None``: it does not tell."""
+    """How many users are connected to it, member or not; ``None``: it does not report it."""
     foreign_until: float | None = None
-    """When its task's protection by somebody else ends, in epoch seconds; ``None``: there is
+    """When its task's protection by somebody else expires, in epoch seconds; ``None``: there is
     none."""
     other_cluster: str = ""
     """If it answers for another cluster: what it did and what to do about it, as the rest of a
@@ -187,15 +188,15 @@ class Node:
     spot: bool = False
     """Whether its task runs on Fargate Spot."""
     leaving: bool = False
-    """Whether a person replaces it, so that it should not vote any more."""
+    """Whether the operator replaces it, so that it should not vote any more."""
     stopping: bool = False
-    """Whether AWS has told its task to stop, as at a Spot interruption. It may still answer for two
-    minutes at most, and counts as a member without a task."""
+    """Whether AWS has begun to stop its task, as at a Spot interruption. It may still answer for
+    two minutes at most, and counts as a member without a task."""
 
 
 @dataclass(frozen=True, slots=True)
 class Replacement:
-    """A node that a person replaces, as everybody sees it (see ``replacement``)."""
+    """A node that the operator replaces, as recorded in the service's tags (``replacement``)."""
 
     task: str
     """The id of its task: the last part of the ARN."""
@@ -216,21 +217,21 @@ class ClusterObservation:
     desired: int
     """How many tasks the service wants. ECS protects at most as many tasks at once."""
     membership: Membership
-    """How the member list was learnt."""
+    """How the member list was obtained."""
     unknown: tuple[str, ...] = ()
-    """What could not be learnt, or contradicts itself, a sentence each."""
+    """What could not be read, or is inconsistent, a sentence each."""
     unsupported: tuple[str, ...] = field(default=(), metadata=stored_as("unworkable"))
     """Why no change can be made or checked, however long one waits, a sentence each."""
     wanted_voters: int | None = None
     """How many of the tasks should vote; ``None``: all that the service wants."""
     replacement: Replacement | None = None
-    """The node that a person replaces; ``None``: none."""
+    """The node that the operator replaces; ``None``: none."""
     read_replicas: tuple[str, ...] = ()
     """Addresses of the learners that are no tasks of the service, and answer or are labelled. They
     are left alone, and not among the nodes."""
     more_votes_at: float | None = None
     """When more tasks may get votes, in epoch seconds; ``None``: none waits for that (see
-    ``restless``)."""
+    ``matching.wait_after_scale_in``)."""
     unreadable: tuple[str, ...] = ()
     """The tags of quorumshift whose values cannot be read, each with its place."""
 

@@ -1,4 +1,8 @@
-"""What a team requires, and what its service's Raft can do."""
+"""Holds what a team requires of its cluster, and what the cluster's Raft can do.
+
+A service may run nodes of two versions at once, so whether members can be removed and leadership
+transferred is asked of each node, not of the service.
+"""
 
 from __future__ import annotations
 
@@ -32,14 +36,14 @@ class Policy:
     """How long a vote lock lasts unless it is renewed. For half of this time AWS may be unreachable
     without loss of a vote."""
     bake_before_majority: bool = False
-    """Pause the handover at the last point from which green may still vanish without harm."""
+    """Pause the handover at the last point at which the quorum does not need green."""
     allow_unlocked: bool = False
     """Go on even if ECS cannot protect a quorum, and every green voter, at every moment."""
     allow_inferred: bool = False
-    """Go on even if the member list can only be pieced together. Set it only for the one deployment
-    of SnakeTron's migration (docs/snaketron.md)."""
+    """Go on even if the member list can only be inferred. Set it only for the one deployment of
+    SnakeTron's migration (docs/snaketron.md)."""
     drain_connections: int = 0
-    """Before blue ends, wait until no more than this many users are connected to it."""
+    """Before blue stops, wait until no more than this many users are connected to it."""
     drain_minutes: int = 0
     """The longest wait for these users; 0: do not wait."""
     reconcile: bool = True
@@ -57,8 +61,7 @@ class Policy:
 
 @dataclass(frozen=True, slots=True)
 class LimitedContract:
-    """How to tell people about a service's nodes that have limited capabilities (see
-    ``NodeCapabilities``)."""
+    """The words for messages about nodes with limited capabilities (``NodeCapabilities``)."""
 
     name: str = "a contract"
     """What these nodes speak."""
@@ -77,7 +80,7 @@ class Capabilities:
     """What a service's Raft can do. The planner refuses a handover that needs more."""
 
     name: str
-    """The dialect's name in ``quorumshift.toml``."""
+    """The server kind, as ``raft.dialect`` names it in ``quorumshift.toml``."""
     learners_at_a_time: int
     """How many learners the cluster takes at once; 0: a node votes as soon as it is admitted."""
     leadership_transfer: bool
@@ -85,7 +88,7 @@ class Capabilities:
     removal: bool
     """Whether a member can be removed."""
     membership_list: bool = True
-    """Whether the cluster tells its members."""
+    """Whether the cluster can list its members."""
     joins_need_every_voter: bool = False
     """Whether it refuses to admit a node while a voter is not connected."""
     learners_in_all: int | None = None
@@ -93,31 +96,25 @@ class Capabilities:
     limited_contract: LimitedContract = field(
         default=UNNAMED_CONTRACT, metadata=also_written_as("firstContract")
     )
-    """How to tell people about nodes that can do less than this."""
-
-
-# Which nodes can remove members and hand leadership over, and which cannot (`NodeCapabilities`).
-#
-# A service may run nodes of two versions at once, so this is asked of each node, not of the
-# service.
+    """The words for messages about nodes that can do less than this."""
 
 
 def is_limited(node: Node) -> bool:
-    """Whether the node said that its capabilities are limited. False while it is silent."""
+    """Whether the node reported limited capabilities; ``False`` while it is unreachable."""
     return node.report is not None and node.report.capabilities is NodeCapabilities.LIMITED
 
 
 def limited_nodes(observation: ClusterObservation) -> tuple[str, ...]:
-    """Addresses of the nodes that said that their capabilities are limited."""
+    """Return the addresses of the nodes that reported limited capabilities."""
     return tuple(node.address for node in observation.nodes if is_limited(node))
 
 
 def fully_capable(observation: ClusterObservation) -> frozenset[str]:
-    """Addresses of the nodes that can remove a member and hand leadership over while they lead.
+    """Addresses of the nodes that can remove a member and transfer leadership while they lead.
 
-    All tasks of one task set run one image. So a silent node counts as limited if another node of
-    its colour is. If none is, it counts as fully capable. That is safe, because a node votes and
-    leads only after it has answered; and without it no first node could ever be admitted.
+    All tasks of one task set run one image. So an unreachable node counts as limited if another
+    node of its colour is. If none is, it counts as fully capable. That is safe, because a node
+    votes and leads only after it has answered; and without it no first node could ever be admitted.
     """
     limited_colours = {node.colour for node in observation.nodes if is_limited(node)}
     return frozenset(
@@ -130,7 +127,7 @@ def fully_capable(observation: ClusterObservation) -> frozenset[str]:
 def explain_missing_list(
     observation: ClusterObservation, contract: LimitedContract
 ) -> tuple[str, str]:
-    """Why limited nodes make the member list unreliable, and what a person can do about it."""
+    """Why limited nodes make the member list unreliable, and what the operator can do about it."""
     nodes = limited_nodes(observation)
     speak = "speaks" if len(nodes) == 1 else "speak"
     missing = f"({', '.join(contract.lacks)} missing)"

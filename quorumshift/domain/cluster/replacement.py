@@ -1,7 +1,7 @@
-"""A node that a person replaces.
+"""Tracks the replacement of a node, which the operator starts with ``quorumshift replace``.
 
-A tag of the ECS service says which task leaves, and how many tasks the service wants afterwards. So
-everybody who looks knows it, and can bring the replacement to its end, whoever has died meanwhile.
+A tag of the ECS service records which task leaves, and how many tasks the service wants afterwards.
+So any function can finish the replacement if the command dies.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class ReplacementProgress(StrEnum):
     """How far a replacement is.
 
     ``MOVING``: the new task or the votes are on their way. ``LEFT``: the node has no vote and no
-    lock any more, or its task has ended. ``LATE``: it took too long.
+    lock any more, or its task has stopped. ``LATE``: it took too long.
     """
 
     MOVING = "moving"
@@ -59,7 +59,7 @@ def task_id(arn: str | None) -> str:
 
 
 def mark_leaving(tasks: Iterable[Task], found: Replacement | None) -> tuple[Task, ...]:
-    """The tasks, with the one marked that should give up its vote.
+    """Return the tasks, with ``leaving`` set on the one that should give up its vote.
 
     It keeps its vote until as many other tasks are ready as the service wants afterwards.
     """
@@ -74,7 +74,7 @@ def mark_leaving(tasks: Iterable[Task], found: Replacement | None) -> tuple[Task
 
 
 def leaving_node(seen: ClusterObservation) -> Node | None:
-    """The node that is replaced; ``None``: none is, or its task has ended."""
+    """The node that is replaced; ``None``: none is, or its task has stopped."""
     found = seen.replacement
     if found is None:
         return None
@@ -84,10 +84,7 @@ def leaving_node(seen: ClusterObservation) -> Node | None:
 def progress_of(
     found: Replacement, seen: ClusterObservation, policy: Policy
 ) -> ReplacementProgress:
-    """How far the replacement is.
-
-    While nobody knows for sure who votes, no node counts as one without a vote.
-    """
+    """Return how far the replacement is. A node has left only if the member list confirms it."""
     node = leaving_node(seen)
     if node is None:
         return ReplacementProgress.LEFT

@@ -1,9 +1,8 @@
-"""The state of a cluster at one poll: its observation, its health, and whether its quorum is
-lost.
+"""Holds what the state ``Observe`` returns, detects a lost quorum, and fingerprints a cluster.
 
 Without a quorum nobody can write, and no member can be added or removed. The quorum may come back
-by itself if enough silent voters still have a task. A voter whose task has ended does not come
-back, because its disk ends with the task.
+by itself if enough unreachable voters still have a task. A voter whose task has stopped does not
+come back, because its disk is deleted with the task.
 """
 
 from __future__ import annotations
@@ -23,6 +22,13 @@ from quorumshift.domain.cluster.observation import (
 from quorumshift.domain.data import from_json, stored_as
 from quorumshift.domain.releases import StackRelease
 
+MOST_NODES = 36
+"""How many nodes are planned for: twice what the largest service has during a deployment."""
+SAME_CAUSE_SECONDS = 600
+"""An unchanged cluster starts no second execution within this time."""
+SAME_PROBLEM_SECONDS = 86_400
+"""The operator is notified of the same problem once a day."""
+
 
 @dataclass(frozen=True, slots=True)
 class LostQuorum:
@@ -35,7 +41,7 @@ class LostQuorum:
     unreachable: tuple[Node, ...] = field(metadata=stored_as("silent"))
     """The voters that do not answer, though their task runs or is about to start."""
     gone: tuple[Node, ...]
-    """The voters whose task has ended."""
+    """The voters whose task has stopped."""
 
     @property
     def voters(self) -> int:
@@ -49,8 +55,8 @@ class LostQuorum:
 
 
 def find_lost_quorum(seen: ClusterObservation) -> LostQuorum | None:
-    """What is left if fewer voters answer than must agree; ``None``: enough answer, or nobody tells
-    who votes."""
+    """Return what is left if fewer voters answer than the quorum; ``None``: enough answer, or the
+    membership is unknown."""
     voters = seen.voters
     answering = [node for node in voters if node.report]
     confirmed = seen.membership is Membership.CONFIRMED
@@ -77,32 +83,23 @@ def _shortness(node: Node) -> tuple[int, int, str]:
     return (-report.term, -report.last_index, node.address) if report else (0, 0, node.address)
 
 
-# What the state `Observe` saw.
-#
-# The function `Observe` writes it. The other states of the handover read it, and so does everybody
-# who calls the function from outside.
-
-
-MOST_NODES = 36
-"""How many nodes are planned for: twice what the largest service has during a deployment."""
-
-
 @dataclass(frozen=True, slots=True)
 class ClusterState:
-    """The cluster, and how its deployment stands."""
+    """The cluster and the status of its deployment, as the function ``Observe`` returns them to the
+    handover and to the commands."""
 
     cluster: ClusterObservation
     """Nodes, votes and locks."""
     stopped: bool
-    """Whether the deployment has stopped, so that green is about to end."""
+    """Whether the deployment has stopped, so that green's tasks are about to stop."""
     busy: str = ""
-    """If the look was for no deployment: the one that is under way."""
+    """If no deployment was named: the one that is under way."""
     superseded: str = field(default="", metadata=stored_as("overtaken"))
-    """Why the votes no longer belong to this deployment (``rollout.overtaken``); empty: they do."""
+    """Why the votes no longer belong to this deployment; empty: they do."""
     unguarded: str = ""
-    """If only a look was wanted: the deployment's id if it runs without our hooks."""
+    """Outside a handover: the deployment's id if it runs without our hooks."""
     release: StackRelease | None = None
-    """If only a look was wanted: the release of the function that answers."""
+    """Outside a handover: the release of the function that answers."""
 
     @property
     def goal(self) -> Colour:
@@ -112,7 +109,7 @@ class ClusterState:
 
 
 def parse_cluster_state(value: Any) -> ClusterState:
-    """Read a look from a file or a function's answer, and check that it can be planned for.
+    """Read an observation from a file or a function's answer, and check that it can be planned for.
 
     ``value`` is what the state ``Observe`` writes, or the value of its ``cluster`` alone. Raises
     ``ValueError`` that names the place.
@@ -137,18 +134,12 @@ def _check_unique(key: str, values: Iterable[str]) -> None:
         known.add(value)
 
 
-# A name for what is seen, so that the same is started once and told once.
-
-
-SAME_CAUSE_SECONDS = 600
-"""If the same is seen within this time, no second execution is started for it."""
-SAME_PROBLEM_SECONDS = 86_400
-"""People are told of the same problem once a day."""
-
-
 def fingerprint(cluster: ClusterObservation, seconds: int = SAME_CAUSE_SECONDS) -> str:
-    """A name that stays the same while the same is seen, for ``seconds`` at most. It covers every
-    node, the silent ones included; without a quorum only what tells one loss from another."""
+    """Return a digest that stays the same while the cluster does, for ``seconds`` at most.
+
+    It keeps an execution from being started twice, and a message from being sent twice. It covers
+    every node, reachable or not; without a quorum, only what distinguishes one loss from another.
+    """
     lost = find_lost_quorum(cluster)
     seen = _of_loss(lost) if lost else _of_nodes(cluster)
     text = repr((seen, int(cluster.at // seconds)))

@@ -1,9 +1,9 @@
-"""Between deployments: must a vote be moved, and is there a problem that people must know of?
+"""Decides between deployments whether a vote must move, and whether to notify the operator.
 
-No vote has to be moved when every serving task votes and nobody else does. The cluster may still
-have a problem then: a voter whose task runs may be silent, and the next loss would cost the quorum.
-People are told of a problem that does not go away within the settle deadline, and earlier if it
-cannot go away.
+No vote has to move when every serving task votes and nobody else does. The cluster may still have a
+problem then: a voter whose task runs may be unreachable, and the next loss would cost the quorum.
+The operator is notified of a problem that outlasts the settle deadline, and earlier if it cannot go
+away.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ def decide_without_deployment(
     """What to do and why, if there is nothing to move; ``None``: do what the plan ``found`` says.
 
     ``problem_since``: when the problem was first seen, in epoch seconds. *Wait* while it may still
-    go away, *blocked* when people must know of it.
+    go away, *blocked* when the operator must know of it.
     """
     seen, policy = facts.observation, facts.policy
     problem = trouble_text(facts, found)
@@ -45,8 +45,8 @@ def votes_belong_to(deployment: str) -> str:
 
 
 def _deadline(seen: ClusterObservation, policy: Policy) -> float:
-    """How long a problem may last until people are told, in seconds. A quorum whose tasks have
-    ended cannot come back, so only ECS's list of tasks must be certain."""
+    """Seconds that a problem may last before the operator is notified. A quorum whose tasks have
+    stopped cannot come back, so only ECS's list of tasks must be certain."""
     lost = find_lost_quorum(seen)
     if lost and not lost.may_come_back:
         return policy.stabilisation_seconds
@@ -69,10 +69,10 @@ def trouble_text(facts: Facts, found: Plan) -> str:
 
 
 def with_votes_locked(facts: Facts, found: Plan) -> Plan:
-    """The plan ``found``, with a lock before it where a vote has none, or is about to get none.
+    """Return the plan ``found``, with a lock first if a present or future voter has none.
 
-    Between deployments every vote is locked, so that scaling, the rebalancing of zones and a person
-    who wants fewer tasks can only end tasks that do not vote.
+    Between deployments every voter is locked, so that a scale-in or the rebalancing of zones can
+    only stop tasks that do not vote.
     """
     if found.decision is PlanDecision.BLOCKED:
         return found

@@ -1,4 +1,4 @@
-"""Before blue ends, its users get some time to leave, but not for ever."""
+"""Gives blue's users a limited time to disconnect before blue stops."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
 
 PAUSE_SECONDS = 15
-"""The pause between two looks, in the deployment's seconds."""
+"""The pause between two observations, in the deployment's seconds."""
 LATEST_SECONDS = 2100.0
 """After this time the handover waits for no user any more, in real seconds since it began.
 CodeDeploy wants an answer within an hour, and some of it is kept for what may still go wrong."""
@@ -20,13 +20,13 @@ class DrainWait:
 
     text: str
     """How many users there are and how long it has waited; empty: the policy requires no wait, or
-    no node tells its users."""
+    no node reports its users."""
     pause: int
-    """Seconds until the next look; 0: do not wait any longer."""
+    """Seconds until the next observation; 0: do not wait any longer."""
 
 
 def drain_wait(seen: ClusterObservation, policy: Policy, waited: int, lasted: float) -> DrainWait:
-    """Whether to wait for blue's users, now that blue could end.
+    """Whether to wait for blue's users, now that blue could stop.
 
     ``waited``: all pauses for users so far, in the deployment's seconds. They are counted, not
     measured: ``seen.at`` and ``lasted``, the time since the handover began, are the cluster's
@@ -45,7 +45,7 @@ def drain_wait(seen: ClusterObservation, policy: Policy, waited: int, lasted: fl
 
 
 def users_of_blue(seen: ClusterObservation) -> int | None:
-    """How many users are connected to blue tasks that tell it; ``None``: no task tells it."""
+    """Return how many users are connected to blue tasks; ``None``: no task reports it."""
     reported = [
         node.connections
         for node in seen.nodes

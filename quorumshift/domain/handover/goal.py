@@ -1,4 +1,4 @@
-"""Which tasks should vote, if there are more of them than there should be voters."""
+"""Chooses the goal of an iteration: the colour, and the nodes of it, that should vote."""
 
 from __future__ import annotations
 
@@ -98,11 +98,10 @@ def goal_for(
     without: frozenset[str] = frozenset(),
     least: int = 0,
 ) -> Goal:
-    """The goal that the tasks of one colour vote.
+    """Return the goal in which the tasks of one colour vote.
 
-    If there are more tasks than there should be voters, the best of them are the goal (see
-    ``choice``). ``without``: addresses to leave out. ``least``: take this many even if there should
-    be fewer.
+    If there are more tasks than desired voters, :func:`choose_voters` picks among them.
+    ``without``: addresses to leave out. ``least``: take this many even if fewer are desired.
     """
     nodes = [
         node
@@ -124,7 +123,7 @@ def choose_voters(nodes: Iterable[Node], size: int, at: float) -> list[str]:
     them come those that do not run on Fargate Spot, whose capacity AWS takes back; then the leader,
     because a move of leadership stops the writes for a moment; then a node of the zone with the
     fewest voters so far, so that the loss of a zone costs few votes; then one that votes already.
-    So the choice stays the same from turn to turn until something happens to the nodes.
+    So the choice stays the same from iteration to iteration until something happens to the nodes.
 
     ``at``: the time of the observation, in epoch seconds.
     """
@@ -159,11 +158,11 @@ def _rank(node: Node) -> int:
 
 
 def last_resort_policy(policy: Policy, *, unreachable: bool = True) -> Policy:
-    """The policy for a way back that was stuck for too long.
+    """Return the policy for a reverse handover that was stuck for too long.
 
-    Locks are no condition any more. If voters stay ``silent``, only the quorum is kept, without any
-    tolerance; the goal is then best taken without them. ``minimum_voters`` still holds: fewer
-    healthy voters are what the handover is there to prevent.
+    Locks are no longer required. If voters stay ``unreachable``, only the quorum is kept, without
+    any tolerance. ``minimum_voters`` still holds: fewer healthy voters are what the handover is
+    there to prevent.
     """
     tolerance = 0 if unreachable else policy.tolerance
     return replace(policy, tolerance=tolerance, allow_unlocked=True)
@@ -178,11 +177,11 @@ def last_resort_goal(
     unhealthy: frozenset[str],
     without: frozenset[str] = frozenset(),
 ) -> Goal:
-    """The goal for a way back that was stuck for too long: without the ``silent`` voters, if others
-    can take their place.
+    """Return the goal for a reverse handover that was stuck for too long: without the
+    ``unreachable`` voters, if others can replace them.
 
-    One voter more that may come back does less harm than too few voters. Green voters count as such
-    others, except the ``unhealthy`` ones. ``without``: addresses to leave out in any case.
+    One more voter that may come back does less harm than too few voters. Green voters count as
+    replacements, except the ``unhealthy`` ones. ``without``: addresses to leave out in any case.
     """
     least = policy.minimum_voters
     others = goal_for(observation, colour, without=without | unreachable, least=least)

@@ -1,10 +1,9 @@
-"""Who protects a task: what a lock of ours found, written down beside it.
+"""Distinguishes our vote locks from task protection that somebody else has set.
 
-ECS keeps one protection for each task, and tells only when it ends. The task itself may have set
-it, through its agent's endpoint, or a person. So each lock of ours leaves a record in a tag of the
-task, written before the lock. With it, a lock that is given back leaves what was there before.
-Protection without a record, or protection that ends later than the recorded lock can, is somebody
-else's.
+ECS keeps one protection for each task, and reports only when it expires. The task itself may have
+set it, through its agent's endpoint, or the operator. So before each lock we write a record into a
+tag of the task, and a release restores the protection that the record names. Protection without a
+record, or that outlasts the recorded lock, is somebody else's.
 
 Times are epoch seconds.
 """
@@ -20,15 +19,15 @@ TAG = "quorumshift:lock"
 """The name of the tags that hold the records (see ``tags``)."""
 SLACK_SECONDS = 120.0
 """How far two times of the same protection may differ. ECS counts from when it is called, which is
-several calls after our own time was taken; and what is given back is rounded up to a minute."""
+several calls after our own time was taken; and restored protection is rounded up to a minute."""
 MOST_MINUTES = 2880
 """The longest time that ECS protects a task for (API reference of UpdateTaskProtection)."""
 
 
 @dataclass(frozen=True, slots=True)
 class LockRecord:
-    """A lock of ours. ``until``: when it ends, at the latest. ``before``: when the protection ends
-    that the task had without it; ``None``: it had none."""
+    """A lock of ours. ``until``: when it expires, at the latest. ``before``: when the task's
+    earlier protection expires; ``None``: it had none."""
 
     until: float
     before: float | None = None
@@ -49,11 +48,11 @@ def read_lock_record(text: str | None) -> LockRecord | None:
 
 
 def foreign_until(record: LockRecord | None, locked_until: float | None) -> float | None:
-    """When the protection ends that the task has without us; equal to ``locked_until``: it has no
-    lock of ours.
+    """Return when the task's protection would expire without our lock; equal to ``locked_until``:
+    it has no lock of ours.
 
-    A record may stand beside no lock of ours: the lock failed after it was written, or was given
-    back without removing it. Then the task has the protection from before.
+    A record can exist without a lock: the lock failed after the record was written, or was released
+    without removing it. Then the task has its earlier protection.
     """
     if record is None or locked_until is None:
         return locked_until
@@ -79,8 +78,8 @@ def record_for_lock(
 def minutes_to_restore(
     record: LockRecord | None, locked_until: float | None, now: float
 ) -> int | None:
-    """For how many minutes from ``now`` the task must stay protected when our lock is given back;
-    0: not at all; ``None``: it has no lock of ours."""
+    """For how many minutes from ``now`` the task must stay protected when our lock is released; 0:
+    not at all; ``None``: it has no lock of ours."""
     if locked_until is None and record is not None and record.before is None:
         locked_until = record.until  # ECS's answer may be from before the lock
     if locked_until is None or locked_until <= now:

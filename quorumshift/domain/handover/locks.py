@@ -1,11 +1,12 @@
-"""Vote locks: which tasks ECS itself must not end.
+"""Decides which tasks get a vote lock, which keeps ECS from stopping them.
 
-A vote lock is ECS task protection. Neither scaling in nor a deployment ends a protected task until
-the protection expires or is given back, even when none of our functions runs. It protects a vote
-only while its node is a healthy voter.
+A vote lock is ECS task protection. Neither a scale-in nor a deployment stops a protected task until
+the protection expires or is released, even when none of our functions runs. It protects a vote only
+while its node is a healthy voter.
 
-A task that protects itself, or that a person protects, counts as locked and takes one of the places
-that ECS has for protected tasks. That protection is not ours to give back (see ``lock_record``).
+ECS protects at most as many tasks as the service wants; these are the *slots*. A task that protects
+itself, or that the operator protects, counts as locked and takes a slot. We never release that
+protection (see ``lock_record``).
 """
 
 from __future__ import annotations
@@ -28,11 +29,10 @@ from quorumshift.domain.text import comma_list
 RENEW_BELOW = 0.25
 """A lock is renewed when less than this share of its time is left."""
 RENEWED_TIMES = 3
-"""How often the looks that follow a deployment renew a lock during its time."""
+"""How often the polls of a deployment renew a lock during its time."""
 SHORTEST_MINUTES = 60
 """The shortest time of a lock. CodeDeploy waits this long for the handover's answer, and in this
-time only the handover renews locks. It is also enough for three of the slowest looks at a
-deployment."""
+time only the handover renews locks. It also covers three of a deployment's slowest polls."""
 
 
 def is_locked(node: Node, at: float) -> bool:
@@ -51,8 +51,8 @@ def is_ours(node: Node, at: float) -> bool:
 
 
 def is_pinned(node: Node, at: float) -> bool:
-    """Whether somebody else protects the node's task, so that it stays protected whatever we give
-    back."""
+    """Whether somebody else protects the node's task, so that it stays protected after our
+    release."""
     foreign = node.foreign_until
     return is_locked(node, at) and foreign is not None and foreign > at
 
@@ -94,9 +94,9 @@ def quorum_lock_step(
 
     Hooks use this too: it keeps the votes and changes no membership. ECS protects at most as many
     tasks as the service wants, so locks that protect no healthy vote may have to be given back
-    first. An unreachable voter loses its lock only if no other is left, and never if it is green:
-    a rollback would end it. No lock is given back while it is not known who votes. If there are
-    too few places for a quorum, the locks go where the end of one colour would do harm.
+    first. An unreachable voter loses its lock only if no other is left, and never if it is green: a
+    rollback would stop it. No lock is released while it is not known who votes. If there are too
+    few slots for a quorum, the locks go where the loss of one colour would do harm.
     """
     voters = observation.voters
     health = health or health_of(observation, policy)
@@ -122,9 +122,9 @@ def lock_all_step(
     observation: ClusterObservation, policy: Policy, health: ClusterHealth | None = None
 ) -> Step | None:
     """The step that locks every healthy voter that is not locked yet, as many as ECS lets us;
-    ``None``: there is no such voter, or no place.
+    ``None``: there is no such voter, or no slot.
 
-    If a quorum is locked, it outlives the end of all other tasks. If all voters are locked, the
+    If a quorum is locked, it outlives the loss of all other tasks. If all voters are locked, the
     tolerance does too.
     """
     useful = _voters_to_lock(observation, health or health_of(observation, policy))
@@ -185,7 +185,7 @@ def _why_no_lock(observation: ClusterObservation, policy: Policy, deploying: boo
 
 
 def without_locks(observation: ClusterObservation, nodes: Collection[Node]) -> ClusterObservation:
-    """The observation after our locks on ``nodes`` have been given back."""
+    """The observation after our locks on ``nodes`` have been released."""
     return replace(
         observation,
         nodes=tuple(
@@ -203,11 +203,11 @@ def lock_step(kind: StepKind, nodes: Iterable[Node], reason: str) -> Step:
 
 
 def _locks_in_the_way(
-    observation: ClusterObservation, useful: list[Node], places: int
+    observation: ClusterObservation, useful: list[Node], slots: int
 ) -> list[Node]:
-    """Whose locks to give back so that ``places`` become free: all of those that do not vote, and
-    only as many silent voters as it takes."""
-    if places <= 0 or observation.membership_unknown:
+    """The nodes to release to free ``slots``: all non-voters, and as few unreachable voters as
+    possible."""
+    if slots <= 0 or observation.membership_unknown:
         return []
     others = [
         node
@@ -216,12 +216,12 @@ def _locks_in_the_way(
     ]
     no_voters = [node for node in others if node.role is not RaftRole.VOTER]
     unreachable = [n for n in others if n.role is RaftRole.VOTER and n.colour is not Colour.GREEN]
-    return no_voters + unreachable[: max(0, places - len(no_voters))]
+    return no_voters + unreachable[: max(0, slots - len(no_voters))]
 
 
 def _most_needed_first(useful: list[Node], held: list[Node], needed: int) -> list[Node]:
     """The voters that are not locked yet. First come those without whom fewer than ``needed`` would
-    be left if all unlocked tasks of one colour ended; green before blue, as a rollback ends
+    be left if all unlocked tasks of one colour stopped; green before blue, as a rollback stops
     green."""
     first: list[Node] = []
     for ending in (Colour.GREEN, Colour.BLUE):

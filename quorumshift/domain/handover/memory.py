@@ -1,8 +1,8 @@
-"""What a turn of the handover remembers for the next one: which steps were refused, which members
-are not healthy, and whether anything has moved.
+"""Holds what one iteration stores for the next: its decision, the refused steps, the unhealthy
+members, and whether anything has moved.
 
-A step is done when a look shows it, whatever the answer was. A step that is not done is a
-*refusal*, with the reason if anybody gave one.
+A step is done when an observation shows it, whatever the reply was. A step that is not done is a
+*refusal*, with the reason if there was one.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from quorumshift.domain.handover.locks import RENEW_BELOW, locked, our_locks
 from quorumshift.domain.handover.steps import Plan, RefusedSteps, Step, StepKind
 
 _LONGEST_WHY = 300
-"""The most characters of a refusal's reason: it is part of the state of every later turn."""
+"""The most characters of a refusal's reason: it is part of the state of every later iteration."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class Refusal:
     since: float
     """When it was first planned."""
     until: float
-    """When a look last showed that it is not done."""
+    """When an observation last showed that it is not done."""
     times: int
     """How often it was tried."""
     why: str
@@ -65,36 +65,36 @@ class UnhealthyMember:
 
 @dataclass(frozen=True, slots=True)
 class Learner:
-    """Which task a learner is."""
+    """A learner, and the task that it was admitted for."""
 
     address: str
     """The member's address."""
     task: str | None
-    """The ARN of the task that was admitted, or first seen there; ``None``: it had ended."""
+    """The ARN of the task that was admitted, or first seen there; ``None``: it had stopped."""
 
 
 @dataclass(frozen=True, slots=True)
 class Memory:
-    """What the next turn must know of the turns before."""
+    """What the next iteration must know of the iterations before."""
 
     at: float = 0.0
-    """When the last look was, in epoch seconds."""
+    """When the last observation was, in epoch seconds."""
     configuration: tuple[str, ...] = ()
-    """Who voted, learnt, led and was locked then. It changes when something moves."""
+    """The voters, learners, leader and locks at that time. It changes when something moves."""
     refusals: tuple[Refusal, ...] = ()
     """The steps that were refused while the same nodes voted as now."""
     unhealthy: tuple[UnhealthyMember, ...] = ()
     """The members that are not healthy."""
     removed: frozenset[str] = frozenset()
-    """The tasks that lost their vote because they were not healthy. Their processes end when their
-    membership does, so they are not admitted again."""
+    """The tasks that lost their vote because they were not healthy. A removed member's process
+    exits, so they are not admitted again."""
     passed_over: frozenset[str] = frozenset()
     """The tasks of learners that did not become fit to vote. Others are tried before them."""
     learners: tuple[Learner, ...] = ()
     """The learners, when that was last known, and the one that was to be admitted since."""
 
     def lasting(self, policy: Policy) -> RefusedSteps:
-        """The steps that were refused for so long that another way is wanted."""
+        """Return the steps that were refused for so long that the search should avoid them."""
         long = policy.stabilisation_seconds
         return frozenset((r.kind, r.address) for r in self.refusals if r.lasted >= long)
 
@@ -133,10 +133,10 @@ def updated_memory(
     *,
     between_deployments: bool = False,
 ) -> Memory:
-    """The memory after this look.
+    """Return the memory after this observation.
 
-    ``step``: what was tried since the last look. ``answer``: why it was not done; empty: it was
-    said to be done. ``between_deployments``: a voter without a task counts as unhealthy, and not as
+    ``step``: what was tried since the last one. ``answer``: why it was refused; empty: it was
+    acknowledged. ``between_deployments``: a voter without a task counts as unhealthy, and not as
     dead, because ECS's list of tasks may be a moment old.
     """
     before = last or Memory()
@@ -159,7 +159,7 @@ def updated_memory(
 
 
 def lost_learner_step(seen: ClusterObservation, memory: Memory) -> Step | None:
-    """The step that removes a silent learner whose address belongs to another task by now;
+    """The step that removes an unreachable learner whose address belongs to another task by now;
     ``None``: there is none. That task has an empty disk, and must be admitted anew."""
     for learner in memory.learners:
         node = seen.node(learner.address)
@@ -172,9 +172,9 @@ def lost_learner_step(seen: ClusterObservation, memory: Memory) -> Step | None:
 def excluded_nodes(seen: ClusterObservation, memory: Memory, colour: Colour) -> frozenset[str]:
     """Addresses of this colour that should not vote.
 
-    These are nodes that were removed because they were silent, until they answer again. On the way
-    back they are also the learners that did not become fit to vote, as long as another ready task
-    can take their place.
+    These are nodes that were removed because they were unreachable, until they answer again. In a
+    reverse handover they are also the learners that did not become fit to vote, as long as another
+    ready task can take their place.
     """
     of_colour = [node for node in seen.nodes if node.colour is colour]
     outside = [node for node in of_colour if node.role is not RaftRole.VOTER]
@@ -187,7 +187,7 @@ def excluded_nodes(seen: ClusterObservation, memory: Memory, colour: Colour) -> 
 
 
 def is_done(step: Step, facts: Facts) -> bool | None:
-    """Whether the look shows that the step is done; ``None``: it cannot tell."""
+    """Whether the observation shows that the step is done; ``None``: it is inconclusive."""
     seen = facts.observation
     if step.kind is StepKind.RELEASE:
         return {node.task for node in our_locks(seen)}.isdisjoint(step.tasks)
@@ -240,7 +240,7 @@ def _with_result(
 
 def _unhealthy(facts: Facts, before: Memory, *, gone_tasks: bool) -> list[UnhealthyMember]:
     """The members that are not healthy now. ``gone_tasks``: also voters without a task, unless AWS
-    has told the task to stop, which leaves no doubt."""
+    is known to be stopping it."""
     since = {(one.address, one.votes): one.since for one in before.unhealthy}
     seen, found = facts.observation, []
     for node in seen.nodes:
@@ -292,12 +292,12 @@ def _late_learners(memory: Memory, policy: Policy) -> set[str]:
 
 
 def _answers(node: Node) -> bool:
-    """Whether a node outside the cluster answers. It is asked for its users, not for the Raft."""
+    """Whether a non-member answers. It has no report, so its connection count is the sign."""
     return node.report is not None or node.connections is not None
 
 
 def _configuration(facts: Facts) -> tuple[str, ...]:
-    """Who votes, learns, leads and is locked, as words that are only compared."""
+    """The voters, learners, leader and locks, as strings that are only compared."""
     seen, leader = facts.observation, facts.health.leader
     words = [f"{n.role.value} {n.address}" for n in seen.nodes if n.role is not RaftRole.NON_MEMBER]
     words += [f"locked {address}" for address in facts.locked]
@@ -311,7 +311,7 @@ def _voters(configuration: tuple[str, ...]) -> list[str]:
 
 @dataclass(frozen=True, slots=True)
 class StepResult:
-    """What came of a step. ``refused``: why it was not done, if anybody said so; empty: it was."""
+    """The result of a step. ``refused``: why it was not done; empty: it was acknowledged."""
 
     refused: str
 
@@ -319,9 +319,9 @@ class StepResult:
 class IterationDecision(StrEnum):
     """What the state machine does next.
 
-    ``STEP``: the planned step. ``WAIT``: look again after a pause. ``DONE``: the goal is reached.
-    ``BLOCKED``: give up. ``SUPERSEDED``: end unchanged, because the votes no longer belong to
-    this deployment.
+    ``STEP``: the planned step. ``WAIT``: poll again after a pause. ``DONE``: the goal is reached.
+    ``BLOCKED``: give up. ``SUPERSEDED``: end unchanged, because the votes no longer belong to this
+    deployment.
     """
 
     STEP = "step"
@@ -333,7 +333,7 @@ class IterationDecision(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Iteration:
-    """One turn's decision, and what later turns need of it."""
+    """One iteration's decision, and what later iterations need of it."""
 
     decision: IterationDecision
     """What to do next."""
@@ -344,30 +344,30 @@ class Iteration:
     reason: str
     """Why this was decided."""
     began: float
-    """When the first turn looked, in epoch seconds."""
+    """When the first iteration observed the cluster, in epoch seconds."""
     rollback_reason: str = field(default="", metadata=stored_as("turned"))
     """Why the goal is no longer the one that was asked for; empty: it still is."""
     stuck_since: float | None = None
-    """Since when nothing has moved, in epoch seconds; ``None``: the last turn got on."""
+    """Since when there has been no progress, in epoch seconds; ``None``: there is progress."""
     baked: bool = field(default=False, metadata=stored_as("rested"))
     """Whether it has paused before the quorum needs green, as the policy may require."""
     last_resort: bool = False
-    """Whether the way back was stuck for so long that it needs no locks any more, and replaces
-    voters that stay silent."""
+    """Whether the reverse handover was stuck for so long that it needs no locks any more, and
+    replaces voters that stay unreachable."""
     memory: Memory = field(default_factory=Memory)
     """Which steps were refused, and which nodes are not healthy."""
     asked_before: int = 0
     """How often this step was refused, if there is no other way: then the next member is asked."""
     settle_seconds: int = 0
-    """The pause before the next look."""
+    """The pause before the next observation."""
     drained_seconds: int = 0
     """For how long it has waited for blue's users, in all its pauses."""
     notified: bool = field(default=False, metadata=stored_as("told"))
-    """Whether people have been told that the way back is stuck."""
+    """Whether the operator has been notified that the reverse handover is stuck."""
     notify: bool = field(default=False, metadata=stored_as("tell"))
-    """Whether to tell them now."""
+    """Whether to notify the operator now."""
     problem_since: float | None = field(default=None, metadata=stored_as("troubledSince"))
     """Between deployments: since when there has been a problem that no step solves, in epoch
     seconds."""
     number: int = field(default=1, metadata=stored_as("turns"))
-    """How many turns there have been, with this one."""
+    """How many iterations there have been, with this one."""

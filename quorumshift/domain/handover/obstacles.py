@@ -1,4 +1,4 @@
-"""Why a handover cannot go on: goals that cannot be reached, and situations without a path."""
+"""Explains why a handover cannot go on: its goal cannot be reached, or no path is safe."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from quorumshift.domain.handover.steps import Goal, LockCover, Plan, PlanDecisio
 from quorumshift.domain.text import and_list, comma_list
 
 Obstacle = tuple[str, str]
-"""Why it cannot go on, and what a person can do."""
+"""Why it cannot go on, and what the operator can do."""
 
 
 def goal_obstacle(facts: Facts, goal: Goal, policy: Policy) -> Obstacle | None:
@@ -83,8 +83,9 @@ def _too_few_voters(size: int, policy: Policy) -> Obstacle | None:
 def _lock_variants(situation: Situation) -> Iterator[tuple[Situation, LockCover]]:
     """What the locks should protect on the way, the best first.
 
-    On the way forward a quorum must be locked, unless the policy allows less. On the way back less
-    is accepted, because it would be worse to stay: green's locks outlive a stop, but not for long.
+    In a handover to green a quorum must be locked, unless the policy allows less. In a reverse
+    handover less is accepted, because it would be worse to stay: green's locks outlive a stop, but
+    not for long.
 
     Either way green votes only while it is locked. A rollback that ends a voter spends tolerance,
     so only a policy that requires none, or allows unlocked votes, goes on without that.
@@ -104,11 +105,11 @@ def _has_path(situation: Situation) -> bool:
 
 
 def search_variants(situation: Situation) -> Iterator[tuple[Situation, LockCover]]:
-    """In which ways to search for a path, the best first.
+    """Yield the variants in which to search for a path, the best first.
 
-    Some Rafts admit nobody while a voter is not connected. On the way back they are asked all the
-    same if there is no other path: a voter that does not answer us may be connected to the others,
-    as a frozen node is to etcd. On the way forward it is better to turn back.
+    Some Rafts admit nobody while a voter is disconnected. A reverse handover tries all the same if
+    there is no other path: a voter that does not answer us may be connected to the others, as a
+    frozen node is to etcd. A handover to green rolls back instead.
     """
     unreachable = any(
         node.address not in situation.healthy for node in situation.observation.voters
@@ -121,10 +122,10 @@ def search_variants(situation: Situation) -> Iterator[tuple[Situation, LockCover
 
 
 def plan_without_path(situation: Situation) -> Plan:
-    """What to do if there is no path: wait for something, or give up.
+    """Return the plan if there is no path: wait for something, or give up.
 
-    The votes stay locked meanwhile. Only a blocked handover to green says so at once, because it
-    is better to turn back, and the way back takes the locks that it needs.
+    The votes stay locked meanwhile. Only a blocked handover to green gives up at once: it is better
+    to roll back, and the reverse handover takes the locks that it needs.
     """
     here = present_row(situation)
     needs_green = not here.quorum_without_green
@@ -143,7 +144,7 @@ def plan_without_path(situation: Situation) -> Plan:
 
 
 def plan_beside_goal(situation: Situation, path: Rows) -> Plan:
-    """What to do at the end of a way back on which other voters stay besides the goal."""
+    """What to do at the end of a reverse handover on which other voters stay besides the goal."""
     lock = None
     if not situation.no_locks:
         lock = situation.quorum_lock_step()

@@ -1,4 +1,4 @@
-"""The path as rows of nodes and steps, made from the operations that the search found."""
+"""Translates between nodes and the search: nodes into groups, and operations into steps."""
 
 from __future__ import annotations
 
@@ -23,11 +23,8 @@ from quorumshift.domain.handover.search.problem import Counts, Move, NodeGroup, 
 from quorumshift.domain.handover.search.space import search
 from quorumshift.domain.handover.steps import Goal, LockCover, PathRow, RefusedSteps, Step, StepKind
 
-# All that the planner decides from, and the search's view of it: nodes in groups.
-
-
 Key = tuple[bool, Colour, bool, bool, bool, bool, tuple[StepKind, ...], bool]
-"""What tells the groups of the search apart: the fields of a ``Group``, but for its size."""
+"""What distinguishes the groups of the search: the fields of a ``NodeGroup`` but its size."""
 
 
 Rows = tuple[PathRow, ...]
@@ -53,8 +50,8 @@ _CHANGES = (StepKind.PROMOTE, StepKind.REMOVE, StepKind.TRANSFER, StepKind.END)
 
 @dataclass(frozen=True)
 class Situation:
-    """All that a path depends on. What is assumed answers questions like: would there be a path if
-    the unhealthy voters recovered?"""
+    """Everything that a path depends on. The assumptions let ``obstacles`` ask, for example,
+    whether there would be a path if the unhealthy voters recovered."""
 
     facts: Facts
     goal: Goal
@@ -71,8 +68,7 @@ class Situation:
     assume_fully_capable: bool = False
     """Take every node for fully capable."""
     assume_admission: bool = False
-    """Expect that the Raft admits a node while a voter is unhealthy, even if the dialect says that
-    it does not."""
+    """Expect that the Raft admits a node while a voter is unhealthy, despite its capabilities."""
     unlocked_green: bool = False
     """Let a green node vote without a lock."""
 
@@ -181,7 +177,7 @@ class Situation:
 
 
 def is_forward(situation: Situation) -> bool:
-    """Whether green should vote. Else it is a way back, or a change within blue."""
+    """Whether green should vote. Else it is a reverse handover, or a change within blue."""
     return any(situation.facts.nodes[at].colour is Colour.GREEN for at in situation.goal.voters)
 
 
@@ -199,7 +195,8 @@ def missing_voters(situation: Situation) -> int:
 
 
 def extra_voter_choices(situation: Situation) -> list[frozenset[str]]:
-    """Which voters could keep their vote besides the goal, on the way back; the best choice first.
+    """Which voters could keep their vote besides the goal, in a reverse handover; the best choice
+    first.
 
     If the goal is short of voters, others stand in for the missing ones. If nobody in the goal can
     remove the last of the others, one stays that can.
@@ -318,7 +315,7 @@ class _PathWriter:
             self._step(StepKind.TRANSFER, self.leader, f"The present leader {why}.")
 
     def _elect(self, group: int) -> None:
-        """End the leader, and remove it. Any of the others may win; the rows show one of them."""
+        """Stop the leader, and remove it. Any of the others may win; the rows show one of them."""
         ended, self.leader = self.leader, self._next_leader(group)
         self._step_without(StepKind.END, ended, _WHY_END)
         self.voters.discard(ended)

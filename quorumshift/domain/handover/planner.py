@@ -1,9 +1,9 @@
-"""The planner: which step of the handover is next, on the safest path to the goal.
+"""Plans the next step of a handover, on the safest path to the goal.
 
-Each turn observes anew, plans anew and does one step. The planner remembers nothing between turns:
-all that matters is in the observation. So it makes no difference if a turn dies, a step is done
-twice or a reply is lost. Whoever follows the plan reaches the goal, because each step makes the
-rest of the best path shorter (see ``search.space``).
+Each iteration observes anew, plans anew and does one step. The planner keeps no state: all that
+matters is in the observation. So it makes no difference if a function dies, a step is done twice or
+a reply is lost. Following the plan reaches the goal, because each step makes the rest of the best
+path shorter (see ``search.space``).
 """
 
 from __future__ import annotations
@@ -266,8 +266,7 @@ def _only_cleans_up(here: PathRow, step: Step, node: Node) -> bool:
 
 
 def _must_bake(situation: Situation, path: Rows) -> bool:
-    """Whether the policy requires a rest, and green may vanish now but never again after the next
-    step."""
+    """Whether the policy requires a pause, and the quorum needs green from the next step on."""
     return (
         situation.policy.bake_before_majority
         and is_forward(situation)
@@ -285,8 +284,8 @@ def _is_unready(node: Node) -> bool:
 
 
 def urgent_step(situation: Situation) -> Step | None:
-    """The step that brings the votes to the voters that stay; ``None``: it is too late, or nobody
-    stays."""
+    """Return the step that saves the quorum while AWS stops voters that still answer; ``None``: it
+    is too late, or no voter stays."""
     voters = situation.observation.voters
     staying = [node for node in voters if node.address in situation.healthy]
     ending = [node for node in voters if node.stopping and node.report is not None]

@@ -1,4 +1,4 @@
-"""The words of a handover: goal, step, path, plan."""
+"""Defines the types that all stages of a handover share: input, goal, step, path and plan."""
 
 from __future__ import annotations
 
@@ -12,6 +12,15 @@ from typing import Any
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.data import stored_as
 
+DEPARTURE_SECONDS = 30
+"""How long a leader needs to leave the cluster once AWS begins to stop its task: the event arrives,
+functions start, leadership moves, the vote is removed. In rehearsals it takes about 7 seconds; on
+AWS functions start more slowly."""
+RETURNED = "returned"
+"""The hook invocation of a handover that sends no result, because the hook reads how it ended."""
+LONGEST_SECONDS = 2400.0
+"""A handover gives up after forty minutes. CodeDeploy waits sixty for its answer."""
+
 
 @dataclass(frozen=True, slots=True)
 class Goal:
@@ -24,9 +33,9 @@ class StepKind(StrEnum):
     """What one step does.
 
     ``ADMIT``: adds a learner; a voter, if the Raft has no learners. ``PROMOTE``: makes a learner a
-    voter. ``TRANSFER``: moves leadership to a voter. ``END``: ends the leader's task, if the Raft
-    cannot move leadership. ``REMOVE``: takes a member out of the cluster. ``LOCK``, ``RELEASE``: of
-    ECS task protection.
+    voter. ``TRANSFER``: moves leadership to a voter. ``END``: stops the leader's task, if the Raft
+    cannot move leadership. ``REMOVE``: takes a member out of the cluster. ``LOCK``, ``RELEASE``:
+    set and remove ECS task protection.
     """
 
     ADMIT = "admit"
@@ -74,7 +83,7 @@ class PathRow:
     voters: tuple[str, ...]
     """Who votes."""
     learners: tuple[str, ...]
-    """Who learns."""
+    """The learners."""
     leader: str
     """Who leads."""
     locked: tuple[str, ...]
@@ -94,7 +103,7 @@ class PathRow:
     quorum_without_blue: bool = field(metadata=stored_as("blueMayVanish"))
     """Whether the other voters are a quorum without blue."""
     point_of_no_return: bool
-    """Whether green may not vanish from here on, though it might in the row before."""
+    """Whether the quorum needs green from this row on, and did not in the row before."""
 
     @property
     def mixed(self) -> bool:
@@ -111,7 +120,7 @@ class LockCover(StrEnum):
     """What the locks protect at every moment of a path, as far as ECS grants enough of them.
 
     ``QUORUM``: a quorum of the voters is locked. ``EITHER``: a quorum would be left if all unlocked
-    tasks of either colour ended. ``NONE``: nothing, as the policy allows.
+    tasks of either colour stopped. ``NONE``: nothing, as the policy allows.
     """
 
     QUORUM = "quorum"
@@ -120,7 +129,7 @@ class LockCover(StrEnum):
 
 
 class PlanDecision(StrEnum):
-    """What a plan says to do now. ``BLOCKED``: nothing helps, not even to wait."""
+    """What a plan decides. ``BLOCKED``: neither a step nor waiting helps."""
 
     STEP = "step"
     WAIT = "wait"
@@ -139,13 +148,13 @@ class Plan:
     reason: str
     """Why, or what the plan waits for."""
     advice: str
-    """What a person can do; empty: nothing has to be done."""
+    """What the operator can do; empty: nothing has to be done."""
     path: tuple[PathRow, ...]
     """The present, then each row that follows; empty while the present is not known."""
     needs_green: bool = field(metadata=stored_as("crossed"))
     """Whether the quorum needs green: blue alone is no quorum."""
     baking: bool = field(default=False, metadata=stored_as("resting"))
-    """Whether it waits only because the policy requires a rest here. To go on, plan again without
+    """Whether it waits only because the policy requires a pause here. To go on, plan again without
     ``bake_before_majority``."""
     cover: LockCover = LockCover.QUORUM
     """What the locks protect at every moment of the path."""
@@ -172,33 +181,20 @@ class Plan:
         return f"{self.reason} {self.advice}".strip()
 
 
-DEPARTURE_SECONDS = 30
-"""How long a leader needs from the moment AWS tells its task to stop until it has left the cluster:
-the event arrives, functions start, leadership moves, the vote is removed. In rehearsals it takes
-about 7 seconds; on AWS functions start more slowly."""
-
-RETURNED = "returned"
-"""The hook invocation of a handover that sends no result, because the hook reads how it ended."""
-LONGEST_SECONDS = 2400.0
-"""A handover gives up after forty minutes. CodeDeploy waits sixty for its answer."""
-
-
-# The input of an execution of the state machine `handover`.
-#
-# A hook, the function that cleans up after a deployment, or `Reconcile` writes it. The states of
-# the handover and the watchdog read it.
-
-
 @dataclass(frozen=True, slots=True)
 class HandoverInput:
-    """What the execution should do, and for whom."""
+    """The input of an execution of the state machine ``handover``.
+
+    A hook, the clean-up after a deployment, or ``Reconcile`` writes it. The handover's states and
+    the watchdog read it.
+    """
 
     deployment: str = ""
     """The CodeDeploy deployment; empty: it runs between deployments."""
     hook: str = ""
     """The lifecycle hook execution that waits for an answer; empty: nobody waits."""
     goal: Colour | None = None
-    """The colour that should vote; ``None``: only a look is wanted."""
+    """The colour that should vote; ``None``: the caller only wants an observation."""
 
     @classmethod
     def read(cls, state: Mapping[str, Any]) -> HandoverInput:

@@ -126,7 +126,7 @@ def plan_bootstrap(
     *,
     has_snapshot: bool,
 ) -> RecoveryPlan:
-    """What the record changes in a plan that says ``all_lost``. Pure.
+    """Amend a plan that has ``all_lost`` with what the bootstrap record allows. Pure.
 
     A bootstrap that can still succeed goes before everything else. A new, empty cluster is the last
     resort: a snapshot, or a task that may have data, goes before it.

@@ -1,9 +1,9 @@
-"""The way back after the quorum was lost: one task starts as a cluster of its own.
+"""Plans the recovery of a lost quorum: one task restarts as a cluster of its own.
 
-It is a living voter with its data. If no voter is left, it is any task, with the data of the last
-snapshot. The other tasks join it later, one step at a time, like after any other loss. Its data
+It is a surviving voter with its data. If no voter is left, it is any task, with the data of the
+last snapshot. The other tasks join it later, one step at a time, as after any other loss. Its data
 become the cluster's data, so all other writes are lost for good. So this is planned only if no
-quorum can be there any more: every task that runs must answer as a voter, or say that it has no
+quorum can exist any more: every running task must answer as a voter, or report that it has no
 member's data, or be a learner that follows nobody.
 """
 
@@ -19,16 +19,16 @@ from quorumshift.domain.cluster.state import LostQuorum, find_lost_quorum, log_e
 from quorumshift.domain.text import and_list
 
 PAGE = "docs/recovery.md"
-"""Where people read what the service must offer, and what to do by hand."""
+"""The page on what the service must offer, and on recovery by hand."""
 
 
 class RecoveryDecision(StrEnum):
     """What can be done.
 
     ``NOTHING``: there is a quorum, or an election goes on. ``WAIT``: a quorum may be there, or may
-    come back. ``BY_HAND``: only a person can bring the cluster back. ``RESTART``: start one voter
-    again, alone. ``RESTORE``: start one task with the data of a snapshot. ``BOOTSTRAP``: start a
-    new cluster without any data.
+    come back. ``BY_HAND``: only the operator can bring the cluster back. ``RESTART``: start one
+    voter again, alone. ``RESTORE``: start one task with the data of a snapshot. ``BOOTSTRAP``:
+    start a new cluster without any data.
     """
 
     NOTHING = "nothing"
@@ -41,12 +41,12 @@ class RecoveryDecision(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class SavedSnapshot:
-    """All data of the cluster, as they once were."""
+    """A snapshot of the cluster's data in S3."""
 
     location: str
     """``s3://…``"""
     saved_at: str
-    """For people: ``2026-12-21 04:00 UTC``."""
+    """For messages: ``2026-12-21 04:00 UTC``."""
     size: int
     """In bytes."""
 
@@ -60,7 +60,7 @@ class RecoveryPlan:
     reason: str
     """Why, and what to do next."""
     lost: LostQuorum | None = None
-    """What is left of the cluster; ``None``: enough voters answer, or nobody tells who votes."""
+    """What is left of the cluster; ``None``: enough voters answer, or the membership is unknown."""
     address: str = ""
     """The task to start: the voter with the longest log, or any for a snapshot."""
     raft_id: str = ""
@@ -80,8 +80,8 @@ class RecoveryPlan:
 
     @property
     def way(self) -> str:
-        """What a person agrees to: the member that starts again, the snapshot to begin with, or
-        one new bootstrap; empty: there is no way back that a function can go."""
+        """What the operator agrees to: the member that restarts, the snapshot to restore, or one
+        new bootstrap; empty: no function can recover the cluster."""
         if self.decision is RecoveryDecision.BOOTSTRAP:
             return f"bootstrap-{self.record_version}"
         return self.snapshot.location if self.snapshot else self.raft_id
@@ -89,7 +89,7 @@ class RecoveryPlan:
 
 @dataclass(frozen=True, slots=True)
 class Recovered:
-    """What came of it."""
+    """The result of a recovery."""
 
     plan: RecoveryPlan
     """What was seen before anything was done."""
@@ -100,10 +100,10 @@ class Recovered:
 
 
 def plan_recovery(seen: ClusterObservation, data: Mapping[str, bool | None] | None) -> RecoveryPlan:
-    """Plan the way back. Pure.
+    """Plan the recovery of a lost quorum. Pure.
 
     ``data``: for the address of each running task, whether it has a member's data; ``None`` for an
-    address that did not answer, and for ``data`` if the service cannot tell.
+    address that did not answer, and for ``data`` if the service does not report it.
     """
     if not seen.voters:
         return RecoveryPlan(RecoveryDecision.BY_HAND, _nobody_tells(seen), all_lost=True)
@@ -162,7 +162,7 @@ def plan_restore(
     data: Mapping[str, bool | None],
     newest: SavedSnapshot | None,
 ) -> RecoveryPlan:
-    """What ``newest``, the last snapshot, changes in a plan that says ``all_lost``. Pure.
+    """Amend a plan that has ``all_lost`` with ``newest``, the last snapshot. Pure.
 
     ``data``: as for :func:`plan_recovery`. A task that may have data may bring them all back.
     """
@@ -217,12 +217,12 @@ def _origin(snapshot: SavedSnapshot) -> str:
 
 
 def _unfitness(node: Node) -> tuple[bool, bool, bool, str]:
-    """Sorts the tasks first that stay: green ends if its deployment is rolled back."""
+    """Sorts the tasks first that stay: green stops if its deployment is rolled back."""
     return node.colour is not Colour.BLUE, node.leaving, not node.ready, node.address
 
 
 def _is_left_learner(node: Node, seen: ClusterObservation) -> bool:
-    """Whether the node has learnt in the lost cluster, and is part of no other: it answers, and the
+    """Whether the node is a learner of the lost cluster, and part of no other: it answers, and the
     leader that it names is gone, or does not lead. A learner never forgets a leader by itself."""
     if node.role is not RaftRole.LEARNER or node.report is None:
         return False

@@ -1,8 +1,9 @@
 """Decides what the periodic reconciler does.
 
-Executions, the watchdog and ``Reconcile`` act at once, and give up within an hour. The keeper looks
-every ten minutes and never gives up. It leaves alone what a running execution looks after. Each
-of its actions may be repeated, and does no harm if the execution comes back meanwhile.
+Executions, the watchdog and ``Reconcile`` act at once, and give up within an hour. The periodic
+reconciler runs every ten minutes and never gives up. It leaves alone what a running execution
+handles. Each of its actions may be repeated, and does no harm if the execution comes back
+meanwhile.
 """
 
 from __future__ import annotations
@@ -24,27 +25,27 @@ from quorumshift.domain.recovery.rollback import ATTEMPTS, members_to_remove
 from quorumshift.domain.text import and_list
 
 EVERY_SECONDS = 600
-"""How often the schedule calls the keeper."""
+"""How often the schedule calls the periodic reconciler."""
 RENEW_BELOW = 0.75
 """A lock is renewed when less than this share of its time is left. So half of its time is left at
 any moment, also just before the next call, and outlasts an outage in which nobody can renew it."""
 GRACE_SECONDS = 120.0
-"""How long the keeper leaves an ended execution to the watchdog, which resumes what somebody
-stopped, and can tell people more."""
+"""How long an ended execution is left to the watchdog, which resumes what somebody stopped, and can
+report more about it."""
 
 
 class PeriodicAction(StrEnum):
-    """What the keeper can do.
+    """What the periodic reconciler can do.
 
     ``HOLD``: lock a quorum of the votes.
     ``RENEW``: renew the locks of the voters.
-    ``STOP``: stop a rollout that no execution follows, and have it rolled back.
+    ``STOP``: stop a deployment that no execution follows, and have it rolled back.
     ``STOP_UNGUARDED``: the same for one that somebody else started without our hooks.
-    ``ANSWER``: tell CodeDeploy no for a handover that has died.
+    ``ANSWER``: fail the hook of a handover that has died.
     ``REVERSE_HANDOVER``: start a handover that brings the votes back to blue.
     ``RECONCILE``: move the votes to where the tasks are.
     ``LET_GO``: remove locks that nothing needs.
-    ``FINISH_REPLACEMENT``: end the task that a person replaced, and want as many as before.
+    ``FINISH_REPLACEMENT``: stop the task that was replaced, and restore the desired count.
     ``CLEAN_UP``: resume scaling, and remove all locks.
     """
 
@@ -77,18 +78,19 @@ _PURPOSES = {
 
 @dataclass(frozen=True, slots=True)
 class PeriodicObservation:
-    """Everything that the keeper knows when it decides.
+    """Everything that the periodic reconciler knows when it decides.
 
     ``cluster``: the Raft cluster.
     ``rollout``: the last one that an execution of ours started, if there is one.
-    ``undoing``: the rollback of that rollout is under way.
-    ``other``: the id of any other rollout that is under way, or empty.
-    ``followed``: the rollout's execution runs, has only just ended, or is not known.
+    ``undoing``: the rollback of that deployment is under way.
+    ``other``: the id of any other deployment that is under way, or empty.
+    ``followed``: the deployment's execution runs, has only just ended, or is not known.
     ``moving``: a handover runs.
-    ``called``: how many handovers have already tried to bring the rollout's votes back to blue.
-    ``question``: the hook call that the rollout's handover left without an answer when it died.
-    ``suspended_for``: the id of the rollout that scaling is suspended for.
-    ``foreign``: the rollout of somebody else that runs or is being rolled back. ``cluster`` and
+    ``called``: how many handovers have already tried to bring the deployment's votes back to blue.
+    ``question``: the hook invocation that the deployment's handover left without an answer when it
+    died.
+    ``suspended_for``: the id of the deployment that scaling is suspended for.
+    ``foreign``: the deployment of somebody else that runs or is being rolled back. ``cluster`` and
     ``called`` are then about this one.
     ``unguarded``: its id if it runs without our hooks, or empty.
     """
@@ -107,28 +109,28 @@ class PeriodicObservation:
 
     @property
     def deployment(self) -> str:
-        """The id of the rollout that the actions are about, or empty."""
+        """The id of the deployment that the actions are about, or empty."""
         about = self.foreign or self.rollout
         return about.id if about else ""
 
     @property
     def running(self) -> bool:
-        """Whether the rollout is under way."""
+        """Whether the deployment is under way."""
         return self.rollout is not None and self.rollout.progress is Progress.RUNNING
 
     @property
     def final(self) -> bool:
-        """Whether the rollout must go on to its end, because it cannot be undone any more."""
+        """Whether the deployment must go on to its end, because it cannot be undone any more."""
         return self.rollout is not None and must_go_on(self.rollout, self.cluster)
 
     @property
     def under_way(self) -> bool:
-        """Whether any rollout or rollback is under way."""
+        """Whether any deployment or rollback is under way."""
         return self.running or self.undoing or bool(self.other)
 
     @property
     def alone(self) -> bool:
-        """Whether no execution and no other rollout is at work."""
+        """Whether no execution and no other deployment is at work."""
         return not (self.followed or self.moving or self.other)
 
     @property
@@ -211,7 +213,7 @@ def locks_to_release(facts: PeriodicObservation, policy: Policy) -> tuple[Node, 
     While no handover runs, these are the nodes that are no members: a lock would only keep their
     tasks from ending. Once every vote is where it should be and nothing is under way, these are all
     that ``unneeded_locks`` names. A lock that is younger than the time between two calls of the
-    keeper stays: the execution that made it may not be visible yet.
+    periodic reconciler stays: the execution that made it may not be visible yet.
     """
     if facts.moving or not facts.known:
         return ()
@@ -233,7 +235,7 @@ def _waits(facts: PeriodicObservation) -> bool:
 
 
 def _foreign(facts: PeriodicObservation, votes: tuple[str, ...]) -> list[PeriodicAction]:
-    """No execution follows somebody else's rollout. With our hooks it needs nothing unless it is
+    """No execution follows somebody else's deployment. With our hooks it needs nothing unless it is
     rolled back. Without them it can never end, and a rollback is safe while green has no vote."""
     if facts.foreign is None or facts.moving or not facts.known:
         return []

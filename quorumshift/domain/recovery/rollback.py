@@ -1,4 +1,5 @@
-"""Decides after each look at a rollback: wait, bring the votes back to blue, done, or failed."""
+"""Decides after each poll of a rollback what comes next, and what to do about a handover that ended
+without answering its hook."""
 
 from __future__ import annotations
 
@@ -16,11 +17,16 @@ APPEARS = 10
 """Seconds after which a rollback that the engine has started can be seen."""
 GRACE = 300
 """Seconds in which the engine must start the rollback, or remove green without one."""
+ATTEMPTS = 3
+"""How many reverse handovers are started before the operator has to step in."""
 
 
 class RollbackDecision(StrEnum):
-    """``REVERSE_HANDOVER``: other tasks hold votes, or blue has too few; blue gets them first.
-    ``SUCCEEDED``: the rollout had succeeded, so there is nothing to roll back to."""
+    """What a rollback does next.
+
+    ``REVERSE_HANDOVER``: other tasks hold votes, or blue has too few; blue gets them first.
+    ``SUCCEEDED``: the deployment had succeeded, so there is nothing to roll back to.
+    """
 
     WAIT = "wait"
     REVERSE_HANDOVER = "handBack"
@@ -50,11 +56,11 @@ class RollbackObservation:
     ``waited``: seconds that the state machine has spent in its waits.
     ``deadline``: the most that ``waited`` may become.
     ``rollout``: the one that is rolled back.
-    ``undo``: the rollout that does it, if the engine has started one.
+    ``undo``: the deployment that does it, if the engine has started one.
     ``cluster``: the Raft cluster.
     ``hand_back``: the handovers that bring the votes back.
     ``minimum_voters``: the policy's.
-    ``superseded``: why votes and locks no longer belong to this rollout, or empty
+    ``superseded``: why votes and locks no longer belong to this deployment, or empty
     (``domain/deployment/progress.py``).
     """
 
@@ -76,10 +82,6 @@ class RollbackAssessment:
     reason: str
 
 
-ATTEMPTS = 3
-"""How many handovers may try to bring the votes back before a person has to look."""
-
-
 def names_of_handovers(deployment: str) -> list[str]:
     """The names of all handovers of one deployment, in the order in which they may be started."""
     back = [f"{deployment}-{Colour.BLUE.value}-{attempt}" for attempt in range(1, ATTEMPTS + 1)]
@@ -87,12 +89,12 @@ def names_of_handovers(deployment: str) -> list[str]:
 
 
 def assess_rollback(seen: RollbackObservation) -> RollbackAssessment:
-    """What follows from the observation. Never raises.
+    """Decide what follows from one poll of a rollback. Never raises.
 
-    A rollout that has succeeded is not rolled back: blue is gone, so nobody could take the votes.
-    Otherwise the votes come first. Green must not end while its votes are needed, and locks keep it
-    alive until blue has them. Once another rollout is under way, the votes belong to that one, and
-    the only question left is how this rollback ended.
+    A deployment that has succeeded is not rolled back: blue is gone, so nobody could take the
+    votes. Otherwise the votes come first. Green must not stop while its votes are needed, and locks
+    keep it alive until blue has them. Once another deployment is under way, the votes belong to
+    that one, and only the outcome of this rollback is left to report.
     """
     if seen.rollout.progress is Progress.SUCCEEDED:
         return RollbackAssessment(
@@ -132,7 +134,7 @@ def assess_rollback(seen: RollbackObservation) -> RollbackAssessment:
 
 def members_to_remove(cluster: ClusterObservation) -> tuple[str, ...]:
     """Addresses of the members that are not blue's. Learners are among them only if the leader can
-    remove them. Otherwise nothing can be done, and the end of a learner costs no quorum."""
+    remove them. Otherwise nothing can be done, and the loss of a learner costs no quorum."""
     leaders = claimants(cluster)
     stay = bool(leaders) and all(is_limited(node) for node in leaders)
     return tuple(
@@ -144,7 +146,7 @@ def members_to_remove(cluster: ClusterObservation) -> tuple[str, ...]:
 
 
 def left_behind(cluster: ClusterObservation, policy: Policy) -> bool:
-    """Whether a rollout that failed, and that no execution follows any more, left votes outside
+    """Whether a deployment that failed, and that no execution follows any more, left votes outside
     blue, or locks that nothing needs."""
     return bool(members_to_remove(cluster) or unneeded_locks(cluster, policy))
 
@@ -180,12 +182,12 @@ def _wait(seen: RollbackObservation, reason: str) -> RollbackAssessment:
     return RollbackAssessment(RollbackDecision.WAIT, reason)
 
 
-# Decides what to do about a handover that was ended before it could answer CodeDeploy.
-
-
 class Recovery(StrEnum):
-    """``RESUME``: it goes on where it was. ``ANSWER``: CodeDeploy is told no in its place.
-    ``NOTHING``: CodeDeploy does not wait for an answer."""
+    """What to do about a handover that has ended.
+
+    ``RESUME``: it goes on where it was. ``ANSWER``: fail the hook in its place. ``NOTHING``: no
+    hook waits for an answer.
+    """
 
     RESUME = "resume"
     ANSWER = "answer"
@@ -211,8 +213,10 @@ class EndedHandover:
 
 
 def recovery_of(ended: EndedHandover, rollout: Deployment | None, longest: float) -> Recovery:
-    """``rollout``: the one that waits for an answer, or ``None`` if no answer was asked for.
-    ``longest``: seconds after which a handover gives up by itself.
+    """Decide whether to resume an ended handover, or to fail its hook.
+
+    ``deployment``: the one whose hook waits, or ``None``. ``longest``: seconds after which a
+    handover gives up by itself.
 
     Only a handover that was stopped is resumed: one that failed or timed out would do so again. It
     is resumed once only, so that CodeDeploy gets an answer even if somebody stops it every time.

@@ -55,8 +55,8 @@ OTHERS = {
     "stopped": "the deployment has stopped",
     "busy": "the deployment that is under way",
     "overtaken": "why the votes no longer belong to this deployment",
-    "between_deployments": "as for next_turn",
-    "rolling_back": "as for next_turn",
+    "between_deployments": "as for next_iteration",
+    "rolling_back": "as for next_iteration",
 }
 _FLEET = set(inspect.signature(fleet).parameters)
 _POLICY = {field.name for field in fields(Policy)} - _FLEET

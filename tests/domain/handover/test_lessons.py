@@ -63,7 +63,7 @@ def _answered(questions: list[str]) -> Iterator[str]:
         word, _, told = line.partition(":")
         if word in ("turn", "then"):
             last, story = (last, f"{story};{told}") if word == "then" else (None, told)
-            last = _next_turn(Sketch(story), last)
+            last = _iterate(Sketch(story), last)
             answer = _turn(last)
         else:
             answer = QUESTIONS[word](Sketch(told))
@@ -142,7 +142,7 @@ def _prospect(given: Sketch) -> list[str]:
     return [f"{found.plan.decision}, {'safe' if found.safe else 'not safe'}{notes}"]
 
 
-def _next_turn(given: Sketch, last: Iteration | None) -> Iteration:
+def _iterate(given: Sketch, last: Iteration | None) -> Iteration:
     said = given.words
     look = ClusterState(
         given.seen, "stopped" in said, said.get("busy", ""), said.get("overtaken", "")

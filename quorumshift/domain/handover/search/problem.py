@@ -1,4 +1,4 @@
-"""What the search for a path is given, and what a path costs.
+"""Defines the input of the search for a path, its costs, and the encoding of its states.
 
 Of two paths the one is better whose lowest tolerance is higher. That is not part of the cost: the
 search tries one tolerance after the other. Else the cost decides. It has a component for each of
@@ -32,17 +32,17 @@ class NodeGroup:
     leads: bool
     """Whether this is the leader, which is alone in its group."""
     fully_capable: bool
-    """Whether they can remove members and hand leadership over while they lead."""
+    """Whether they can remove members and transfer leadership while they lead."""
     refused: tuple[StepKind, ...]
     """The steps on them to avoid, sorted (see ``Problem.here``)."""
     pinned: bool
-    """Whether all of them are locked by somebody else, so that we cannot give the locks back."""
+    """Whether somebody else protects all of them, so that we cannot release them."""
     size: int
     """How many there are, 31 at most."""
 
 
 class Counts(NamedTuple):
-    """How the nodes of one group stand."""
+    """How many nodes of one group vote and are locked."""
 
     voters: int
     """How many vote."""
@@ -81,17 +81,16 @@ class Problem:
     """How many nodes of each group vote now. Refused steps are avoided only as long as the same
     nodes vote, because the next change may be what they needed. Empty: no step was refused."""
     ending: bool = False
-    """Whether a task that should leave ends as soon as it is not locked, as on the way back, when
-    nobody wants its colour any more."""
+    """Whether a leaving task stops as soon as it is not locked, as green's do in a rollback."""
     locks_green: bool = True
-    """Whether a green node is locked for as long as it votes, so that a rollback ends no voter."""
+    """Whether a green node is locked for as long as it votes, so that a rollback stops no voter."""
 
 
 class Move(StrEnum):
     """What one operation of the search does. An admission is part of the promotion after it.
 
     ``JOIN``: a node votes at once, and catches up afterwards. ``ELECT``: the leader's task is
-    ended, a node of the group is elected, and the old leader is removed.
+    stopped, a node of the group is elected, and the old leader is removed.
     """
 
     LOCK = "lock"
@@ -117,7 +116,7 @@ class Operation(NamedTuple):
 
 
 LEVELS = 8
-"""How many tolerances are told apart, from the lowest up. Seventeen voters tolerate eight."""
+"""How many tolerances are distinguished, from the lowest up. Seventeen voters tolerate eight."""
 
 _BITS = 8  # of one component: a path has far fewer than 256 operations
 _COMPONENTS = 10 + LEVELS
@@ -135,20 +134,20 @@ MIXED = _unit(1)
 AT_TOLERANCE = tuple(_unit(2 + level) for level in range(LEVELS))
 """A configuration at the lowest tolerance of the path, at the next one, and so on."""
 DEAD_VOTER = _unit(2 + LEVELS)
-"""A change while a voter whose task has ended still votes."""
+"""A change while a voter whose task has stopped still votes."""
 TRANSFER = _unit(3 + LEVELS)
 """A move of leadership."""
 EXPOSED_LEADER = _unit(4 + LEVELS)
-"""A change under a leader whose colour may vanish."""
+"""A change under a leader whose colour the quorum does not need."""
 AFTER_TRANSFER = _unit(5 + LEVELS)
-"""A change under a leader that stays. So leadership moves late, and a handover that turns back is
+"""A change under a leader that stays. So leadership moves late, and a handover that rolls back is
 less likely to have to move it again."""
 WEAK_TRANSFER = _unit(6 + LEVELS)
 """The tolerance that is missing while leadership moves."""
 UNLOCKED_LEADER = _unit(7 + LEVELS)
 """A change while the leader's task is not locked."""
 WEAK_RELEASE = _unit(8 + LEVELS)
-"""The tolerance that is missing when a voter that should leave loses its lock: its task may end at
+"""The tolerance that is missing when a voter that should leave loses its lock: its task may stop at
 once."""
 OPERATION = _unit(9 + LEVELS)
 """Any operation."""
@@ -186,7 +185,7 @@ class Votes:
     floors: dict[LockCover, int]
     """How far the locks fall short of each cover even if they are spread as well as possible."""
     gone: bool
-    """Whether a voter's task has ended."""
+    """Whether a voter's task has stopped."""
     unhealthy_leaving: bool
     """Whether there is an unhealthy voter that should leave."""
     learners: int
@@ -214,7 +213,8 @@ class Votes:
         return Tally(quorum(self.total + 1), self.healthy, self.blue, self.green)
 
     def while_electing(self, ended: Colour) -> Tally:
-        """After a healthy leader of this colour has ended, until it is removed."""
+        """Return the tally after a healthy leader of this colour has stopped, until it is
+        removed."""
         blue, green = self.blue - (ended is Colour.BLUE), self.green - (ended is Colour.GREEN)
         return Tally(self.quorum, self.healthy - 1, blue, green)
 
@@ -265,8 +265,8 @@ def count_votes(voters: Iterable[tuple[NodeGroup, int]], budget: int) -> Votes:
 
 
 def _least_exposed(spare: int, blue: int, green: int, budget: int) -> int:
-    """How many votes would be missing for a quorum if all unlocked tasks of one colour ended, with
-    the locks spread as well as possible."""
+    """How many votes would be missing for a quorum if all unlocked tasks of one colour stopped,
+    with the locks spread as well as possible."""
     short = 0
     while max(0, blue - spare - short) + max(0, green - spare - short) > budget:
         short += 1

@@ -1,6 +1,6 @@
-"""The states of the search, what may be done in each, and what it costs.
+"""Searches for the best path with A*: its states, the operations allowed in each, and their costs.
 
-A state says who votes, whose task is locked and who leads, packed into one integer (``layout``). An
+A state says who votes, whose task is locked and who leads, packed into one integer (``Layout``). An
 edge is one operation that leads to another state. There is no edge for what may never happen:
 
 - The cluster has no healthy quorum.
@@ -12,21 +12,21 @@ edge is one operation that leads to another state. There is no edge for what may
   configuration needs that many locks. There may be more from before.
 - A green node gets its vote without a lock, or loses its lock while it votes
   (``Problem.locks_green``). A rollback would stop it, and spend the tolerance. A reverse handover
-  releases no green voter even without that rule. Only the last leader that cannot hand over has to
-  stop as a voter.
-- A lock of somebody else is given back.
-- A voter's lock is given back, its task ends for that (``Problem.ending``), and fewer voters or
-  less tolerance stay than the policy requires. The last leader that cannot hand over has to end
-  all the same.
+  releases no green voter even without that rule. Only the last leader that cannot transfer
+  leadership has to stop as a voter.
+- A lock of somebody else is released.
+- A voter's lock is released, its task stops for that (``Problem.ending``), and fewer voters or less
+  tolerance stay than the policy requires. The last leader that cannot transfer leadership has to
+  stop all the same.
 - A node is admitted while a voter is unhealthy, if the Raft refuses that.
 - A step is done that was refused for long, while the same nodes vote as then.
 - The leader is removed, or a healthy voter while an unhealthy one may leave instead.
 - A member is removed under a leader of limited capabilities, or leadership moves to such a node,
   where it would be of no use.
-- The leader's task is ended while it is locked, or while another voter has to leave: that one might
-  win the election.
+- The leader's task is stopped while it is locked, or while another voter has to leave: that one
+  might win the election.
 
-A voter that joins without the log, and a leader whose task was ended, count as unhealthy for a
+A voter that joins without the log, and a leader whose task was stopped, count as unhealthy for a
 moment. The rules hold for that moment too, with one exception: unless the votes go to green, a
 cluster whose voters are all healthy may give up its tolerance for it. Else three voters could never
 become more.
@@ -121,7 +121,7 @@ class Space(Layout):
         return lacking if lacking > 0 else 0
 
     def exposed(self, state: int) -> int:
-        """On the way forward: how many healthy green voters a rollback would end."""
+        """In a handover to green: how many healthy green voters a rollback would stop."""
         green = self.votes(state & self.voters_mask).green if self._forward else 0
         return max(0, green - (state >> self.green_at & TOTAL))
 
@@ -214,9 +214,9 @@ class Space(Layout):
                 if group.goal and voters + others < group.size:
                     yield Operation(Move.LOCK, at), state + self.lock_other[at], price
             if group.pinned:
-                continue  # not ours to give back
+                continue  # not ours to release
             if group.goal and free:
-                continue  # a lock that the goal needs is given back only if there is no free place
+                continue  # a lock that the goal needs is released only if no slot is free
             if others:
                 yield Operation(Move.RELEASE, at), state - self.lock_other[at], price
             if locked:
@@ -295,7 +295,7 @@ class Space(Layout):
         return AT_TOLERANCE[min(tolerance - weakest, LEVELS - 1)]
 
     def _elections(self, plain: int, weakest: int) -> Iterator[PlainEdge]:
-        """The end of a leader that cannot hand over, and is the last that has to leave."""
+        """Stopping a leader that cannot transfer leadership, and is the last that has to leave."""
         if self.problem.transfer or not self.problem.removal:
             return
         voters, leading = plain & self.voters_mask, self.leader(plain)
