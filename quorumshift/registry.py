@@ -23,6 +23,8 @@ SERVERS = {
     "snaketron": "quorumshift.servers.snaketron",
 }
 """``raft.dialect`` → the package that defines ``KIND``. The first is the default."""
+OWN_RAFT = "http"
+"""The kind for a Raft that is built into a team's service: the default of ``raft check``."""
 ENGINES = {
     "codedeploy": "quorumshift.engines.codedeploy",
     "ecs": "quorumshift.engines.ecs",

@@ -26,8 +26,8 @@ class NodeCredentials:
 
     ``ca``: the authorities that sign the nodes' certificates; empty: the system's.
     ``certificate``, ``key``: the client's own.
-    ``username``, ``password``: of a user of etcd with the role ``root``.
-    ``token``: what the dialect ``http`` sends as a bearer token.
+    ``username``, ``password``: of a user who may change the members.
+    ``token``: a bearer token.
     """
 
     ca: str = ""

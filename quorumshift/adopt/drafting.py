@@ -9,14 +9,15 @@ import json
 import re
 from collections.abc import Iterator, Mapping
 
+from quorumshift import registry
 from quorumshift.adopt.obstacles import SECRETS_MANAGER, to_do
 from quorumshift.adopt.running_service import RunningService
 from quorumshift.config.deployment import LONGEST_DEADLINE, OWN_ALARMS, Deployment
+from quorumshift.config.raft import Raft
 from quorumshift.config.service import looks_secret
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 from quorumshift.domain.releases import FORMAT
-from quorumshift.servers.etcd.config import ETCD_PEER_PORT, ETCD_PORT
 
 _LONGEST_WAIT_BY_ECS = 1380
 _LONGEST_GRACE = 3600
@@ -26,7 +27,7 @@ _SPARE_MINUTES = 120
 
 def draft(name: str) -> str:
     """A description of a new service with this name."""
-    return _FRESH.replace("NAME", name)
+    return _FRESH.replace("SERVER", "\n".join(_server_keys(Raft().dialect))).replace("NAME", name)
 
 
 def draft_of(seen: RunningService) -> str:
@@ -159,13 +160,19 @@ def _images(seen: RunningService) -> Iterator[str]:
 
 
 def _raft(seen: RunningService) -> Iterator[str]:
-    if seen.speaks_etcd:
-        yield _key("dialect", "etcd")
-        yield _key("port", ETCD_PORT)
-        yield _key("peer_port", ETCD_PEER_PORT)
+    if seen.server_kind:
+        yield from _server_keys(seen.server_kind)
     else:
-        yield '# dialect = "etcd" # or "http", for a Raft of your own'
-        yield "# port = 2379"
+        yield f'# dialect = "{Raft().dialect}" # or "{registry.OWN_RAFT}", for a Raft of your own'
+        yield f"# port = {Raft().port}"
+
+
+def _server_keys(kind: str) -> Iterator[str]:
+    """Yield the keys of ``[raft]`` that select a server kind, with its usual ports."""
+    yield _key("dialect", kind)
+    for dotted, value in registry.server_kind(kind).own_keys.defaults.items():
+        if dotted.startswith("raft."):
+            yield _key(dotted.removeprefix("raft."), value)
 
 
 def _balancer(seen: RunningService) -> Iterator[str]:
@@ -240,12 +247,10 @@ image_tag = "v1"
 # Variable = the name of a secret that is generated for it.
 [service.secrets]
 
-# The Raft that the nodes speak, and their ports. "http" is for a Raft that is built into your
-# service: docs/your-own-raft.md.
+# The kind of server, and its ports. For a Raft that is built into your service, read
+# docs/your-own-raft.md.
 [raft]
-dialect = "etcd"
-port = 2379
-peer_port = 2380
+SERVER
 
 [load_balancer]
 # Your certificate in AWS Certificate Manager, and the name that it is for:

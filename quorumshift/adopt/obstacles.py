@@ -180,8 +180,8 @@ def _health(seen: RunningService) -> Iterator[str]:
 
 
 def _containers(seen: RunningService) -> Iterator[str]:
-    if not seen.speaks_etcd:
-        yield "raft.dialect and raft.port: say how nodes are asked; no port is etcd's 2379"
+    if not seen.server_kind:
+        yield "raft.dialect and raft.port: say how to query the nodes; no port is a known server's"
     app = seen.app
     if app is None:
         return

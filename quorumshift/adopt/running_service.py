@@ -6,11 +6,11 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from quorumshift.config.schema import rooms
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
 from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
 from quorumshift.domain.request.images import EcrRegistry, private_registry, repository_of
 from quorumshift.names import HOOKS, Names, kebab
-from quorumshift.servers.etcd.config import ETCD_PORT
 
 _LONGEST_NAME = 25
 _SIDECAR = re.compile(
@@ -260,17 +260,18 @@ class RunningService:
     @property
     def app(self) -> RunningContainer | None:
         """The container whose image a deployment most likely replaces: no sidecar, with an image
-        from ECR, and of those the load balancer's, or else etcd's."""
+        from ECR, and of those the load balancer's, or else the Raft server's."""
         return min(
             self.containers,
-            key=lambda one: (one.is_sidecar, not one.registry, not one.port, not _is_etcd(one)),
+            key=lambda one: (one.is_sidecar, not one.registry, not one.port, not _server_kind(one)),
             default=None,
         )
 
     @property
-    def speaks_etcd(self) -> bool:
-        """Whether a container maps etcd's port. All containers of a task share its address."""
-        return any(map(_is_etcd, self.containers))
+    def server_kind(self) -> str:
+        """The server kind whose usual port a container maps; empty: there is none. All containers
+        of a task share its address."""
+        return next(filter(None, map(_server_kind, self.containers)), "")
 
     @property
     def grpc(self) -> bool:
@@ -302,8 +303,9 @@ class RunningService:
         return found is not None and self.registry in (None, found)
 
 
-def _is_etcd(container: RunningContainer) -> bool:
-    return ETCD_PORT in container.ports
+def _server_kind(container: RunningContainer) -> str:
+    ports = {name: own.defaults.get("raft.port") for name, own in rooms("raft").items()}
+    return next((name for name, port in ports.items() if port in container.ports), "")
 
 
 def short_name(service: str) -> str:

@@ -28,7 +28,6 @@ from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.domain.recovery.gaps import MEMBERSHIP_UNKNOWN, QUORUM_LOST, find_gaps
 from quorumshift.report.forecast import Objective, imagine_green
-from quorumshift.servers.base import ServerKind
 
 _ANSWERS, _LIST, _HEALTH, _HANDOVER = "every node answers", "member list", "health", "handover"
 _ZONES, _SPOT, _REBALANCING, _FEWEST = "zones", "Spot", "rebalancing", "fewest tasks"
@@ -137,7 +136,7 @@ def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: Pen
         return
     running = facts[read_active].value or seen.busy
     moving = because(f"deployment {running} is running: see `quorumshift plan`") if running else ""
-    check_nodes(checks, seen.cluster, registry.server_kind(expected.raft.dialect), moving)
+    check_nodes(checks, seen.cluster, registry.server_kind(expected.raft.dialect).manual, moving)
     if moving:
         checks.skip(moving, _HEALTH, _HANDOVER)
     else:
@@ -161,10 +160,10 @@ def _snapshots(checks: Checklist, facts: Facts, pending: PendingStacks) -> None:
 
 
 def check_nodes(
-    checks: Checklist, cluster: ClusterObservation, kind: ServerKind, moving: str = ""
+    checks: Checklist, cluster: ClusterObservation, manual: str, moving: str = ""
 ) -> None:
-    """Check that every node answers, and that the member list is confirmed. ``moving``: why a node
-    may be unreachable for a moment; empty: none may."""
+    """Check that every node answers, and that the member list is confirmed. ``manual``: the server
+    kind's page. ``moving``: why a node may be unreachable for a moment; empty: none may."""
     members = [node for node in cluster.nodes if node.raft_id is not None]
     unreachable = [node.address for node in members if node.report is None]
     non_members = len(cluster.nodes) - len(members)
@@ -183,7 +182,7 @@ def check_nodes(
         _LIST,
         " ".join((f"{membership}.", *cluster.unknown)) if cluster.unknown else membership,
         "if no quorum answers, read docs/recovery.md; if nodes do not tell the list, read "
-        f"{kind.manual}",
+        f"{manual}",
     )
 
 

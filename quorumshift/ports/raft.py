@@ -39,7 +39,7 @@ class RaftControl(Protocol):
         """Remove a member. Raises ``ChangeRefused`` if it is seen to lead."""
 
 
-class AskedRaft(RaftControl, Protocol):
+class CheckedRaft(RaftControl, Protocol):
     """A Raft whose nodes a person tests one by one."""
 
     def silence(self, address: str) -> str:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 
-from quorumshift import registry
 from quorumshift.doctor.checks import Checklist, Group, because, listed
 from quorumshift.doctor.raft import check_health, check_nodes
 from quorumshift.domain.cluster.matching import combine
@@ -19,9 +18,9 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
-from quorumshift.ports.raft import AskedRaft
+from quorumshift.ports.raft import CheckedRaft
 from quorumshift.ports.system import Clock
-from quorumshift.servers.http import config as admin_api
+from quorumshift.servers.base import NodeApi
 
 NOBODY = "9007199254740881"
 """The Raft id of no member, which may be a number or a text."""
@@ -50,17 +49,16 @@ class RaftCheck:
 
     def __init__(
         self,
-        raft: AskedRaft,
+        raft: CheckedRaft,
         clock: Clock,
         policy: Policy,
         addresses: Sequence[str],
         stopped: Callable[[], bool] = lambda: False,
-        api: admin_api.AdminApi | None = None,
+        api: NodeApi | None = None,
     ) -> None:
-        """``stopped``: whether a person has stopped it. Then it only puts back what it changed.
-        ``api``: through which ``raft`` asks, if not through the calls of the contract."""
-        self._gaps = api.gaps() if api else ()
-        self._fields = admin_api.PAGE if api else "docs/raft-over-http.yaml"
+        """``stopped``: whether the operator has stopped it. Then it only undoes its changes.
+        ``api``: through which ``raft`` queries the nodes."""
+        self._api = api or NodeApi()
         self._stopped = stopped
         self._raft = raft
         self._clock = clock
@@ -75,7 +73,7 @@ class RaftCheck:
         known = " ".join(view.unsupported)
         here = [_HERE[key] for key in _HERE if re.search(rf"raft\.{key}\b", known)]
         if silent or here:
-            fix = known or f"{self._fields} has every field"
+            fix = known or f"{self._api.fields} has every field"
             fix += f" (Here: {'; '.join(here)}.)" if here else ""
             checks.fail(_STATUS, "; ".join(silent) or "the nodes do not let us in", fix)
             checks.skip(because("a node does not answer as agreed"), _MEMBERS, *_OF_A_CLUSTER)
@@ -86,7 +84,7 @@ class RaftCheck:
             checks.skip(because("the members are not the nodes that were named"), *_OF_A_CLUSTER)
             return checks.group()
         checks.ok(_MEMBERS, listed(one.address for one in view.members))
-        if self._gaps:
+        if self._api.gaps:
             self._unconfirmed(checks, view)
             return checks.group()
         replicas = {one.address for one in view.members if one.replica}
@@ -99,7 +97,7 @@ class RaftCheck:
             view=view,
             learners_in_all=self._raft.dialect.learners_in_all,
         )
-        check_nodes(checks, found, registry.server_kind(self._raft.dialect.name))
+        check_nodes(checks, found, self._api.manual)
         check_health(checks, found, self._raft.dialect, self._policy, path=True)
         return checks.group()
 
@@ -111,7 +109,7 @@ class RaftCheck:
         usable = view.membership is Membership.CONFIRMED and not view.unsupported
         if self._silent() or not usable or _odd_members(view, self._addresses):
             why = because("the cluster is not well, and may not stand a change")
-            why = because("no change through this API is safe") if self._gaps else why
+            why = because("no change through this API is safe") if self._api.gaps else why
             checks.skip(why, _UNKNOWN, _LEADER, *_OF_A_SPARE, _REMOVE)
             return checks.group()
         self._ask_for_nobody(checks, view)
@@ -137,8 +135,7 @@ class RaftCheck:
         seen = f"{voters}, which no quorum can confirm" if voters else " ".join(view.unknown)
         checks.require(bool(voters), "voters", seen, "name the voters of one cluster")
         checks.skip(because("this API tells too little"), "member list", "health")
-        fix = f"map these in [raft.http] if the API has them; if not, read {admin_api.PAGE}"
-        checks.fail("handover", "; ".join(self._gaps), fix)
+        checks.fail("handover", "; ".join(self._api.gaps), self._api.remedy)
 
     def _silent(self) -> list[str]:
         """Why each node that does not answer as agreed does not."""

@@ -9,20 +9,39 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from types import MappingProxyType, ModuleType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from quorumshift.config.keys import LEARNERS, TRANSFER, OwnKeys
 
 if TYPE_CHECKING:
+    from argparse import Namespace
+
     from quorumshift.adapters.access import Access
     from quorumshift.adapters.aws.client import Client
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
     from quorumshift.domain.cluster.policy import Capabilities
-    from quorumshift.ports.raft import RaftControl, SnapshotSource
+    from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
+    from quorumshift.probe.nodes import Nodes
 
     AwsClients = Callable[[str], Client]
     """Returns the client of an AWS service, by the service's name."""
+
+
+OWN_RAFT_PAGE = "docs/your-own-raft.md"
+
+
+class NodeApi(NamedTuple):
+    """What ``raft check`` reports about the API through which it queries the nodes."""
+
+    manual: str = OWN_RAFT_PAGE
+    """The page that says what the nodes must answer."""
+    fields: str = "docs/raft-over-http.yaml"
+    """The page that lists the fields of a node's status."""
+    gaps: tuple[str, ...] = ()
+    """Why a handover through this API is unsafe; empty: it is safe."""
+    remedy: str = ""
+    """What to do about the gaps."""
 
 
 class ServerKind:
@@ -41,7 +60,10 @@ class ServerKind:
     # Running
 
     full_capabilities: Capabilities
-    """What the server's Raft can do, before ``raft.without`` takes anything away."""
+    """What the server's Raft can do, before ``raft.without`` takes anything away. One that can only
+    be read has no ``removal``, so no change is ever planned. Of several Raft groups it describes
+    the one that holds the member list; the client reports trouble in the others as
+    ``Report.alarms``."""
     required_variables: Mapping[str, str] = MappingProxyType({})
     """The container variables, with their values, without which a new node takes a vote by
     itself."""
@@ -83,8 +105,17 @@ class ServerKind:
 
     # Doctor, probe and adoption
 
-    manual = "docs/your-own-raft.md"
+    manual = OWN_RAFT_PAGE
     """The page that says what the nodes must answer."""
+    has_raft_check = False
+    """Whether ``raft check --dialect`` offers it. Then it needs :meth:`raft_check`."""
+
+    def raft_check(
+        self, options: Namespace, nodes: Nodes, access: Access
+    ) -> tuple[CheckedRaft, NodeApi]:
+        """Return the client with which ``raft check`` tests these nodes, and its API. Raises
+        ``InvalidRequest`` for unusable options, and if a change could hit the wrong node."""
+        raise NotImplementedError
 
     def checks(self) -> ModuleType | None:
         """Return the module with its own queries and checks for `quorumshift doctor`."""

@@ -60,7 +60,7 @@ class Changes(ABC):
         """What the node says of itself."""
 
     def silence(self, address: str) -> str:
-        """See ``ports.AskedRaft``."""
+        """See ``ports.CheckedRaft``."""
         said = self._ask(address)
         return said.why if isinstance(said, NoStatus) else ""
 

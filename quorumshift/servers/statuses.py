@@ -17,6 +17,9 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.errors import MissingResource, Transient
 
+_OBSERVATION_SECONDS = 30.0
+"""More than one observation takes."""
+
 
 def voters_of(members: Iterable[RaftMember]) -> frozenset[str]:
     """The Raft ids of the voters."""
@@ -50,17 +53,6 @@ def own_list(address: str, because: str) -> str:
         f"The member list is what {address} knows, and may be out of date: no quorum confirmed it "
         f"({because})."
     )
-
-
-# What the nodes of one service said of themselves, put together to one view of their cluster.
-
-
-_FOUNDER = (
-    "started a cluster of its own instead of joining (stop it, and have it join the service's "
-    "cluster; for etcd, correct --initial-cluster-state)"
-)
-_LOOK_SECONDS = 30.0
-"""More than a look takes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,7 +132,7 @@ def unasked(addresses: Sequence[str], refresh: Callable[[float], None]) -> RaftV
     if not addresses:
         return RaftView((), Membership.UNKNOWN, {}, ("No address to ask.",))
     try:
-        refresh(_LOOK_SECONDS)
+        refresh(_OBSERVATION_SECONDS)
     except Transient as error:
         return RaftView((), Membership.UNKNOWN, {}, (f"No node was asked: {error}.",))
     except MissingResource as error:
@@ -165,13 +157,13 @@ def unconfirmed(
     return RaftView(members, Membership.LOCAL, reports(statuses), doubts, unworkable)
 
 
-def founders(statuses: Sequence[NodeStatus]) -> dict[str, str]:
-    """Nodes that each founded a cluster of their own: address → what to say of it, as the rest of a
-    sentence.
+def self_bootstrapped(statuses: Sequence[NodeStatus], hint: str = "") -> dict[str, str]:
+    """Find the nodes that each bootstrapped a cluster of their own. Returns address → the rest of a
+    sentence about it. ``hint``: the server kind's addition to the advice.
 
-    They are only told apart when at least two other nodes answer and all others belong to one
-    cluster. A founder's member list holds nobody but itself. With two clusters of several members,
-    or two founders alone, nobody can tell which cluster is the service's.
+    Such a node's member list holds only itself. It is recognised only if at least two other nodes
+    respond and all others belong to one cluster. With two clusters of several members, or two lone
+    nodes, nobody can tell which cluster is the service's.
     """
     sizes = Counter(one.cluster for one in statuses)
     alone = [
@@ -180,10 +172,12 @@ def founders(statuses: Sequence[NodeStatus]) -> dict[str, str]:
     others = [one for one in statuses if one not in alone]
     if len(others) < 2 or len({one.cluster for one in others}) != 1:
         return {}
-    return {one.address: _FOUNDER for one in alone}
+    advice = f"stop it, and have it join the service's cluster{hint}"
+    text = f"started a cluster of its own instead of joining ({advice})"
+    return {one.address: text for one in alone}
 
 
-def several_clusters(statuses: Sequence[NodeStatus]) -> str:
+def several_clusters(statuses: Sequence[NodeStatus], hint: str = "") -> str:
     """Which addresses belong to which cluster, and what to do about it."""
     by_cluster: dict[str, list[str]] = {}
     for one in statuses:
@@ -191,7 +185,7 @@ def several_clusters(statuses: Sequence[NodeStatus]) -> str:
     sides = " and ".join(f"{', '.join(at)} (cluster {name})" for name, at in by_cluster.items())
     return (
         f"These belong to different Raft clusters: {sides}. A node started a cluster of its own "
-        "instead of joining: stop it, and have it join (for etcd, correct --initial-cluster-state)."
+        f"instead of joining: stop it, and have it join{hint}."
     )
 
 

@@ -14,7 +14,7 @@ from quorumshift.domain.cluster.observation import Membership, RaftRole, RaftVie
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import Transient
 from quorumshift.probe.raft_check import NOBODY, RaftCheck
-from quorumshift.servers.http.config import AdminApi
+from quorumshift.servers.base import NodeApi
 from tests.domain.strategies import NEITHER
 from tests.servers.memory_cluster import SETTLED, MemoryCluster, MemoryNode
 from tests.servers.memory_raft import MemoryRaft
@@ -431,11 +431,11 @@ def test_an_elected_spare_is_left_to_a_person_if_leadership_cannot_be_moved() ->
 def test_an_api_with_gaps_is_read_as_far_as_it_goes(
     distort: Callable[[RaftView], RaftView], leader: str, voters: str
 ) -> None:
-    nodes, api = Nodes(), AdminApi({})
+    nodes, api = Nodes(), NodeApi(gaps=("no `id`", "no `term`"))
     nodes.distort = distort
     assert told(nodes.check(api=api).reads())[2:] == [
         leader,
         voters or "ok voters: a, b, c, which no quorum can confirm",
         *skipped("this API tells too little", "member list", "health"),
-        f"ng handover: {'; '.join(api.gaps())}",
+        f"ng handover: {'; '.join(api.gaps)}",
     ]

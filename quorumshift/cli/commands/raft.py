@@ -10,21 +10,21 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
+from quorumshift import registry
 from quorumshift.cli.errors import ExitCode, add_debug, ended, say
 from quorumshift.cli.signals import answer_with
 from quorumshift.config.keys import OPTIONAL
+from quorumshift.config.raft import Raft
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import InvalidRequest, MissingResource
-from quorumshift.servers.etcd.config import ETCD_PEER_PORT
-from quorumshift.servers.http.config import PAGE, AdminApi
 
 if TYPE_CHECKING:
     from quorumshift.adapters.access import Access
     from quorumshift.probe.nodes import Nodes
+    from quorumshift.servers.base import ServerKind
 
 FIT = 0
 TOKEN = "QUORUMSHIFT_RAFT_TOKEN"  # the variable's name
-_DIALECTS = ("http", "etcd")
 
 
 def add_to(verb: Any) -> None:
@@ -60,9 +60,9 @@ def add_to(verb: Any) -> None:
 def _add_how_to_ask(verb: Any) -> None:
     verb.add_argument(
         "--dialect",
-        choices=_DIALECTS,
-        default=_DIALECTS[0],
-        help="what the nodes speak (default: http, the calls in docs/raft-over-http.yaml)",
+        choices=tuple(_kinds()),
+        default=registry.OWN_RAFT,
+        help="the kind of server (default: %(default)s, the calls in docs/raft-over-http.yaml)",
     )
     verb.add_argument(
         "--without",
@@ -89,13 +89,13 @@ def _add_how_to_ask(verb: Any) -> None:
         default="",
         help="what the nodes' certificates must name, as in raft.tls_name (default: the address)",
     )
-    verb.add_argument("--grpc", action="store_true", help="ask etcd over gRPC, as in raft.grpc")
+    verb.add_argument("--grpc", action="store_true", help="query over gRPC, as in raft.grpc")
     verb.add_argument(
         "--max-learners",
         type=int,
         metavar="NUMBER",
         default=1,
-        help="how many learners etcd takes, as in raft.max_learners (default: %(default)d)",
+        help="how many learners the cluster takes, as in raft.max_learners (default: %(default)d)",
     )
 
 
@@ -116,9 +116,8 @@ def _add_what_to_change(verb: Any) -> None:
         "--peer-port",
         type=int,
         metavar="PORT",
-        default=ETCD_PEER_PORT,
-        help="with --spare and etcd: the spare's port for peers, as in raft.peer_port "
-        "(default: %(default)d)",
+        default=Raft().peer_port,
+        help="with --spare: its port for peers, as in raft.peer_port (default: %(default)d)",
     )
     verb.add_argument(
         "--patience",
@@ -143,19 +142,10 @@ def _run(options: argparse.Namespace) -> int:
     from quorumshift.probe.nodes import read_nodes
     from quorumshift.probe.raft_check import RaftCheck
 
-    if options.spare and not options.change:
-        raise InvalidRequest("--spare needs --change, because the node is admitted and removed")
-    if options.without and options.dialect != "http":
-        raise InvalidRequest("--without needs --dialect http: what etcd can is known")
-    if options.grpc and options.dialect != "etcd":
-        raise InvalidRequest("--grpc needs --dialect etcd")
-    if options.max_learners < 1 or (options.max_learners > 1 and options.dialect != "etcd"):
-        raise InvalidRequest("--max-learners needs --dialect etcd, and a number from 1 on")
+    _refuse_misplaced(options)
     nodes = read_nodes(options.nodes, options.spare)
-    api = _api(options) if options.api else None
-    raft = _raft(options, nodes, api, _access(options, nodes))
-    if options.change:
-        _refuse_ambiguous(options, nodes, api, raft)
+    kind = registry.server_kind(options.dialect)
+    raft, api = kind.raft_check(options, nodes, _access(options, nodes))
     policy = Policy(settle_deadline_seconds=options.patience)
     stopped = threading.Event()
     check = RaftCheck(raft, SystemClock(), policy, nodes.addresses, stopped.is_set, api)
@@ -170,43 +160,25 @@ def _run(options: argparse.Namespace) -> int:
     return ExitCode.REFUSED if bad else FIT
 
 
-def _refuse_ambiguous(
-    options: argparse.Namespace, nodes: Nodes, api: AdminApi | None, raft: Any
-) -> None:
-    """Raise ``InvalidRequest`` if a change could hit another node than the one that is meant."""
-    from quorumshift.adapters.connection import has_port
-
-    own = "an address of its own, such as 127.0.0.4"
-    calls = [api.table.get(kind, "") for kind in ("promote", "remove", "transfer")] if api else []
-    if any(map(has_port, nodes.addresses)) and any("{address}" in call for call in calls):
-        raise InvalidRequest(
-            f"--change: [raft.http] names members by {{address}}; give each node {own}, and all "
-            "the same port"
-        )
-    if not has_port(nodes.spare):
-        return
-    if options.dialect != "etcd":
-        raise InvalidRequest(
-            f"--spare {options.spare} shares its address with a member, but an admission names "
-            f"only the address; give the spare node {own}"
-        )
-    view = raft.observe(nodes.addresses)
-    members = {one.raft_id for one in view.members if one.address == nodes.spare}
-    for address, report in view.reports.items():
-        if report.raft_id in members and address != nodes.spare:
-            raise InvalidRequest(
-                f"--peer-port {options.peer_port} is that of the member {address}; give the port "
-                "on which the spare node listens for peers"
-            )
+def _kinds() -> dict[str, ServerKind]:
+    """Return the server kinds that can be checked, the default first."""
+    kinds = {name: registry.server_kind(name) for name in (registry.OWN_RAFT, *registry.SERVERS)}
+    return {name: kind for name, kind in kinds.items() if kind.has_raft_check}
 
 
-def _api(options: argparse.Namespace) -> AdminApi:
-    from quorumshift.config.reading import load_raft
-
-    raft = load_raft(options.api)
-    if not raft.http or options.dialect != raft.dialect:
-        raise InvalidRequest(f"--api needs the dialect http, and a file with [raft.http]: {PAGE}")
-    return AdminApi(raft.http, (*raft.without, *options.without))
+def _refuse_misplaced(options: argparse.Namespace) -> None:
+    """Raise ``InvalidRequest`` for an option that has no meaning beside the others."""
+    if options.spare and not options.change:
+        raise InvalidRequest("--spare needs --change, because the node is admitted and removed")
+    if options.max_learners < 1:
+        raise InvalidRequest("--max-learners needs a number from 1 on")
+    if options.api and options.dialect != registry.OWN_RAFT:
+        raise InvalidRequest(f"--api needs --dialect {registry.OWN_RAFT}")
+    for key in ("without", "grpc", "max_learners"):  # each stands for the key of that name
+        owners = [one.name for one in _kinds().values() if f"raft.{key}" in one.own_keys.exclusive]
+        given = getattr(options, key)
+        if given and given != getattr(Raft(), key) and options.dialect not in owners:
+            raise InvalidRequest(f"--{key.replace('_', '-')} needs --dialect {' or '.join(owners)}")
 
 
 def _access(options: argparse.Namespace, nodes: Nodes) -> Access:
@@ -244,28 +216,3 @@ def _secret(file: Path) -> dict[str, Any]:
 def _refuse_secret(seen: str, advice: str) -> NoReturn:
     """The file is not named: somebody may have given the secret itself in its place."""
     raise InvalidRequest(f"--secret-file {seen}; {advice}") from None
-
-
-def _raft(options: argparse.Namespace, nodes: Nodes, api: AdminApi | None, access: Access) -> Any:
-    if options.dialect == "etcd":
-        from quorumshift.servers.etcd.client import EtcdClient
-        from quorumshift.servers.etcd.control import EtcdRaft
-
-        try:
-            return EtcdRaft(
-                EtcdClient(nodes.port, access, grpc=options.grpc),
-                peer_port=options.peer_port,
-                max_learners=options.max_learners,
-                spare=nodes.spare,
-                spare_host=nodes.spare_host,
-            )
-        except ImportError:
-            raise InvalidRequest("--grpc needs two libraries: pip install -U h2 protobuf") from None
-    from quorumshift.registry import server_kind
-    from quorumshift.servers.http.control import HttpRaft
-    from quorumshift.servers.http.mapped import MappedRaft
-
-    can = server_kind(options.dialect).capabilities(api.without if api else options.without)
-    if api:
-        return MappedRaft(api, nodes.port, access, dialect=can)
-    return HttpRaft(nodes.port, access, dialect=can)

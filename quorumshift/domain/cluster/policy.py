@@ -97,6 +97,8 @@ class Capabilities:
         default=UNNAMED_CONTRACT, metadata=also_written_as("firstContract")
     )
     """The words for messages about nodes that can do less than this."""
+    automatic_promotion: bool = False
+    """Whether the cluster makes new nodes voters by itself, and no setting prevents it."""
 
 
 def is_limited(node: Node) -> bool:

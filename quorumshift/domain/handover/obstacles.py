@@ -51,6 +51,12 @@ def goal_obstacle(facts: Facts, goal: Goal, policy: Policy) -> Obstacle | None:
             "checked.",
             "Deploy a version of the service that lists them first.",
         )
+    if capabilities.automatic_promotion:
+        return (
+            f"The Raft of {capabilities.name} promotes new nodes by itself, so green would vote "
+            "before its tasks are locked.",
+            "Replace its tasks one at a time instead.",
+        )
     if observation.unsupported:
         return " ".join(observation.unsupported), "Then start again."
     reported = alarms(observation)

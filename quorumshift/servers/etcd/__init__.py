@@ -7,13 +7,17 @@ from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import OwnKeys
 from quorumshift.domain.cluster.policy import Capabilities
-from quorumshift.servers.base import ServerKind
+from quorumshift.domain.errors import InvalidRequest
+from quorumshift.servers.base import NodeApi, ServerKind
 
 if TYPE_CHECKING:
+    from argparse import Namespace
+
     from quorumshift.adapters.access import Access
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
-    from quorumshift.ports.raft import RaftControl, SnapshotSource
+    from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
+    from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
 
 
@@ -63,6 +67,36 @@ class Etcd(ServerKind):
     # Doctor, probe and adoption
 
     manual = "docs/etcd.md"
+    has_raft_check = True
+
+    def raft_check(
+        self, options: Namespace, nodes: Nodes, access: Access
+    ) -> tuple[CheckedRaft, NodeApi]:
+        from quorumshift.adapters.connection import has_port
+        from quorumshift.servers.etcd.client import EtcdClient
+        from quorumshift.servers.etcd.control import EtcdRaft
+
+        try:
+            client = EtcdClient(nodes.port, access, grpc=options.grpc)
+        except ImportError:
+            raise InvalidRequest("--grpc needs two libraries: pip install -U h2 protobuf") from None
+        raft = EtcdRaft(
+            client,
+            peer_port=options.peer_port,
+            max_learners=options.max_learners,
+            spare=nodes.spare,
+            spare_host=nodes.spare_host,
+        )
+        if has_port(nodes.spare):  # only its peer port tells it from the members at its address
+            view = raft.observe(nodes.addresses)
+            members = {one.raft_id for one in view.members if one.address == nodes.spare}
+            for address, report in view.reports.items():
+                if report.raft_id in members and address != nodes.spare:
+                    raise InvalidRequest(
+                        f"--peer-port {options.peer_port} is that of the member {address}; give "
+                        "the port on which the spare node listens for peers"
+                    )
+        return raft, NodeApi(self.manual)
 
     def checks(self) -> ModuleType:
         from quorumshift.servers.etcd import doctor

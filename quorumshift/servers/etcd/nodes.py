@@ -35,8 +35,8 @@ from quorumshift.servers.etcd.view import (
 )
 from quorumshift.servers.statuses import (
     NoStatus,
-    founders,
     reports,
+    self_bootstrapped,
     several_clusters,
     tls_troubles,
     unasked,
@@ -44,6 +44,7 @@ from quorumshift.servers.statuses import (
     with_addresses,
 )
 
+_JOIN_HINT = "; correct --initial-cluster-state"
 _STATUS = "/v3/maintenance/status"
 _LIST = "/v3/cluster/member/list"
 
@@ -77,10 +78,10 @@ class EtcdNodes:
             answers = list(pool.map(self._ask_again, asked, answers))
         statuses = [answer for answer in answers if isinstance(answer, EtcdStatus)]
         silent = [answer for answer in answers if isinstance(answer, NoStatus)]
-        apart = founders(statuses)
+        apart = self_bootstrapped(statuses, _JOIN_HINT)
         statuses = [one for one in statuses if one.address not in apart]
         if len({one.cluster for one in statuses}) > 1:
-            doubt = several_clusters(statuses)
+            doubt = several_clusters(statuses, _JOIN_HINT)
             return RaftView((), Membership.UNKNOWN, reports(statuses), (doubt,))
         statuses, strange = _without_strange(statuses)
         silent += strange

@@ -6,12 +6,16 @@ from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import OwnKeys
 from quorumshift.domain.cluster.policy import Capabilities
-from quorumshift.servers.base import ServerKind
+from quorumshift.domain.errors import InvalidRequest
+from quorumshift.servers.base import NodeApi, ServerKind
 
 if TYPE_CHECKING:
+    from argparse import Namespace
+
     from quorumshift.adapters.access import Access
     from quorumshift.config.settings import Settings
-    from quorumshift.ports.raft import RaftControl
+    from quorumshift.ports.raft import CheckedRaft, RaftControl
+    from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
 
 
@@ -48,9 +52,42 @@ class Http(ServerKind):
         api = AdminApi(settings.raft_http, settings.raft_without)
         return MappedRaft(api, settings.raft_port, access, dialect=capabilities)
 
-    # Provisioning
-
     # Doctor, probe and adoption
+
+    has_raft_check = True
+
+    def raft_check(
+        self, options: Namespace, nodes: Nodes, access: Access
+    ) -> tuple[CheckedRaft, NodeApi]:
+        from quorumshift.adapters.connection import has_port
+        from quorumshift.config.reading import load_raft
+        from quorumshift.servers.http.config import PAGE, AdminApi
+        from quorumshift.servers.http.control import HttpRaft
+        from quorumshift.servers.http.mapped import MappedRaft
+
+        own = "an address of its own, such as 127.0.0.4"
+        if has_port(nodes.spare):
+            raise InvalidRequest(
+                f"--spare {options.spare} shares its address with a member, but an admission "
+                f"names only the address; give the spare node {own}"
+            )
+        if not options.api:
+            capabilities = self.capabilities(options.without)
+            return HttpRaft(nodes.port, access, dialect=capabilities), NodeApi()
+        raft = load_raft(options.api)
+        if not raft.http:
+            raise InvalidRequest(f"--api needs a file with [raft.http]: {PAGE}")
+        calls = (raft.http.get(change, "") for change in ("promote", "remove", "transfer"))
+        by_address = any("{address}" in call for call in calls)
+        if options.change and by_address and any(map(has_port, nodes.addresses)):
+            raise InvalidRequest(
+                f"--change: [raft.http] names members by {{address}}; give each node {own}, and "
+                "all the same port"
+            )
+        api = AdminApi(raft.http, (*raft.without, *options.without))
+        remedy = f"map these in [raft.http] if the API has them; if not, read {PAGE}"
+        client = MappedRaft(api, nodes.port, access, dialect=self.capabilities(api.without))
+        return client, NodeApi(PAGE, PAGE, api.gaps(), remedy)
 
 
 KIND = Http()

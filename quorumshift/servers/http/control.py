@@ -57,10 +57,10 @@ from quorumshift.servers.statuses import (
     NodeStatus,
     NoStatus,
     find,
-    founders,
     ip_address,
     leader_of,
     reports,
+    self_bootstrapped,
     several_clusters,
     tls_troubles,
     unasked,
@@ -106,7 +106,7 @@ class HttpRaft(Changes):
         answers = self._ask_all(asked, self._timeout)
         statuses = [answer for answer in answers if isinstance(answer, HttpStatus)]
         silent = [answer for answer in answers if isinstance(answer, NoStatus)]
-        apart = founders(statuses)
+        apart = self_bootstrapped(statuses)
         statuses = [one for one in statuses if one.address not in apart]
         limits = () if statuses else (*tls_troubles(silent), *_refusals(silent))
         limits += tuple(_unfit_shapes(statuses))

@@ -6,7 +6,7 @@ from pathlib import Path
 from types import MappingProxyType, ModuleType
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import OwnKeys
+from quorumshift.config.keys import FROM_DATABASE, OwnKeys
 from quorumshift.domain.cluster.policy import Capabilities, LimitedContract
 from quorumshift.servers.base import ServerKind
 
@@ -60,7 +60,7 @@ class Snaketron(ServerKind):
 
     def node_registry(self, settings: Settings, aws: AwsClients) -> NodeRegistry | None:
         """Return the table in which the nodes register; ``None`` if each reports its own id."""
-        if settings.discovery != "postgres":
+        if settings.discovery != FROM_DATABASE:
             return None
         from quorumshift.servers.snaketron.registry import PostgresRegistry
         from quorumshift.servers.snaketron.secret import DatabaseSecret

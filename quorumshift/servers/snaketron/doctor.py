@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from quorumshift.config.keys import FROM_DATABASE
 from quorumshift.doctor.checks import Checklist, PendingStacks, because, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Facts
@@ -11,7 +12,7 @@ from quorumshift.doctor.raft import read_observation
 @check("database")
 def check_database(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
     """Only the functions can reach the database, so their observation is the test."""
-    if expected.configuration.discovery.kind != "postgres":
+    if expected.configuration.discovery.kind != FROM_DATABASE:
         return
     if facts[read_observation].value is not None:
         checks.ok("connection", "the function Observe has read the table of servers")

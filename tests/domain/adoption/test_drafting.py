@@ -168,7 +168,7 @@ def test_what_was_not_seen_is_said_and_not_guessed() -> None:
     said = " ".join(to_do(seen))
     assert "its roles could not be seen" in said
     assert "it is 4 now, but must be 3, 5, 7 or 9" in said
-    assert "say how nodes are asked" in said
+    assert "say how to query the nodes" in said
     assert "the name that users connect to" in said
     text = draft_of(seen)
     assert "# TO DO: its roles could not be seen" in text

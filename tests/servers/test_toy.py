@@ -1,0 +1,89 @@
+"""A new server kind is one folder, ``toy/``, and one line in the registry."""
+
+import contextlib
+import json
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from awsstage.core.block import take_block
+from quorumshift import registry
+from quorumshift.config import load
+from quorumshift.config.settings import RESOURCES, Settings
+from quorumshift.doctor.checks import CheckState
+from quorumshift.doctor.diagnose import diagnose
+from quorumshift.domain.cluster.health import Decision, assess
+from quorumshift.domain.cluster.observation import Colour, Task
+from quorumshift.domain.errors import InvalidConfiguration
+from quorumshift.ports.tasks import Roster
+from quorumshift.report.forecast import preview_handover
+from quorumshift.wiring import Wiring
+from tests.doctor.accounts import expecting, fit
+from tests.sample import SETTINGS
+from tests.servers.etcd.strangers import PORT, answer, listening
+
+FILE = '[service]\nname = "orders"\n[raft]\ndialect = "toy"\ntoy.replicas = 2\n'
+
+
+@pytest.fixture
+def file(tmp_path, monkeypatch):
+    monkeypatch.setitem(registry.SERVERS, "toy", "tests.servers.toy")
+    (path := tmp_path / "quorumshift.toml").write_text(FILE, encoding="utf-8")
+    return path
+
+
+def observe(file, replicas):
+    """Wire a function for the file, and observe three nodes with one group of so many replicas."""
+    resources = {name: getattr(SETTINGS, name) for name in RESOURCES}
+    written = Settings.of(load(file, {"raft.port": PORT}), **resources).environment()
+    wiring, block = Wiring(Settings.read(written), {}.get), take_block()
+    addresses = [block.task(number) for number in range(3)]
+    state = json.dumps({"leader": addresses[0], "groups": {"orders": replicas}}).encode()
+    tasks = tuple(Task(one, one, Colour.BLUE, ready=True) for one in addresses)
+    vars(wiring)["service"] = SimpleNamespace(roster=lambda _: Roster(tasks, 3))
+
+    def talk(connection):
+        connection.recv(4096)
+        connection.sendall(answer(200, state))
+
+    with contextlib.closing(block.lock), contextlib.ExitStack() as nodes:
+        for address in addresses:
+            nodes.enter_context(listening(address, talk))
+        return wiring, wiring.observer.observe(None)
+
+
+def test_its_line_makes_its_keys_and_defaults_known(file, monkeypatch):
+    assert (load(file).raft.port, load(file).raft.options.replicas) == (4222, 2)
+    monkeypatch.delitem(registry.SERVERS, "toy")
+    with pytest.raises(InvalidConfiguration, match=r"raft\.toy is not known"):
+        load(file)
+
+
+@pytest.mark.parametrize(("replicas", "decision"), [(2, Decision.PROCEED), (1, Decision.ABORT)])
+def test_it_is_observed_and_judged_with_all_its_groups(file, replicas, decision):
+    wiring, observation = observe(file, replicas)
+    verdict = assess(observation, wiring.policy)
+    assert (len(observation.voters), verdict.decision) == (3, decision)
+    assert ("The group orders lacks a replica" in verdict.sentence) == (replicas == 1)
+
+
+@pytest.mark.parametrize(
+    ("capabilities", "reason"),
+    [
+        ({}, "toy cannot remove a member"),
+        ({"removal": True, "learners_at_a_time": 1}, "toy cannot move leadership"),
+        ({"removal": True, "automatic_promotion": True}, "toy promotes new nodes by itself"),
+    ],
+)
+def test_its_capabilities_decide_whether_there_is_a_handover(file, capabilities, reason):
+    wiring, observation = observe(file, 2)
+    able = replace(wiring.raft.dialect, **capabilities)
+    assert reason in preview_handover(observation, Colour.GREEN, able, wiring.policy).plan.sentence
+
+
+def test_the_doctor_runs_its_check(file):
+    raft = load(file, {"raft.toy": {"replicas": 1}}).raft
+    groups = diagnose(expecting(raft=raft), fit())
+    found = {one.name: one.state for group in groups for one in group.checks}
+    assert found["replicas"] is CheckState.FAIL

@@ -1,0 +1,66 @@
+"""A server that can only be read, and holds several Raft groups. ``GET /state`` reports them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from types import ModuleType
+from typing import Any
+
+from quorumshift.adapters.access import Access
+from quorumshift.adapters.connection import in_parallel
+from quorumshift.adapters.http import post
+from quorumshift.config.keys import OwnKeys, key
+from quorumshift.config.settings import Settings
+from quorumshift.domain.cluster.observation import (
+    Membership,
+    RaftMember,
+    RaftRole,
+    RaftView,
+    Report,
+)
+from quorumshift.domain.cluster.policy import Capabilities
+from quorumshift.servers.base import ServerKind
+
+
+@dataclass(frozen=True)
+class Groups:
+    """``[raft.toy]``: the toy's groups."""
+
+    replicas: int = key(3, least=1, most=9)
+    """How many replicas each group needs."""
+
+
+@dataclass
+class ToyRaft:
+    dialect: Capabilities
+    port: int
+    replicas: int
+
+    def observe(self, addresses: Sequence[str]) -> RaftView:
+        reports = dict(zip(addresses, in_parallel(self._report, addresses), strict=True))
+        members = tuple(RaftMember(one.raft_id, at, RaftRole.VOTER) for at, one in reports.items())
+        return RaftView(members, Membership.CONFIRMED, reports)
+
+    def _report(self, address: str) -> Report:
+        state = post(address, self.port, "/state", {}, 30, method="GET").body
+        short = [name for name, count in state["groups"].items() if count < self.replicas]
+        alarms = tuple(f"The group {name} lacks a replica." for name in short)
+        return Report(address, 1, state["leader"], 9, 9, alarms=alarms)
+
+
+class Toy(ServerKind):
+    name = "toy"
+    own_keys = OwnKeys(Groups, defaults={"raft.port": 4222})
+    full_capabilities = Capabilities(name, 0, leadership_transfer=False, removal=False)
+
+    def client(self, settings: Settings, access: Access, aws: Any) -> Any:
+        return ToyRaft(self.capabilities(), settings.raft_port, settings.raft_options.replicas)
+
+    def checks(self) -> ModuleType:
+        from tests.servers.toy import doctor
+
+        return doctor
+
+
+KIND = Toy()
