@@ -17,9 +17,8 @@ from typing import TYPE_CHECKING, Any, cast
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws import logs as pages
 from quorumshift.adapters.aws.client import code
-from quorumshift.adapters.aws.logs import append
+from quorumshift.adapters.aws.logs import append, pages
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.marks import Mark, mark_for
 from quorumshift.domain.deployment.progress import Deployment, EndedBy, Progress
