@@ -92,11 +92,11 @@ def after(seen: ClusterObservation, step: Step) -> ClusterObservation:
         elif node.address != step.address:
             changed.append(node)
         elif step.kind is StepKind.ADMIT:
-            changed.append(replace(node, standing=RaftRole.LEARNER, raft_id=f"id-{node.address}"))
+            changed.append(replace(node, role=RaftRole.LEARNER, raft_id=f"id-{node.address}"))
         elif step.kind is StepKind.PROMOTE:
-            changed.append(replace(node, standing=RaftRole.VOTER))
+            changed.append(replace(node, role=RaftRole.VOTER))
         elif step.kind is StepKind.REMOVE:
-            changed.append(replace(node, standing=RaftRole.NON_MEMBER, raft_id=None, report=None))
+            changed.append(replace(node, role=RaftRole.NON_MEMBER, raft_id=None, report=None))
         else:
             raise ValueError(f"{step.kind} is not played here")
     return _reporting(replace(seen, nodes=tuple(changed)), leader)

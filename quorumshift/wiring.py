@@ -253,7 +253,7 @@ class Wiring:
             self.deployments,
             self.clock,
             self.policy,
-            end_task=EcsServiceSize(*self.ecs_service).stop,
+            stop_task=EcsServiceSize(*self.ecs_service).stop,
         )
 
     @cached_property

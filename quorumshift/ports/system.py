@@ -15,7 +15,7 @@ class Notifier(Protocol):
 class SentMessages(Protocol):
     """Remembers which notifications were sent. ``cause``: letters, digits and ``-``."""
 
-    def told(self, cause: str) -> bool:
+    def was_sent(self, cause: str) -> bool:
         """Whether somebody has claimed this cause."""
 
     def claim(self, cause: str) -> bool:

@@ -128,7 +128,9 @@ class Bootstrapper:
         """Once a day. A message that fails is sent by a later run."""
         now, cause = self.clock.now(), f"bootstrap-{version}-{step.alert.replace(' ', '-')}"
         today = f"{cause}-{now // SAME_PROBLEM_SECONDS:.0f}"
-        if not self.sent.told(today) and self.sent.claim(f"{today}-{now // _SENDING_SECONDS:.0f}"):
+        if not self.sent.was_sent(today) and self.sent.claim(
+            f"{today}-{now // _SENDING_SECONDS:.0f}"
+        ):
             notice = no_cluster(self.service, step.alert, step.reason)
             self.notifier.publish(notice.subject, notice.message)
             self.sent.claim(today)

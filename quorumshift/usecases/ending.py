@@ -178,7 +178,7 @@ class Finalizer:
 
     def _give_back(self, seen: ClusterObservation) -> str:
         if seen.membership_unknown:
-            return "no node told who votes, so the locks are kept until one does"
+            return "no node returned the member list, so the locks are kept until one does"
         if votes := members_to_remove(seen):
             return (
                 f"Raft members that do not belong to the serving tasks: {', '.join(votes)}; so the "

@@ -33,7 +33,7 @@ STARTS_SECONDS = 2.0
 one."""
 _MAY_BE_EARLY = (StepKind.ADMIT, StepKind.PROMOTE, StepKind.REMOVE)
 """The steps that Raft may refuse only because they come too early."""
-_WHY_ENDED = "quorumshift: it leads a Raft that cannot move leadership, and has to leave"
+_WHY_STOPPED = "quorumshift: it leads a Raft that cannot move leadership, and has to leave"
 """What ECS shows as the reason."""
 FRESH_SECONDS = 1.0
 """The greatest age of the observation on which blue is allowed to stop."""
@@ -53,7 +53,7 @@ class FinalCheck:
 
 
 class Handover:
-    """The handover of one service. ``end_task``: see ``ports.ServiceSize.stop``."""
+    """The handover of one service. ``stop_task``: see ``ports.ServiceSize.stop``."""
 
     def __init__(
         self,
@@ -64,9 +64,9 @@ class Handover:
         clock: Clock,
         policy: Policy,
         *,
-        end_task: Callable[[str, str], None],
+        stop_task: Callable[[str, str], None],
     ) -> None:
-        self._end_task = end_task
+        self._stop_task = stop_task
         self._observer = observer
         self._raft = raft
         self._locks = locks
@@ -79,9 +79,9 @@ class Handover:
         deployment that is under way, if there is one."""
         if deployment is None:
             return ClusterState(self._observer.observe(None), False, self.busy())
-        rollout = self._deployments.brief(deployment)
-        over = why_superseded(self._deployments, rollout)
-        stopped = rollout.progress is not Progress.RUNNING
+        described = self._deployments.brief(deployment)
+        over = why_superseded(self._deployments, described)
+        stopped = described.progress is not Progress.RUNNING
         return ClusterState(self._observer.observe(deployment), stopped, superseded=over)
 
     def busy(self) -> str:
@@ -100,8 +100,8 @@ class Handover:
             return StepResult("")
         if (changed := self._changed(state, deployment)) is not None:
             return StepResult(changed)
-        if back := self._back(step, seen):
-            return StepResult(f"{comma_list(back)} was silent before, and answers now")
+        if back := self._reachable_again(step, seen):
+            return StepResult(f"{comma_list(back)} was unreachable before, and answers now")
         deadline = self._clock.now() + (RETRY_SECONDS if step.kind in _MAY_BE_EARLY else 0)
         while True:
             if unreachable := self._unreachable(step, seen, admits_voter=planned.plan.admits_voter):
@@ -137,18 +137,18 @@ class Handover:
             busy = self.busy()
             if busy == state.busy:
                 return None
-            return f"{busy or state.busy} has {'begun' if busy else 'ended'} since the look"
-        rollout = self._deployments.brief(deployment)
-        over = why_superseded(self._deployments, rollout)
+            return f"{busy or state.busy} has {'begun' if busy else 'ended'} since the observation"
+        described = self._deployments.brief(deployment)
+        over = why_superseded(self._deployments, described)
         if over != state.superseded:
             return over or f"{deployment} has the votes again"
-        if (rollout.progress is not Progress.RUNNING) != state.stopped:
-            return f"since the look {deployment} has ended: {rollout.progress.value}"
+        if (described.progress is not Progress.RUNNING) != state.stopped:
+            return f"since the observation {deployment} has ended: {described.progress.value}"
         return None
 
-    def _back(self, step: Step, seen: ClusterObservation) -> list[str]:
+    def _reachable_again(self, step: Step, seen: ClusterObservation) -> list[str]:
         """The unreachable voters that the step gives up, and that answer now. It was planned as
-        costing no healthy vote. A green task that loses its lock may end at once."""
+        costing no healthy vote. A green task that loses its lock may stop at once."""
         removed = step.address if step.kind is StepKind.REMOVE else None
         released = step.tasks if step.kind is StepKind.RELEASE else ()
         unreachable = [
@@ -199,7 +199,7 @@ class Handover:
         if step.kind in (StepKind.LOCK, StepKind.RELEASE):
             self._locks.apply(step)
         elif step.kind is StepKind.END:
-            self._end_task(str(step.task).rpartition("/")[2], _WHY_ENDED)
+            self._stop_task(str(step.task).rpartition("/")[2], _WHY_STOPPED)
         elif step.kind is StepKind.ADMIT:
             self._raft.admit(step.address, via)
         elif step.raft_id is None:

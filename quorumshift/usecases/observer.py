@@ -45,20 +45,20 @@ class HealthWait:
 
     def __init__(
         self,
-        look: Callable[[str | None], ClusterObservation],
+        observe: Callable[[str | None], ClusterObservation],
         contract: LimitedContract,
         clock: Clock,
         policy: Policy,
     ) -> None:
         """``observe``: observes the cluster for a deployment. ``contract``: words for messages."""
-        self._look = look
+        self._observe = observe
         self._contract = contract
         self._clock = clock
         self._policy = policy
 
     def judge_once(self, deployment: str | None) -> HealthCheck:
         """Poll once, and judge that."""
-        seen = self._look(deployment)
+        seen = self._observe(deployment)
         return HealthCheck(seen, self._assess(seen))
 
     def wait_until_healthy(self, deployment: str | None) -> HealthCheck:
@@ -105,7 +105,7 @@ class HealthWait:
         return assess(seen, self._policy, self._contract)
 
     def _try(self, deployment: str | None, deadline: float) -> ClusterObservation:
-        return retry_until(lambda: self._look(deployment), self._clock, deadline)
+        return retry_until(lambda: self._observe(deployment), self._clock, deadline)
 
 
 class Observer(HealthWait):

@@ -98,17 +98,18 @@ class PeriodicReconciler:
         actions = decide(facts, self.policy)
         if missing:  # it would report a lost quorum
             actions = tuple(one for one in actions if one is not PeriodicAction.RECONCILE)
-        kept = self._act(actions, facts)
-        if kept.gaps:
-            kept, facts = self._confirm(kept, facts)
+        result = self._act(actions, facts)
+        if result.gaps:
+            result, facts = self._confirm(result, facts)
         why = self.bootstrapper and (missing or self.bootstrapper.report_loss(facts.cluster))
         # The bootstrap reports a cluster without members, and a handover a lost quorum.
-        told = (QUORUM_LOST, MEMBERSHIP_UNKNOWN) if why else (QUORUM_LOST,)
-        self.alerter.report_gaps((g for g in kept.gaps if g.code not in told), self.clock.now())
-        handed_on = why or facts.moving or PeriodicAction.RECONCILE in kept.actions
-        if not handed_on and any(gap.code == QUORUM_LOST for gap in kept.gaps):
+        reported = (QUORUM_LOST, MEMBERSHIP_UNKNOWN) if why else (QUORUM_LOST,)
+        gaps = (gap for gap in result.gaps if gap.code not in reported)
+        self.alerter.report_gaps(gaps, self.clock.now())
+        handed_on = why or facts.moving or PeriodicAction.RECONCILE in result.actions
+        if not handed_on and any(gap.code == QUORUM_LOST for gap in result.gaps):
             self.alerter.report_unreconciled(facts.cluster, "")
-        return replace(kept, failed=(*kept.failed, f"bootstrap: {why}")) if why else kept
+        return replace(result, failed=(*result.failed, f"bootstrap: {why}")) if why else result
 
     def observe(self) -> PeriodicObservation:
         """Observe everything that the periodic reconciler decides from. Raises ``Transient``."""
@@ -118,30 +119,30 @@ class PeriodicReconciler:
         suspended = self.scaling.suspended_for()
         if ours is None:
             other = self.deployments.active() or ""
-            look = self.observer.observe(None)
+            seen = self.observer.observe(None)
             return self._with_foreign(
                 PeriodicObservation(
-                    look, None, False, other, False, moving, suspended_for=suspended
+                    seen, None, False, other, False, moving, suspended_for=suspended
                 )
             )
-        rollout = self.deployments.describe(ours.id)
-        running = rollout.progress is Progress.RUNNING
+        described = self.deployments.describe(ours.id)
+        running = described.progress is Progress.RUNNING
         active = None if running else self.deployments.active()
-        other = (
-            "" if active is None else other_deployment(self.deployments, ours.id, rollout.undone_by)
-        )
+        other = ""
+        if active is not None:
+            other = other_deployment(self.deployments, ours.id, described.undone_by)
         undoing = active is not None and not other
         over = self.followers.seconds_since_end(ours.execution)
         by = self.clock.now() - GRACE_SECONDS
         facts = PeriodicObservation(
             cluster=self.observer.observe(ours.id if running or undoing else None),
-            rollout=rollout,
+            ours=described,
             undoing=undoing,
             other=other,
             followed=over is None or over < GRACE_SECONDS,
             moving=moving,
-            called=self.handovers.state(ours.id).ended,
-            question=self.handovers.unanswered(ours.id, by) if running else "",
+            reverse_handovers=self.handovers.state(ours.id).ended,
+            unanswered_hook=self.handovers.unanswered(ours.id, by) if running else "",
             suspended_for=suspended,
         )
         return self._with_foreign(facts)
@@ -150,35 +151,35 @@ class PeriodicReconciler:
         """Add the other deployment, unless it has our mark, and only was not listed yet."""
         if not facts.other:
             return facts
-        rollout = self.deployments.brief(facts.other)
-        if rollout.undoes:
-            rollout = self.deployments.brief(rollout.undoes)
-        if rollout.revision is not None or rollout.founds:
+        described = self.deployments.brief(facts.other)
+        if described.undoes:
+            described = self.deployments.brief(described.undoes)
+        if described.revision is not None or described.founds:
             return facts
-        seen = self.observer.observe(rollout.id)
-        unguarded = needs_hooks(rollout, seen) and not self.evidence().read(rollout.id)
+        seen = self.observer.observe(described.id)
+        unguarded = needs_hooks(described, seen) and not self.evidence().read(described.id)
         return replace(
             facts,
             cluster=seen,
-            called=self.handovers.state(rollout.id).ended,
-            foreign=rollout,
-            unguarded=rollout.id if unguarded else "",
+            reverse_handovers=self.handovers.state(described.id).ended,
+            foreign=described,
+            unguarded=described.id if unguarded else "",
         )
 
     def _act(self, actions: Iterable[PeriodicAction], facts: PeriodicObservation) -> PeriodicResult:
-        done, failed, news = [], [], []
+        done, failed, messages = [], [], []
         gaps = list(gaps_of(facts, self.policy))
-        for deed in actions:
+        for action in actions:
             try:
-                said = self._do(deed, facts)
+                text = self._do(action, facts)
             except Exception as error:  # noqa: BLE001 # it becomes a gap, and the next action runs
-                failed.append(f"{deed.value}: {error}")
-                gaps.append(action_failed(deed, str(error), facts.cluster))
+                failed.append(f"{action.value}: {error}")
+                gaps.append(action_failed(action, str(error), facts.cluster))
                 continue
-            done.append(deed.value)
-            if said and self._is_new(f"{self._about(facts)}-{deed.value}"):
-                news.append(said)
-        return PeriodicResult(tuple(done), tuple(failed), tuple(news), tuple(gaps))
+            done.append(action.value)
+            if text and self._is_new(f"{self._about(facts)}-{action.value}"):
+                messages.append(text)
+        return PeriodicResult(tuple(done), tuple(failed), tuple(messages), tuple(gaps))
 
     def _confirm(
         self, first: PeriodicResult, facts: PeriodicObservation
@@ -193,8 +194,8 @@ class PeriodicReconciler:
         again = [one for one in decide(facts, self.policy) if failure_code(one) in codes]
         second = self._act(again, facts)
         lasting = tuple(gap for gap in second.gaps if gap.code in codes)
-        done, news = first.actions + second.actions, first.messages + second.messages
-        return PeriodicResult(done, first.failed + second.failed, news, lasting), facts
+        done, messages = first.actions + second.actions, first.messages + second.messages
+        return PeriodicResult(done, first.failed + second.failed, messages, lasting), facts
 
     def _is_new(self, cause: str) -> bool:
         try:
@@ -208,50 +209,49 @@ class PeriodicReconciler:
             with contextlib.suppress(ChangeRefused):
                 self.locks.renew(seen)
 
-    def _do(self, deed: PeriodicAction, facts: PeriodicObservation) -> str:
+    def _do(self, action: PeriodicAction, facts: PeriodicObservation) -> str:
         """Do one action. Returns a message for the operator; empty: there is none."""
-        rollout = facts.deployment
-        if deed is PeriodicAction.HOLD:
+        deployment = facts.deployment
+        if action is PeriodicAction.LOCK_QUORUM:
             self.locks.step_towards_quorum(facts.cluster)
-        elif deed is PeriodicAction.RENEW:
+        elif action is PeriodicAction.RENEW:
             self.locks.renew(facts.cluster)
-        elif deed is PeriodicAction.ANSWER:
+        elif action is PeriodicAction.ANSWER:
             reason = "the handover ended without an answer, and nobody else gave one"
             check = HookResult(HANDOVER_STAGE, False, reason)
             once = RetryBudget(self.clock, self.clock.now())
-            answer(
-                HookInvocation(rollout, facts.question), check, self.answers, self.evidence, once
-            )
-            return f"{HANDOVER_STAGE} of deployment {rollout} is answered with Failed: {reason}."
-        elif deed is PeriodicAction.STOP:
-            self.deployments.stop(rollout)
+            hook = HookInvocation(deployment, facts.unanswered_hook)
+            answer(hook, check, self.answers, self.evidence, once)
+            return f"{HANDOVER_STAGE} of deployment {deployment} is answered with Failed: {reason}."
+        elif action is PeriodicAction.STOP:
+            self.deployments.stop(deployment)
             return (
-                f"Deployment {rollout} ran without its execution, which has ended. It is being "
+                f"Deployment {deployment} ran without its execution, which has ended. It is being "
                 "stopped and rolled back, and votes that moved go back to blue."
             )
-        elif deed is PeriodicAction.STOP_UNGUARDED:
-            self.deployments.stop(rollout)
+        elif action is PeriodicAction.STOP_UNGUARDED:
+            self.deployments.stop(deployment)
             return (
-                f"Somebody started deployment {rollout} without quorumshift's hooks, so it would "
-                "never move the votes. It is being stopped and rolled back. Deploy with "
+                f"Somebody started deployment {deployment} without quorumshift's hooks, so it "
+                "would never move the votes. It is being stopped and rolled back. Deploy with "
                 "`quorumshift deploy`."
             )
-        elif deed is PeriodicAction.REVERSE_HANDOVER:
-            self.handovers.hand_back(rollout)
-            return f"Votes that deployment {rollout} had moved go back to blue."
-        elif deed is PeriodicAction.RECONCILE:
+        elif action is PeriodicAction.REVERSE_HANDOVER:
+            self.handovers.hand_back(deployment)
+            return f"Votes that deployment {deployment} had moved go back to blue."
+        elif action is PeriodicAction.RECONCILE:
             found = self.reconciler.reconcile()
             if found.blocked:
                 raise ChangeRefused(found.reason)
-        elif deed is PeriodicAction.LET_GO:
-            self._let_go(facts)
-        elif deed is PeriodicAction.FINISH_REPLACEMENT:
+        elif action is PeriodicAction.RELEASE:
+            self._release(facts)
+        elif action is PeriodicAction.FINISH_REPLACEMENT:
             return self._finish_replacement(facts.cluster)
-        elif deed is PeriodicAction.CLEAN_UP:
-            return self._clean_up(facts.suspended_for or rollout)
+        elif action is PeriodicAction.CLEAN_UP:
+            return self._clean_up(facts.suspended_for or deployment)
         return ""
 
-    def _let_go(self, facts: PeriodicObservation) -> None:
+    def _release(self, facts: PeriodicObservation) -> None:
         """Release locks that protect no vote, unless votes are being moved or a deployment has
         begun since the observation."""
         if self.handovers.running() or (not facts.under_way and self.deployments.active()):
@@ -271,8 +271,8 @@ class PeriodicReconciler:
 
     def _clean_up(self, deployment: str) -> str:
         kept = self.finalizer.clean_up(deployment)
-        said = f"Deployment {deployment} has ended, and automatic scaling was still suspended for "
-        return f"{said}it. It goes on as before." + (f" {kept}." if kept else "")
+        text = f"Deployment {deployment} has ended, and automatic scaling was still suspended for "
+        return f"{text}it. It goes on as before." + (f" {kept}." if kept else "")
 
     def _about(self, facts: PeriodicObservation) -> str:
         """What a message is about, and the day, so that the operator is notified once a day while
@@ -300,7 +300,7 @@ class Alerter:
             self.notifier.publish(notice.subject, notice.message)
             return
         cause = f"lost-quorum-{fingerprint(seen, SAME_PROBLEM_SECONDS)}"
-        if not self.sent.told(cause):
+        if not self.sent.was_sent(cause):
             notice = quorum_lost(self.service, lost)
             self.notifier.publish(notice.subject, notice.message)
             self.sent.claim(cause)  # only now, so that a message that failed is sent again
@@ -310,7 +310,7 @@ class Alerter:
         order, as it may be for the same reason, that is at every call."""
         causes = {f"{gap.code}-{now // SAME_PROBLEM_SECONDS:.0f}": gap for gap in gaps}
         with contextlib.suppress(Exception):
-            causes = {cause: gap for cause, gap in causes.items() if not self.sent.told(cause)}
+            causes = {cause: gap for cause, gap in causes.items() if not self.sent.was_sent(cause)}
         if not causes:
             return
         notice = not_guarded(self.service, (gap.sentence for gap in causes.values()))

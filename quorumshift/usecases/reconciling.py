@@ -57,7 +57,7 @@ class Reconciler:
 
     handover: Handover
     handovers: Handovers
-    dialect: Capabilities
+    capabilities: Capabilities
     policy: Policy
     bootstrapper: Bootstrapper | None = None
 
@@ -71,24 +71,24 @@ class Reconciler:
                 return Reconciled("", "raft.reconcile is off, and the cluster is bootstrapped")
         if busy := self.handover.busy():
             return Reconciled("", votes_belong_to(busy))
-        look = self.handover.observe(None)
-        if self.bootstrapper and (lost := self.bootstrapper.report_loss(look.cluster)):
+        state = self.handover.observe(None)
+        if self.bootstrapper and (lost := self.bootstrapper.report_loss(state.cluster)):
             return Reconciled("", lost)
         # Imported late: the watchdog and most periodic runs never plan.
         from quorumshift.domain.handover.iteration import next_iteration
 
         found = next_iteration(
-            look, Colour.BLUE, None, None, self.dialect, self.policy, between_deployments=True
+            state, Colour.BLUE, None, None, self.capabilities, self.policy, between_deployments=True
         )
         if found.decision is IterationDecision.DONE:
             return Reconciled("", found.reason)
-        if found.plan.decision is PlanDecision.BLOCKED and not find_lost_quorum(look.cluster):
-            alarming = bool(voters_without_task(look.cluster) or look.cluster.unsupported)
+        if found.plan.decision is PlanDecision.BLOCKED and not find_lost_quorum(state.cluster):
+            alarming = bool(voters_without_task(state.cluster) or state.cluster.unsupported)
             return Reconciled("", found.reason, alarming=alarming, blocked=True)
         if self.handovers.running():
             return Reconciled("", "an execution that moves votes is running, and takes care of it")
         troubled = found.problem_since is not None
-        cause = fingerprint(look.cluster, SAME_PROBLEM_SECONDS if troubled else SAME_CAUSE_SECONDS)
+        cause = fingerprint(state.cluster, SAME_PROBLEM_SECONDS if troubled else SAME_CAUSE_SECONDS)
         return Reconciled(self.handovers.reconcile(cause), found.reason)
 
 
@@ -104,28 +104,28 @@ class HandoverResumer:
     deployments: DeploymentReader
     handovers: Handovers
 
-    def after(self, ended: EndedHandover, question: HookInvocation) -> Recovery:
+    def after(self, ended: EndedHandover, hook: HookInvocation) -> Recovery:
         """Resume the handover if that makes sense, and return what was decided.
 
         If CodeDeploy waits for an answer it must get one, so every error here ends in ``ANSWER``.
         Raises only if nobody waits.
         """
         try:
-            return self._after(ended, question)
+            return self._after(ended, hook)
         except Exception as error:
-            if not question.execution:
+            if not hook.execution:
                 raise
             print(one_line(f"not resumed: {type(error).__name__}: {error}"), file=sys.stderr)
             return Recovery.ANSWER
 
-    def _after(self, ended: EndedHandover, question: HookInvocation) -> Recovery:
-        rollout = self.deployments.describe(question.deployment) if question.execution else None
-        found = recovery_of(ended, rollout, LONGEST_SECONDS)
+    def _after(self, ended: EndedHandover, hook: HookInvocation) -> Recovery:
+        deployment = self.deployments.describe(hook.deployment) if hook.execution else None
+        found = recovery_of(ended, deployment, LONGEST_SECONDS)
         if found is not Recovery.RESUME:
             return found
-        if self.handovers.resume(question.deployment, ended.execution):
+        if self.handovers.resume(hook.deployment, ended.execution):
             return found
-        return recovery_of(replace(ended, stopped=False), rollout, LONGEST_SECONDS)
+        return recovery_of(replace(ended, stopped=False), deployment, LONGEST_SECONDS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,10 +172,10 @@ class NodeReplacer:
             return None
         progress = progress_of(found, seen, policy)
         if progress is not ReplacementProgress.MOVING:
-            # First the number: then ECS itself ends the task that is not locked, and starts none.
+            # First the number: then ECS itself stops the task that is not locked, and starts none.
             self.size.change(found.tasks + 1, found.tasks)
             if progress is ReplacementProgress.LEFT and leaving_node(seen) is not None:
-                self.size.stop(found.task, "replaced by a person (quorumshift replace)")
+                self.size.stop(found.task, "replaced by the operator (quorumshift replace)")
             self.scaling.resume(scaling_name(found))
             self.size.forget(found)
         return progress

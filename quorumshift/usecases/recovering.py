@@ -49,20 +49,20 @@ class QuorumRecovery:
         """
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         while True:
-            found = self._look()
+            found = self._plan_once()
             if not found.starting or self.clock.now() >= deadline:
                 return found
             self.clock.sleep(PAUSE)
 
-    def _look(self) -> RecoveryPlan:
+    def _plan_once(self) -> RecoveryPlan:
         seen = self.observer.observe(None)
-        found = self._keeping_data(seen)
+        found = self._plan_from_data(seen)
         if self.bootstrapper is None or not found.all_lost:
             return found
         saved = found.snapshot or (self.snapshots and self.snapshots.newest())
         return self.bootstrapper.plan(found, seen, has_snapshot=bool(saved))
 
-    def _keeping_data(self, seen: ClusterObservation) -> RecoveryPlan:
+    def _plan_from_data(self, seen: ClusterObservation) -> RecoveryPlan:
         """The plan with what a voter or a snapshot has."""
         if self.restart is None:
             return plan_recovery(seen, None)

@@ -36,8 +36,8 @@ class RetryBudget:
     def of(cls, context: object, clock: Clock) -> RetryBudget:
         """Return the budget that ends shortly before the Lambda invocation of ``context`` times
         out. Without such a context there is one try."""
-        told = getattr(context, "get_remaining_time_in_millis", None)
-        left = told() / 1000 - RESERVE_SECONDS if told else 0.0
+        remaining = getattr(context, "get_remaining_time_in_millis", None)
+        left = remaining() / 1000 - RESERVE_SECONDS if remaining else 0.0
         return cls(clock, clock.now() + left)
 
     def call(self, action: Callable[[], T]) -> T:
@@ -96,12 +96,12 @@ def other_deployment(
 
 def describe_owner(deployments: DeploymentReader, deployment: str) -> tuple[Deployment, str]:
     """The deployment, and why votes and locks no longer belong to it; empty: they do."""
-    rollout = deployments.describe(deployment)
-    return rollout, why_superseded(deployments, rollout)
+    described = deployments.describe(deployment)
+    return described, why_superseded(deployments, described)
 
 
-def why_superseded(deployments: DeploymentReader, rollout: Deployment) -> str:
+def why_superseded(deployments: DeploymentReader, described: Deployment) -> str:
     """Return why votes and locks no longer belong to this deployment; empty: they do."""
-    if rollout.progress is Progress.RUNNING:  # CodeDeploy runs one at a time
+    if described.progress is Progress.RUNNING:  # CodeDeploy runs one at a time
         return ""
-    return overtaken(rollout, other_deployment(deployments, rollout.id, rollout.undone_by))
+    return overtaken(described, other_deployment(deployments, described.id, described.undone_by))

@@ -49,7 +49,9 @@ class VoteLocks:
             self.apply(step)
             seen = self._observer.observe(deployment)
         if not seen.voters:
-            raise Transient(f"no node told who votes: {'; '.join(seen.unknown) or 'no reply'}")
+            raise Transient(
+                f"no node returned the member list: {'; '.join(seen.unknown) or 'no reply'}"
+            )
         held = [node for node in seen.voters if is_locked(node, seen.at)]
         need = quorum(len(seen.voters))
         if len(held) < need and not self._policy.allow_unlocked:

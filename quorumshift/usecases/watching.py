@@ -211,10 +211,10 @@ class DeploymentMonitor:
         seen = RollbackObservation(
             waited=counted.waited,
             deadline=pace.deadline_seconds,
-            rollout=described,
+            deployment=described,
             undo=undo,
             cluster=self.observer.observe(deployment),
-            hand_back=self.handovers.state(deployment),
+            reverse_handovers=self.handovers.state(deployment),
             minimum_voters=self.policy.minimum_voters,
             superseded=over,
         )

@@ -28,6 +28,7 @@ from tests.report.matching import fitting
 CASES = cases.TESTDATA / "handover"
 USUAL = {"tolerance": 1, "minimumVoters": 3, "bakeBeforeMajority": False, "allowUnlocked": False}
 UNSAFE = {
+    "back-releases-no-voter-for-a-slot",
     "a-lost-quorum-is-waited-for",
     "a-member-list-that-is-not-confirmed-is-waited-for",
     "an-election-is-waited-for",

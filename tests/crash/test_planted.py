@@ -109,7 +109,7 @@ def nothing_asks_how_it_ended(patch: Patch) -> None:
     rule = quorumshift.domain.recovery.rollback.assess_rollback
 
     def judge(seen: Any) -> RollbackAssessment:
-        if seen.rollout.progress is Progress.SUCCEEDED:
+        if seen.deployment.progress is Progress.SUCCEEDED:
             return RollbackAssessment(RollbackDecision.REVERSE_HANDOVER, "its votes are astray")
         return rule(seen)
 

@@ -34,6 +34,8 @@ OTHER_CODES = {
     "EndedBy.NOTHING": "",
     "RaftRole.NON_MEMBER": "outside",
     "IterationDecision.SUPERSEDED": "overtaken",
+    "PeriodicAction.LOCK_QUORUM": "hold",
+    "PeriodicAction.RELEASE": "letGo",
     "PeriodicAction.REVERSE_HANDOVER": "handBack",
     "RollbackDecision.REVERSE_HANDOVER": "handBack",
 }

@@ -65,7 +65,7 @@ def test_four_votes_move_and_what_blue_acknowledged_outlives_it(fleet: Fleet) ->
     )
     observer = Observer(ecs, raft, clock, PATIENT)
     locks = VoteLocks(observer, ecs, PATIENT)
-    handover = Handover(observer, raft, locks, ecs, clock, PATIENT, end_task=end_task)
+    handover = Handover(observer, raft, locks, ecs, clock, PATIENT, stop_task=end_task)
     until(lambda: http("PUT", blue[0], "/kv/before", "kept")[0] == 200)
 
     def turn() -> bool:

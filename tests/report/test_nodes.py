@@ -46,8 +46,8 @@ def test_the_longest_usual_names_fit_into_80_columns() -> None:
 def test_votes_without_a_lock_are_named_once_for_each_reason() -> None:
     rows = node_rows(fleet(4, 0, locked="b1", silent="b4"), Policy(), deploying=False)
     assert lock_remarks(rows) == [
-        "b2, b3 are not locked: nobody has locked the vote yet; the keeper does so within ten "
-        "minutes.",
+        "b2, b3 are not locked: nobody has locked the vote yet; the periodic reconciler does "
+        "so within ten minutes.",
         "b4 is not locked: only healthy votes are locked, and b4 does not answer.",
     ]
 

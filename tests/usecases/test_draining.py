@@ -225,7 +225,7 @@ def handover(service: MemoryService) -> Handover:
     observer = Observer(service, service.raft, service.clock, POLICY)
     locks = VoteLocks(observer, service, POLICY)
     return Handover(
-        observer, service.raft, locks, service, service.clock, POLICY, end_task=service.end_task
+        observer, service.raft, locks, service, service.clock, POLICY, stop_task=service.end_task
     )
 
 

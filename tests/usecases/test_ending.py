@@ -149,7 +149,7 @@ def test_they_are_kept_while_nobody_tells_who_votes(deployment: str | None) -> N
     service.lock(["arn:b1"], 120)
     for node in service.cluster.nodes.values():
         node.up = False
-    assert "no node told who votes" in ending_of(service).give_back_locks(deployment)
+    assert "no node returned the member list" in ending_of(service).give_back_locks(deployment)
     assert service.locked == {"b1"}
 
 

@@ -1,4 +1,4 @@
-"""A step is done only if nothing has changed since the look, which may be minutes old."""
+"""A step is done only if nothing has changed since the observation, which may be minutes old."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def test_a_deployment_that_ended_since_the_look_refuses_the_step(progress: Progr
     step, look = planned(service, DEPLOYMENT)
     ends(service, progress)
     refused = act(service, step, look, DEPLOYMENT).refused
-    assert refused == f"since the look {DEPLOYMENT} has ended: {progress.value}"
+    assert refused == f"since the observation {DEPLOYMENT} has ended: {progress.value}"
 
 
 def test_a_deployment_that_ended_before_the_look_does_not() -> None:
@@ -102,10 +102,10 @@ def test_between_deployments_one_that_began_or_ended_refuses_the_step() -> None:
     ends(service, Progress.SUCCEEDED)
     step, look = planned(service, None)
     service.other = OTHER
-    assert act(service, step, look, None).refused == "d-2 has begun since the look"
+    assert act(service, step, look, None).refused == "d-2 has begun since the observation"
     service.other = None
     busy = replace(look, busy="d-2")
-    assert act(service, step, busy, None).refused == "d-2 has ended since the look"
+    assert act(service, step, busy, None).refused == "d-2 has ended since the observation"
     assert act(service, step, look, None) == StepResult("")
 
 
@@ -190,7 +190,7 @@ def test_a_silent_voter_is_not_given_up_if_it_answers_again(
     todo = Step(kind, back, node.raft_id, node.task, "It does not answer.", tasks)
     step = replace(step, plan=replace(step.plan, step=todo))
     voter.up = True
-    said = f"{back} was silent before, and answers now" if refused else ""
+    said = f"{back} was unreachable before, and answers now" if refused else ""
     assert machine(service).act(step, look, DEPLOYMENT) == StepResult(said)
     voter.up = False
     assert machine(service).act(step, look, DEPLOYMENT) == StepResult("")

@@ -50,7 +50,7 @@ class Driver:
             self.service,
             self.service.clock,
             POLICY,
-            end_task=self.service.end_task,
+            stop_task=self.service.end_task,
         )
 
     @property

@@ -31,7 +31,7 @@ def machine(service: MemoryService, policy: Policy = POLICY) -> Handover:
     observer = Observer(service, service.raft, service.clock, policy)
     locks = VoteLocks(observer, service, policy)
     return Handover(
-        observer, service.raft, locks, service, service.clock, policy, end_task=service.end_task
+        observer, service.raft, locks, service, service.clock, policy, stop_task=service.end_task
     )
 
 

@@ -104,7 +104,7 @@ def test_a_look_without_answers_says_nothing_about_locks() -> None:
             node.up = False
 
     service.lock = silence
-    with pytest.raises(Transient, match="no node told who votes"):
+    with pytest.raises(Transient, match="no node returned the member list"):
         locks(service).lock_quorum(DEPLOYMENT)
 
 

@@ -108,7 +108,7 @@ class SentMessageLog:
         self._logs = logs
         self._group = group
 
-    def told(self, cause: str) -> bool:
+    def was_sent(self, cause: str) -> bool:
         """Whether the stream exists."""
         try:
             self._logs.get_log_events(**self._stream(cause), limit=1)

@@ -38,7 +38,7 @@ from quorumshift.domain.cluster.policy import (
 from quorumshift.domain.text import comma_list
 
 _PIECED_TOGETHER = (
-    "The member list is pieced together, as allow_inferred permits. A member that does not answer "
+    "The member list is inferred, as allow_inferred permits. A member that does not answer "
     "may be missing from it."
 )
 
@@ -115,7 +115,7 @@ def complaint(node: Node, leader: Node, voters: Sequence[Node], policy: Policy) 
     address; empty: nothing."""
     report = node.report
     if node.stopping:
-        return "was told to stop by AWS"
+        return "is being stopped by AWS"
     if report is None:
         return node.other_cluster or "does not answer"
     if leader.report is None:
@@ -153,8 +153,8 @@ def membership_problems(
         return (*reasons, " ".join(explain_missing_list(observation, contract)))
     source = {
         Membership.LOCAL: "it is one member's own view, which may be old",
-        Membership.INFERRED: "it is pieced together, because this service cannot tell it",
-        Membership.UNKNOWN: "no node told it",
+        Membership.INFERRED: "it is inferred, because this service cannot list its members",
+        Membership.UNKNOWN: "no node returned it",
     }[observation.membership]
     return (*reasons, f"The member list was not confirmed by a quorum: {source}.")
 
@@ -296,17 +296,17 @@ def steady(
     if (before.leader, before.term) != (after.leader, after.term):
         reasons.append(
             f"Leadership moved from {before.leader} (term {before.term}) to {after.leader} "
-            f"(term {after.term}) between two looks; wait until it stays."
+            f"(term {after.term}) between two polls; wait until it stays."
         )
     if before.voters != after.voters:
         reasons.append(
             f"The voters changed from {comma_list(before.voters)} to {comma_list(after.voters)} "
-            "between two looks; wait until they stay."
+            "between two polls; wait until they stay."
         )
     if second.at - first.at < 0.9 * policy.stabilisation_seconds:
         reasons.append(
-            f"The two looks are {_seconds(first, second)} apart, the policy requires "
-            f"at least {policy.stabilisation_seconds:g} s; look again."
+            f"The two polls are {_seconds(first, second)} apart, the policy requires "
+            f"at least {policy.stabilisation_seconds:g} s; poll again."
         )
     if reasons:
         return Verdict(Decision.WAIT, tuple(reasons), after)
@@ -350,7 +350,7 @@ def _judge(
     if not problems:
         return decision, reasons
     if decision is Decision.ABORT and observation.membership is Membership.CONFIRMED:
-        return decision, (*reasons, *problems)  # this much is known, whatever else is in doubt
+        return decision, (*reasons, *problems)  # this much is known, whatever else is inconsistent
     waiting_helps = not never_confirmable(observation, health, policy)
     return Decision.WAIT if waiting_helps else Decision.ABORT, problems
 
@@ -442,9 +442,9 @@ def _seconds(first: ClusterObservation, second: ClusterObservation) -> str:
     return f"{second.at - first.at:.1f} s"
 
 
-def termination_guard(observation: ClusterObservation, ending: Colour, policy: Policy) -> Verdict:
-    """Judge whether every task of the colour ``ending`` may stop now: *proceed* only if the quorum
-    and the required tolerance remain.
+def termination_guard(observation: ClusterObservation, stopping: Colour, policy: Policy) -> Verdict:
+    """Judge whether every task of the colour ``stopping`` may stop now: *proceed* only if the
+    quorum and the required tolerance remain.
 
     The member of a stopped task stays in the cluster, so the quorum is counted from all present
     voters. In the evidence only the voters that stay are healthy.
@@ -459,31 +459,33 @@ def termination_guard(observation: ClusterObservation, ending: Colour, policy: P
     if problems or health.leader is None:
         return Verdict(Decision.WAIT, problems or (health.why_leaderless,), evidence)
     voters = observation.voters
-    going = (ending, Colour.NONE)  # nodes of neither colour may end at any time
+    going = (stopping, Colour.NONE)  # nodes of neither colour may stop at any time
     staying = [node for node in health.healthy if node.colour not in going and node.task]
     tolerance = len(staying) - quorum(len(voters))
     evidence = replace(
         evidence, healthy=tuple(node.address for node in staying), tolerance=tolerance
     )
     where = (
-        f"Without {ending}, {len(staying)} of {len(voters)} voters stay healthy "
+        f"Without {stopping}, {len(staying)} of {len(voters)} voters stay healthy "
         f"({comma_list(evidence.healthy)}); the quorum is {evidence.quorum}"
     )
     reasons = []
     if tolerance < 0:
-        reasons.append(f"{where}: it would be lost. Keep {ending} until its votes are handed over.")
+        reasons.append(
+            f"{where}: it would be lost. Keep {stopping} until its votes are handed over."
+        )
     elif tolerance < policy.tolerance:
         reasons.append(
             f"{where}: tolerance would be {tolerance}, the policy requires {policy.tolerance}."
         )
     if len(staying) < policy.minimum_voters:
         reasons.append(
-            f"Without {ending}, {len(staying)} healthy voters are left, the policy requires "
+            f"Without {stopping}, {len(staying)} healthy voters are left, the policy requires "
             f"at least {policy.minimum_voters}."
         )
-    if health.leader.colour is ending:
-        reasons.append(f"{health.leader.address} leads and is {ending}: move leadership first.")
+    if health.leader.colour is stopping:
+        reasons.append(f"{health.leader.address} leads and is {stopping}: move leadership first.")
     if reasons:
         return Verdict(Decision.ABORT, tuple(reasons), evidence)
-    well = f"{where}, {health.leader.address} leads, tolerance is {tolerance}: {ending} may end."
+    well = f"{where}, {health.leader.address} leads, tolerance is {tolerance}: {stopping} may stop."
     return Verdict(Decision.PROCEED, (well,), evidence)

@@ -75,7 +75,7 @@ def combine(
     replicas = [at for at in not_ours if at_place[at].role is RaftRole.LEARNER]
     for address in replicas:
         del at_place[address]
-    # While nobody tells who votes, one of these may.
+    # While the membership is unknown, one of these may be a voter.
     unlisted = set() if members else set(stopping)
     nodes = [
         _node(place, by_address.get(place), at_place.get(place), view, place in stopping)
@@ -84,7 +84,7 @@ def combine(
     contradictions = (
         *(_NOT_OUR_VOTER.format(at) for at in not_ours if at in at_place),
         *(_REPLICA_AS_TASK.format(at) for at in places.values() if at in labelled & ours),
-        *_no_room_for_learners(replicas, learners_in_all),
+        *_learner_slots_taken(replicas, learners_in_all),
         *_members_at_one_address(view),
         *_members_elsewhere(view),
         *_tasks_at_one_address(everybody),
@@ -103,7 +103,7 @@ def combine(
     )
 
 
-def _no_room_for_learners(replicas: Sequence[str], in_all: int | None) -> list[str]:
+def _learner_slots_taken(replicas: Sequence[str], in_all: int | None) -> list[str]:
     """Why no task could get a vote, if learners that run elsewhere take every learner slot."""
     if in_all is None or len(replicas) < in_all:
         return []
@@ -148,7 +148,7 @@ def _places(
     reported = {address: report.raft_id for address, report in sorted(reports)}
     places = {}
     for raft_id, member in members.items():
-        claims = [address for address, said in reported.items() if said == raft_id]
+        claims = [address for address, own in reported.items() if own == raft_id]
         if claims:
             places[raft_id] = member.address if member.address in claims else claims[0]
     unreachable = [member for member in members.values() if member.raft_id not in places]

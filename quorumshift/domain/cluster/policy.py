@@ -134,8 +134,8 @@ def explain_missing_list(
     speak = "speaks" if len(nodes) == 1 else "speak"
     missing = f"({', '.join(contract.lacks)} missing)"
     return (
-        f"{and_list(nodes)} {speak} {contract.name}, which does not tell the member list "
-        f"{missing}: the list is pieced together and cannot be verified.",
-        "Deploy a version that tells it first, with allow_inferred in the policy for that one "
+        f"{and_list(nodes)} {speak} {contract.name}, which does not return the member list "
+        f"{missing}: the list is inferred and cannot be verified.",
+        "Deploy a version that returns it first, with allow_inferred in the policy for that one "
         f"deployment: {contract.page}.",
     )

@@ -25,8 +25,13 @@ g1, g2 and g3 are ready, and green should vote.
 
 1. The member list is confirmed, all three voters are healthy, and the tolerance is 1.
 2. The goal is g1, g2 and g3.
-3. The best path is: EXAMPLE.
-4. Its first step has nothing to wait for, so ``Act`` does it.
+3. ECS protects three tasks at most, so the locks move with the votes. The best path is::
+
+       lock g1, admit g1, promote g1, remove b2, release b2,
+       lock g2, admit g2, promote g2, remove b3, transfer to g1, release b1,
+       lock g3, admit g3, promote g3, remove b1
+
+4. Its first step, the lock of g1, has nothing to wait for, so ``Act`` does it.
 
 The next iteration starts from a new observation, and finds the rest of the same path.
 """

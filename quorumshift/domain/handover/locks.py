@@ -132,7 +132,7 @@ def lock_all_step(
     free = max(0, observation.desired - len(locked(observation)))
     if not unlocked[:free]:
         return None
-    text = "Every vote is locked, so that ECS ends only tasks without one."
+    text = "Every vote is locked, so that ECS stops only tasks without one."
     return lock_step(StepKind.LOCK, unlocked[:free], text)
 
 
@@ -159,9 +159,9 @@ def unlocked_votes(
         if is_locked(node, observation.at):
             continue
         if node.stopping:
-            found[node.address] = "AWS has told the task to stop, which no lock prevents"
+            found[node.address] = "AWS is stopping the task, which no lock prevents"
         elif node.task is None:
-            found[node.address] = "the task has ended"
+            found[node.address] = "the task has stopped"
         elif complaint := complaints.get(node.address):
             found[node.address] = f"only healthy votes are locked, and {node.address} {complaint}"
         else:
@@ -181,7 +181,7 @@ def _why_no_lock(observation: ClusterObservation, policy: Policy, deploying: boo
         return "during a deployment a locked quorum is enough"
     if not policy.reconcile:
         return "[raft] reconcile is false, so votes are only locked during a deployment"
-    return "nobody has locked the vote yet; the keeper does so within ten minutes"
+    return "nobody has locked the vote yet; the periodic reconciler does so within ten minutes"
 
 
 def without_locks(observation: ClusterObservation, nodes: Collection[Node]) -> ClusterObservation:
@@ -224,9 +224,9 @@ def _most_needed_first(useful: list[Node], held: list[Node], needed: int) -> lis
     be left if all unlocked tasks of one colour stopped; green before blue, as a rollback stops
     green."""
     first: list[Node] = []
-    for ending in (Colour.GREEN, Colour.BLUE):
-        staying = sum(node.colour is not ending or node in held for node in useful)
-        unlocked = [node for node in useful if node.colour is ending and node not in held]
+    for lost in (Colour.GREEN, Colour.BLUE):
+        staying = sum(node.colour is not lost or node in held for node in useful)
+        unlocked = [node for node in useful if node.colour is lost and node not in held]
         first += unlocked[: max(0, needed - staying)]
     return first + [node for node in useful if node not in held and node not in first]
 

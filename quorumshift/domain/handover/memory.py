@@ -164,7 +164,7 @@ def lost_learner_step(seen: ClusterObservation, memory: Memory) -> Step | None:
     for learner in memory.learners:
         node = seen.node(learner.address)
         if node and node.task and node.task != learner.task and node.report is None:
-            text = "This learner's task has ended, and another task has its address."
+            text = "This learner's task has stopped, and another task has its address."
             return Step(StepKind.REMOVE, node.address, node.raft_id, None, text)
     return None
 
@@ -177,12 +177,12 @@ def excluded_nodes(seen: ClusterObservation, memory: Memory, colour: Colour) -> 
     ready task can take their place.
     """
     of_colour = [node for node in seen.nodes if node.colour is colour]
-    outside = [node for node in of_colour if node.role is not RaftRole.VOTER]
-    gone = {n.address for n in outside if n.task in memory.removed and not _answers(n)}
-    if colour is Colour.GREEN:  # the way back is better than a choice among green nodes
+    non_voters = [node for node in of_colour if node.role is not RaftRole.VOTER]
+    gone = {n.address for n in non_voters if n.task in memory.removed and not _answers(n)}
+    if colour is Colour.GREEN:  # a rollback is better than a choice among green nodes
         return frozenset(gone)
-    slow = {n.address for n in outside if n.task in memory.passed_over}
-    others = [n for n in outside if n.ready and n.address not in gone | slow]
+    slow = {n.address for n in non_voters if n.task in memory.passed_over}
+    others = [n for n in non_voters if n.ready and n.address not in gone | slow]
     return frozenset(gone | slow if others else gone)
 
 

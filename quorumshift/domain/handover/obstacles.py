@@ -44,7 +44,7 @@ def goal_obstacle(facts: Facts, goal: Goal, policy: Policy) -> Obstacle | None:
         if (node := observation.node(address)) is None or node.task is None
     )
     if lost:
-        return f"The tasks of {comma_list(lost)} have ended.", "Plan for the tasks that exist."
+        return f"The tasks of {comma_list(lost)} have stopped.", "Plan for the tasks that exist."
     if not capabilities.membership_list:
         return (
             f"The Raft of {capabilities.name} does not list its members, so no change can be "
@@ -93,7 +93,7 @@ def _lock_variants(situation: Situation) -> Iterator[tuple[Situation, LockCover]
     handover less is accepted, because it would be worse to stay: green's locks outlive a stop, but
     not for long.
 
-    Either way green votes only while it is locked. A rollback that ends a voter spends tolerance,
+    Either way green votes only while it is locked. A rollback that stops a voter spends tolerance,
     so only a policy that requires none, or allows unlocked votes, goes on without that.
     """
     policy = situation.policy
@@ -142,8 +142,8 @@ def plan_without_path(situation: Situation) -> Plan:
             return Plan(PlanDecision.STEP, lock, lock.reason, "", (here,), needs_green)
     if wait:
         return Plan(PlanDecision.WAIT, None, wait, "", (here,), needs_green)
-    # A single look may mistake our lock for somebody else's: ECS may tell the record of a lock
-    # earlier or later than the lock. So it waits for another look.
+    # One observation may mistake our lock for somebody else's: ECS may show a lock's record
+    # earlier or later than the lock. So it waits for another observation.
     theirs = protected_by_others(situation.observation)
     decision = PlanDecision.WAIT if theirs else PlanDecision.BLOCKED
     return Plan(decision, None, *_blocked(situation), path=(here,), needs_green=needs_green)
@@ -168,10 +168,10 @@ def plan_beside_goal(situation: Situation, path: Rows) -> Plan:
         f"{_missing_calls(situation)}."
     )
     held = situation.extra_voters <= situation.facts.locked
-    when = f"Before the lock of {extra_voters} ends" if held else f"While {extra_voters} runs"
+    when = f"Before the lock of {extra_voters} expires" if held else f"While {extra_voters} runs"
     advice = (
         f"{when}, deploy the version that can remove members once more. That handover goes on "
-        f"from here. If {extra_voters} ends before, its vote stays and counts as a failed voter."
+        f"from here. If {extra_voters} stops first, its vote stays and counts as a failed voter."
     )
     return Plan(PlanDecision.BLOCKED, None, reason, advice, path, needs_green)
 
@@ -179,9 +179,8 @@ def plan_beside_goal(situation: Situation, path: Rows) -> Plan:
 def _what_may_come(situation: Situation) -> str:
     """What could open a path without our help; empty: nothing."""
     if awaits_election(situation):
-        return (
-            f"{situation.facts.leader.address} leads until its task has ended. An election follows."
-        )
+        leader = situation.facts.leader.address
+        return f"{leader} leads until its task has stopped. An election follows."
     if _has_path(replace(situation, assume_recovery=True)):
         return f"No path keeps what the policy requires{voter_complaints(situation)}."
     if awaits_tasks(situation.observation, situation.goal):
@@ -205,7 +204,7 @@ def _blocked(situation: Situation) -> Obstacle:
         return _what_the_raft_lacks(situation)
     if find_path(situation, LockCover.NONE) is not None:
         others = protected_by_others(situation.observation)
-        remedy = "End that protection" if others else "Raise the desired count"
+        remedy = "Remove that protection" if others else "Raise the desired count"
         return (
             "No path keeps a quorum and every green voter locked: ECS protects no more tasks than "
             f"the service wants ({situation.observation.desired}){others}.",
@@ -230,10 +229,10 @@ def _what_the_raft_lacks(situation: Situation) -> Obstacle:
     if not capabilities.learners_at_a_time:
         lacks.append("has no learners (a new voter counts as failed until it has caught up)")
     if not capabilities.leadership_transfer:
-        lacks.append("cannot move leadership (the leader's task has to end while it votes)")
+        lacks.append("cannot move leadership (the leader's task has to stop while it votes)")
     why = f"The Raft of {capabilities.name} {and_list(lacks)}"
     if others := protected_by_others(situation.observation):
-        return f"{why}{others}.", "End that protection, or wait until it expires."
+        return f"{why}{others}.", "Remove that protection, or wait until it expires."
     # With one vote that does not count; and fewer than four tasks leave no lock to spare.
     enough = max(4, 2 * policy.tolerance + 2)
     advice = f"Run at least {enough} tasks with a healthy vote each"

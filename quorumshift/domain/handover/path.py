@@ -31,17 +31,17 @@ Rows = tuple[PathRow, ...]
 
 _WHY_LOCK = {
     LockCover.QUORUM: "A quorum of the voters must be locked, now and after the next change.",
-    LockCover.EITHER: "A quorum must be left, whichever colour's unlocked tasks end.",
+    LockCover.EITHER: "A quorum must be left, whichever colour's unlocked tasks stop.",
     LockCover.NONE: "As many votes as possible are locked.",
 }
-_WHY_LOCK_GREEN = "A green task is locked before it votes, so that a rollback ends no voter."
+_WHY_LOCK_GREEN = "A green task is locked before it votes, so that a rollback stops no voter."
 _WHY_RELEASE = {
     LockCover.QUORUM: "A quorum of the voters stays locked without it.",
-    LockCover.EITHER: "A quorum is left without it, whichever colour's unlocked tasks end.",
+    LockCover.EITHER: "A quorum is left without it, whichever colour's unlocked tasks stop.",
     LockCover.NONE: "Another vote needs the lock, or this one no longer does.",
 }
 _WHY_END = (
-    "It leads, and this Raft cannot move leadership. Ending its task costs one election, during "
+    "It leads, and this Raft cannot move leadership. Stopping its task costs one election, during "
     "which writes wait; any of the other voters may win."
 )
 _CHANGES = (StepKind.PROMOTE, StepKind.REMOVE, StepKind.TRANSFER, StepKind.END)
@@ -122,7 +122,7 @@ class Situation:
             strict=self.capabilities.joins_need_every_voter and not self.assume_admission,
             cover=cover,
             here=tuple(counts.voters for counts in self.start()) if refused else (),
-            ending=not is_forward(self),
+            released_tasks_stop=not is_forward(self),
             locks_green=cover is not LockCover.NONE and not self.unlocked_green,
         )
 
@@ -182,7 +182,7 @@ def is_forward(situation: Situation) -> bool:
 
 
 def awaits_election(situation: Situation) -> bool:
-    """Whether the leader's task is ending, and leadership cannot be moved before."""
+    """Whether the leader's task is stopping, and leadership cannot be moved before."""
     return situation.facts.leader.task is None and not situation.capabilities.leadership_transfer
 
 
@@ -255,7 +255,7 @@ class _PathWriter:
         done = 0
         for move, some in groupby(operations, key=lambda operation: operation.move):
             same = list(some)
-            self._look_ahead(operations[done:])
+            self._note_next_removal(operations[done:])
             done += len(same)
             if move in (Move.LOCK, Move.RELEASE):
                 self._lock_or_release(move, same)
@@ -316,10 +316,10 @@ class _PathWriter:
 
     def _elect(self, group: int) -> None:
         """Stop the leader, and remove it. Any of the others may win; the rows show one of them."""
-        ended, self.leader = self.leader, self._next_leader(group)
-        self._step_without(StepKind.END, ended, _WHY_END)
-        self.voters.discard(ended)
-        self._step(StepKind.REMOVE, ended, f"Its task is gone. {self._arithmetic()}")
+        stopped, self.leader = self.leader, self._next_leader(group)
+        self._step_without(StepKind.END, stopped, _WHY_END)
+        self.voters.discard(stopped)
+        self._step(StepKind.REMOVE, stopped, f"Its task is gone. {self._arithmetic()}")
 
     def _step_without(self, kind: StepKind, address: str, reason: str) -> None:
         """A step after which the vote of its node does not count, until the next step."""
@@ -365,7 +365,7 @@ class _PathWriter:
             if (node.address in self.voters) is voting and (node.address in self.locked) is locked
         ]
 
-    def _look_ahead(self, operations: Sequence[Operation]) -> None:
+    def _note_next_removal(self, operations: Sequence[Operation]) -> None:
         """Note the zones that the next removal may take a vote from."""
         removal = next((one for one in operations if one.move is Move.REMOVE), None)
         self._emptied = (

@@ -179,7 +179,7 @@ def _first_step(situation: Situation, path: Rows, cover: LockCover) -> Plan:
     lock = situation.quorum_lock_step() if locks else None
     baking = not wait and _must_bake(situation, path)
     if baking:
-        wait = "The policy requires a rest here: after the next step green may not vanish any more."
+        wait = "The policy requires a pause here: after the next step the quorum needs green."
     todo = lock or (None if wait else step)
     return Plan(
         decision=PlanDecision.STEP if todo else PlanDecision.WAIT,
@@ -240,8 +240,8 @@ def _what_to_wait_for(situation: Situation, here: PathRow, step: Step) -> str:
         return ""
     if step.kind is StepKind.LOCK and set(step.tasks) <= _voting_tasks(situation.observation):
         return ""
-    # On the way forward nothing begins before all of green is there. On the way back every blue
-    # vote helps.
+    # A handover to green begins only when all of green is there. In a reverse handover every
+    # blue vote helps.
     concerned = [n for n in situation.facts.nodes.values() if n.task in step.tasks or n is node]
     if is_forward(situation):
         concerned = [situation.facts.nodes[at] for at in situation.goal.voters]
@@ -288,28 +288,28 @@ def urgent_step(situation: Situation) -> Step | None:
     is too late, or no voter stays."""
     voters = situation.observation.voters
     staying = [node for node in voters if node.address in situation.healthy]
-    ending = [node for node in voters if node.stopping and node.report is not None]
-    answering = len(staying) + len(ending)
+    stopping = [node for node in voters if node.stopping and node.report is not None]
+    answering = len(staying) + len(stopping)
     if not staying or answering < quorum(len(voters)):
         return None
     leader = situation.facts.leader
     if leader.stopping and situation.capabilities.leadership_transfer:
         successor = min(staying, key=lambda node: node.address)
         return _step(
-            StepKind.TRANSFER, successor, f"{leader.address} leads, and its task ends soon."
+            StepKind.TRANSFER, successor, f"{leader.address} leads, and its task stops soon."
         )
-    gone = [node for node in voters if node.task is None and node not in ending]
-    others = [node for node in (*gone, *ending) if node is not leader]
+    gone = [node for node in voters if node.task is None and node not in stopping]
+    others = [node for node in (*gone, *stopping) if node is not leader]
     if (
         not others
         or not situation.capabilities.removal
         or leader.address not in situation.fully_capable
     ):
         return None
-    left = answering - (others[0] in ending)
+    left = answering - (others[0] in stopping)
     if left < quorum(len(voters) - 1):
         return None
-    text = "Its task ends soon, and without its vote the quorum would be lost then."
+    text = "Its task stops soon, and without its vote the quorum would be lost then."
     return _step(StepKind.REMOVE, others[0], text)
 
 

@@ -143,7 +143,7 @@ def plan_bootstrap(
     if holders := _with_data(tasks):
         text = (
             f"No voter answers, but there are still a member's data on {and_list(holders)}. Save "
-            f"them first: {PAGE} tells how. To give them up, stop each such task and run "
+            f"them first: {PAGE} explains how. To give them up, stop each such task and run "
             "`quorumshift recover` again; it then offers a new, empty cluster."
         )
         return replace(found, reason=text)

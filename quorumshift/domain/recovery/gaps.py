@@ -61,12 +61,12 @@ def find_gaps(seen: ClusterObservation, policy: Policy, unguarded: str = "") -> 
     return tuple(gap for gap in found if gap)
 
 
-def needs_hooks(rollout: Deployment, seen: ClusterObservation) -> bool:
+def needs_hooks(deployment: Deployment, seen: ClusterObservation) -> bool:
     """Whether somebody else started this deployment, and it is past its first hook. If no hook has
     left evidence by then, it has none. ``seen``: as observed for this deployment."""
-    foreign = rollout.revision is None and not (rollout.undoes or rollout.founds)
+    foreign = deployment.revision is None and not (deployment.undoes or deployment.founds)
     installs = any(node.colour is Colour.GREEN for node in seen.nodes)
-    return foreign and installs and rollout.progress is Progress.RUNNING
+    return foreign and installs and deployment.progress is Progress.RUNNING
 
 
 def cannot_observe(error: str) -> Gap:
@@ -147,7 +147,7 @@ def _no_slots(seen: ClusterObservation, policy: Policy) -> Gap | None:
         "no-slots",
         f"The vote of {and_list(exposed)} cannot be locked: ECS protects at most {seen.desired} "
         f"tasks, and somebody else protects {and_list(others)}",
-        "end that protection (aws ecs update-task-protection)",
+        "remove that protection (aws ecs update-task-protection)",
     )
 
 

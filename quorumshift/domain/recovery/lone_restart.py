@@ -106,7 +106,7 @@ def plan_recovery(seen: ClusterObservation, data: Mapping[str, bool | None] | No
     address that did not answer, and for ``data`` if the service does not report it.
     """
     if not seen.voters:
-        return RecoveryPlan(RecoveryDecision.BY_HAND, _nobody_tells(seen), all_lost=True)
+        return RecoveryPlan(RecoveryDecision.BY_HAND, _membership_unknown(seen), all_lost=True)
     lost = find_lost_quorum(seen)
     if lost is None:
         answering = sum(node.report is not None for node in seen.voters)
@@ -119,13 +119,13 @@ def plan_recovery(seen: ClusterObservation, data: Mapping[str, bool | None] | No
     if elsewhere := [node.address for node in lost.answering if not (node.task or node.stopping)]:
         text = (
             f"{elsewhere[0]} votes and answers, but is no task of the service, so it cannot be "
-            f"started again from here, nor told to join. {PAGE} tells how to do it by hand."
+            f"started again from here, nor made to join. {PAGE} explains how to do it by hand."
         )
         return RecoveryPlan(RecoveryDecision.BY_HAND, text, lost)
     if data is None:
         text = (
             "The service does not offer to start a voter again as a cluster of its own "
-            f"([raft] recovery_port). {PAGE} tells how to do it by hand."
+            f"([raft] recovery_port). {PAGE} explains how to do it by hand."
         )
         return RecoveryPlan(RecoveryDecision.BY_HAND, text, lost)
     voters = {node.address for node in lost.answering}
@@ -181,7 +181,7 @@ def plan_restore(
         return found
     if unreachable:
         does = "does" if len(unreachable) == 1 else "do"
-        text = f"{found.reason} {and_list(unreachable)} {does} not tell whether there are data."
+        text = f"{found.reason} {and_list(unreachable)} {does} not report whether there are data."
         return replace(found, decision=RecoveryDecision.WAIT, reason=text, starting=True)
     chosen = free[0].address
     text = (
@@ -212,7 +212,7 @@ def _origin(snapshot: SavedSnapshot) -> str:
         return "An earlier `quorumshift recover` saved it."
     return (
         f"The execution {name} saved it, before it deployed anything. If that was a rollback, it "
-        f"holds the data as the bad version left them; {PAGE} tells how to take an older one."
+        f"holds the data as the bad version left them; {PAGE} explains how to take an older one."
     )
 
 
@@ -244,12 +244,13 @@ def _costs(lost: LostQuorum, best: Node, seen: ClusterObservation) -> tuple[str,
     longest = lost.answering[0]
     if _length(longest) > _length(best):
         costs.append(
-            f"{longest.address} has a longer log, up to {log_end(longest)}, but AWS ends its task."
+            f"{longest.address} has a longer log, up to {log_end(longest)}, "
+            "but AWS is stopping its task."
         )
     learners = [node for node in seen.nodes if _is_left_learner(node, seen)]
     costs += [
-        f"{node.address} learns, and has a longer log, up to {log_end(node)}. What only it has is "
-        "lost, too."
+        f"{node.address} is a learner with a longer log, up to {log_end(node)}. "
+        "What only it has is lost, too."
         for node in learners
         if _length(node) > _length(best)
     ]
@@ -279,13 +280,13 @@ def _may_return(nodes: tuple[Node, ...] | list[Node]) -> str:
 def _nobody_left() -> str:
     return (
         "No voter is left, and its data are gone with the tasks. Only a snapshot can bring them "
-        f"back: {PAGE} tells how."
+        f"back: {PAGE} explains how."
     )
 
 
-def _nobody_tells(seen: ClusterObservation) -> str:
+def _membership_unknown(seen: ClusterObservation) -> str:
     why = " ".join(seen.unknown) or "No node answers."
     return (
         f"Nobody knows who votes. {why} If tasks are just starting, wait for them. If every task "
-        f"that voted has ended, only a snapshot can bring the data back: {PAGE} tells how."
+        f"that voted has stopped, only a snapshot can bring the data back: {PAGE} explains how."
     )

@@ -37,39 +37,39 @@ report more about it."""
 class PeriodicAction(StrEnum):
     """What the periodic reconciler can do.
 
-    ``HOLD``: lock a quorum of the votes.
+    ``LOCK_QUORUM``: lock a quorum of the votes.
     ``RENEW``: renew the locks of the voters.
     ``STOP``: stop a deployment that no execution follows, and have it rolled back.
     ``STOP_UNGUARDED``: the same for one that somebody else started without our hooks.
     ``ANSWER``: fail the hook of a handover that has died.
     ``REVERSE_HANDOVER``: start a handover that brings the votes back to blue.
     ``RECONCILE``: move the votes to where the tasks are.
-    ``LET_GO``: remove locks that nothing needs.
+    ``RELEASE``: remove locks that nothing needs.
     ``FINISH_REPLACEMENT``: stop the task that was replaced, and restore the desired count.
     ``CLEAN_UP``: resume scaling, and remove all locks.
     """
 
-    HOLD = "hold"
+    LOCK_QUORUM = "hold"
     RENEW = "renew"
     STOP = "stop"
     STOP_UNGUARDED = "stopUnguarded"
     ANSWER = "answer"
     REVERSE_HANDOVER = "handBack"
     RECONCILE = "reconcile"
-    LET_GO = "letGo"
+    RELEASE = "letGo"
     FINISH_REPLACEMENT = "finishReplacement"
     CLEAN_UP = "cleanUp"
 
 
 _PURPOSES = {
-    PeriodicAction.HOLD: "lock a quorum",
+    PeriodicAction.LOCK_QUORUM: "lock a quorum",
     PeriodicAction.RENEW: "renew the vote locks",
     PeriodicAction.STOP: "stop a deployment whose execution has ended",
     PeriodicAction.STOP_UNGUARDED: "stop a deployment without hooks",
     PeriodicAction.ANSWER: "answer for a handover that has died",
     PeriodicAction.REVERSE_HANDOVER: "start a reverse handover",
     PeriodicAction.RECONCILE: "move the votes to the tasks",
-    PeriodicAction.LET_GO: "release locks that nothing needs",
+    PeriodicAction.RELEASE: "release locks that nothing needs",
     PeriodicAction.FINISH_REPLACEMENT: "finish a replacement",
     PeriodicAction.CLEAN_UP: "resume automatic scaling",
 }
@@ -81,28 +81,29 @@ class PeriodicObservation:
     """Everything that the periodic reconciler knows when it decides.
 
     ``cluster``: the Raft cluster.
-    ``rollout``: the last one that an execution of ours started, if there is one.
+    ``ours``: the last one that an execution of ours started, if there is one.
     ``undoing``: the rollback of that deployment is under way.
     ``other``: the id of any other deployment that is under way, or empty.
     ``followed``: the deployment's execution runs, has only just ended, or is not known.
     ``moving``: a handover runs.
-    ``called``: how many handovers have already tried to bring the deployment's votes back to blue.
-    ``question``: the hook invocation that the deployment's handover left without an answer when it
-    died.
+    ``reverse_handovers``: how many handovers have already tried to bring the deployment's votes
+    back to blue.
+    ``unanswered_hook``: the hook invocation that the deployment's handover left without an answer
+    when it died.
     ``suspended_for``: the id of the deployment that scaling is suspended for.
     ``foreign``: the deployment of somebody else that runs or is being rolled back. ``cluster`` and
-    ``called`` are then about this one.
+    ``reverse_handovers`` are then about this one.
     ``unguarded``: its id if it runs without our hooks, or empty.
     """
 
     cluster: ClusterObservation
-    rollout: Deployment | None = None
+    ours: Deployment | None = None
     undoing: bool = False
     other: str = ""
     followed: bool = True
     moving: bool = False
-    called: int = 0
-    question: str = ""
+    reverse_handovers: int = 0
+    unanswered_hook: str = ""
     suspended_for: str | None = None
     foreign: Deployment | None = None
     unguarded: str = ""
@@ -110,18 +111,18 @@ class PeriodicObservation:
     @property
     def deployment(self) -> str:
         """The id of the deployment that the actions are about, or empty."""
-        about = self.foreign or self.rollout
+        about = self.foreign or self.ours
         return about.id if about else ""
 
     @property
     def running(self) -> bool:
         """Whether the deployment is under way."""
-        return self.rollout is not None and self.rollout.progress is Progress.RUNNING
+        return self.ours is not None and self.ours.progress is Progress.RUNNING
 
     @property
     def final(self) -> bool:
         """Whether the deployment must go on to its end, because it cannot be undone any more."""
-        return self.rollout is not None and must_go_on(self.rollout, self.cluster)
+        return self.ours is not None and must_go_on(self.ours, self.cluster)
 
     @property
     def under_way(self) -> bool:
@@ -146,12 +147,12 @@ def decide(facts: PeriodicObservation, policy: Policy) -> tuple[PeriodicAction, 
     found = []
     endangered = under_way or votes or not known  # losing a task now may cost a vote that is needed
     if endangered and alone and known:
-        found.append(PeriodicAction.HOLD)
+        found.append(PeriodicAction.LOCK_QUORUM)
     if (endangered or policy.reconcile) and needs_renewal(facts.cluster, policy):
         found.append(PeriodicAction.RENEW)
     if locks_to_release(facts, policy):
-        found.append(PeriodicAction.LET_GO)
-    if facts.question and not facts.moving and _waits(facts):
+        found.append(PeriodicAction.RELEASE)
+    if facts.unanswered_hook and not facts.moving and _waits(facts):
         found.append(PeriodicAction.ANSWER)
     if facts.running and alone and not facts.final:
         found.append(PeriodicAction.STOP)
@@ -159,7 +160,7 @@ def decide(facts: PeriodicObservation, policy: Policy) -> tuple[PeriodicAction, 
     if alone and known:
         found += _votes(facts, votes, policy)
     elif alone and not under_way and find_lost_quorum(facts.cluster):
-        found.append(PeriodicAction.RECONCILE)  # which tells people
+        found.append(PeriodicAction.RECONCILE)  # which notifies the operator
     replacement = facts.cluster.replacement
     if replacement and not (under_way or facts.moving):
         if progress_of(replacement, facts.cluster, policy) is not ReplacementProgress.MOVING:
@@ -172,7 +173,7 @@ def decide(facts: PeriodicObservation, policy: Policy) -> tuple[PeriodicAction, 
 def gaps_of(facts: PeriodicObservation, policy: Policy) -> tuple[Gap, ...]:
     """Return the gaps in the guard, with a rollback that waits for votes which nobody moves."""
     found = find_gaps(facts.cluster, policy, facts.unguarded)
-    given_up = facts.called >= ATTEMPTS and not facts.moving
+    given_up = facts.reverse_handovers >= ATTEMPTS and not facts.moving
     votes = members_to_remove(facts.cluster)
     if not (given_up and votes and (facts.undoing or facts.foreign)):
         return found
@@ -211,8 +212,8 @@ def locks_to_release(facts: PeriodicObservation, policy: Policy) -> tuple[Node, 
     """Nodes with a lock of ours that nothing needs.
 
     While no handover runs, these are the nodes that are no members: a lock would only keep their
-    tasks from ending. Once every vote is where it should be and nothing is under way, these are all
-    that ``unneeded_locks`` names. A lock that is younger than the time between two calls of the
+    tasks from stopping. Once every vote is where it should be and nothing is under way, these are
+    all that ``unneeded_locks`` names. A lock that is younger than the time between two calls of the
     periodic reconciler stays: the execution that made it may not be visible yet.
     """
     if facts.moving or not facts.known:
@@ -229,8 +230,8 @@ def locks_to_release(facts: PeriodicObservation, policy: Policy) -> tuple[Node, 
 def _waits(facts: PeriodicObservation) -> bool:
     return (
         facts.running
-        and facts.rollout is not None
-        and facts.rollout.stage(HANDOVER_STAGE) is StageStatus.RUNNING
+        and facts.ours is not None
+        and facts.ours.stage(HANDOVER_STAGE) is StageStatus.RUNNING
     )
 
 
@@ -240,7 +241,11 @@ def _foreign(facts: PeriodicObservation, votes: tuple[str, ...]) -> list[Periodi
     if facts.foreign is None or facts.moving or not facts.known:
         return []
     if facts.foreign.progress in (Progress.FAILED, Progress.STOPPED):
-        return [PeriodicAction.REVERSE_HANDOVER] if votes and facts.called < ATTEMPTS else []
+        return (
+            [PeriodicAction.REVERSE_HANDOVER]
+            if votes and facts.reverse_handovers < ATTEMPTS
+            else []
+        )
     green_votes = any(node.colour is Colour.GREEN for node in facts.cluster.voters)
     stops = facts.unguarded and not green_votes and not facts.foreign.unstoppable
     return [PeriodicAction.STOP_UNGUARDED] if stops else []
@@ -250,8 +255,8 @@ def _votes(
     facts: PeriodicObservation, votes: tuple[str, ...], policy: Policy
 ) -> list[PeriodicAction]:
     """During a rollback the votes go back to blue. After it they follow the tasks."""
-    undone = facts.rollout is not None and facts.rollout.progress is not Progress.SUCCEEDED
-    if votes and undone and not facts.final and facts.called < ATTEMPTS:
+    undone = facts.ours is not None and facts.ours.progress is not Progress.SUCCEEDED
+    if votes and undone and not facts.final and facts.reverse_handovers < ATTEMPTS:
         return [PeriodicAction.REVERSE_HANDOVER]
     if facts.running or facts.undoing:
         return []

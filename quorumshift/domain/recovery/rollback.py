@@ -55,10 +55,10 @@ class RollbackObservation:
 
     ``waited``: seconds that the state machine has spent in its waits.
     ``deadline``: the most that ``waited`` may become.
-    ``rollout``: the one that is rolled back.
+    ``deployment``: the one that is rolled back.
     ``undo``: the deployment that does it, if the engine has started one.
     ``cluster``: the Raft cluster.
-    ``hand_back``: the handovers that bring the votes back.
+    ``reverse_handovers``: the handovers that bring the votes back.
     ``minimum_voters``: the policy's.
     ``superseded``: why votes and locks no longer belong to this deployment, or empty
     (``domain/deployment/progress.py``).
@@ -66,10 +66,10 @@ class RollbackObservation:
 
     waited: int
     deadline: int
-    rollout: Deployment
+    deployment: Deployment
     undo: Deployment | None
     cluster: ClusterObservation
-    hand_back: ReverseHandovers
+    reverse_handovers: ReverseHandovers
     minimum_voters: int
     superseded: str = ""
 
@@ -96,25 +96,25 @@ def assess_rollback(seen: RollbackObservation) -> RollbackAssessment:
     keep it alive until blue has them. Once another deployment is under way, the votes belong to
     that one, and only the outcome of this rollback is left to report.
     """
-    if seen.rollout.progress is Progress.SUCCEEDED:
+    if seen.deployment.progress is Progress.SUCCEEDED:
         return RollbackAssessment(
             RollbackDecision.SUCCEEDED,
-            f"{seen.rollout.id} had succeeded before it could be stopped",
+            f"{seen.deployment.id} had succeeded before it could be stopped",
         )
-    if seen.rollout.replaced_by:
+    if seen.deployment.replaced_by:
         return RollbackAssessment(
-            RollbackDecision.DONE, f"deployment {seen.rollout.replaced_by} took its place"
+            RollbackDecision.DONE, f"deployment {seen.deployment.replaced_by} took its place"
         )
-    if seen.rollout.unstoppable:
-        return _wait(seen, "the engine does not stop the rollout any more, because blue is ending")
+    if seen.deployment.unstoppable:
+        return _wait(seen, "the engine can no longer stop the deployment, because blue is stopping")
     votes = members_to_remove(seen.cluster)
-    if seen.hand_back.running:
+    if seen.reverse_handovers.running:
         return _wait(seen, "the votes are being handed back to blue")
     if seen.superseded:
         return _after_the_stop(seen)
     if seen.cluster.membership_unknown:
         return _wait(seen, "no quorum confirms who votes")
-    if votes and seen.hand_back.ended < ATTEMPTS:
+    if votes and seen.reverse_handovers.ended < ATTEMPTS:
         return RollbackAssessment(
             RollbackDecision.REVERSE_HANDOVER,
             f"Raft members that do not belong to blue: {', '.join(votes)}",
@@ -123,11 +123,11 @@ def assess_rollback(seen: RollbackObservation) -> RollbackAssessment:
         return RollbackAssessment(
             RollbackDecision.FAILED,
             f"after {ATTEMPTS} attempts to hand the votes back to blue, the Raft configuration "
-            f"still has {', '.join(votes)}: {seen.hand_back.why}",
+            f"still has {', '.join(votes)}: {seen.reverse_handovers.why}",
         )
-    if seen.rollout.progress is Progress.RUNNING:
-        return _wait(seen, "the rollout is being stopped")
-    if len(seen.cluster.voters) < seen.minimum_voters and not seen.hand_back.ended:
+    if seen.deployment.progress is Progress.RUNNING:
+        return _wait(seen, "the deployment is being stopped")
+    if len(seen.cluster.voters) < seen.minimum_voters and not seen.reverse_handovers.ended:
         return RollbackAssessment(RollbackDecision.REVERSE_HANDOVER, "too few of blue's tasks vote")
     return _after_the_stop(seen)
 
@@ -212,7 +212,7 @@ class EndedHandover:
     age: float
 
 
-def recovery_of(ended: EndedHandover, rollout: Deployment | None, longest: float) -> Recovery:
+def recovery_of(ended: EndedHandover, deployment: Deployment | None, longest: float) -> Recovery:
     """Decide whether to resume an ended handover, or to fail its hook.
 
     ``deployment``: the one whose hook waits, or ``None``. ``longest``: seconds after which a
@@ -221,16 +221,16 @@ def recovery_of(ended: EndedHandover, rollout: Deployment | None, longest: float
     Only a handover that was stopped is resumed: one that failed or timed out would do so again. It
     is resumed once only, so that CodeDeploy gets an answer even if somebody stops it every time.
     """
-    answered = rollout is None or rollout.stage(HANDOVER_STAGE) in (
+    answered = deployment is None or deployment.stage(HANDOVER_STAGE) in (
         StageStatus.DONE,
         StageStatus.FAILED,
     )
-    at_rest = rollout is not None and answered and not _rolls_back(rollout)
-    if ended.stopped and not ended.resumed and ended.age <= longest and not at_rest:
+    settled = deployment is not None and answered and not _rolls_back(deployment)
+    if ended.stopped and not ended.resumed and ended.age <= longest and not settled:
         return Recovery.RESUME
     return Recovery.NOTHING if answered else Recovery.ANSWER
 
 
-def _rolls_back(rollout: Deployment) -> bool:
+def _rolls_back(deployment: Deployment) -> bool:
     """Whether the votes have to go back to blue, whatever was answered."""
-    return rollout.progress in (Progress.FAILED, Progress.STOPPED)
+    return deployment.progress in (Progress.FAILED, Progress.STOPPED)

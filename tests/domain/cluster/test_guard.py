@@ -1,4 +1,4 @@
-"""Whether every task of one colour may end now: each reason against it, one at a time, and the
+"""Whether every task of one colour may stop now: each reason against it, one at a time, and the
 evidence."""
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ def test_each_reason_alone_keeps_blue(seen: ClusterObservation, policy: Policy, 
 def test_what_the_policy_requires_is_enough(seen: ClusterObservation, policy: Policy) -> None:
     verdict = termination_guard(seen, Colour.BLUE, policy)
     assert verdict.decision is Decision.PROCEED
-    assert verdict.sentence.endswith("blue may end.")
+    assert verdict.sentence.endswith("blue may stop.")
     assert verdict.evidence is not None
     assert verdict.evidence.healthy == ("g1", "g2", "g3")
     assert verdict.evidence.tolerance == policy.tolerance
@@ -80,7 +80,7 @@ def test_the_evidence_counts_only_the_voters_that_stay() -> None:
 
 
 def test_a_member_without_a_task_does_not_count() -> None:
-    """It still answers, but it may end at any moment."""
+    """It still answers, but it may stop at any moment."""
     first, *others = [node for node in HANDED_OVER.nodes if node.colour is Colour.GREEN]
     blue = [node for node in HANDED_OVER.nodes if node.colour is Colour.BLUE]
     seen = replace(HANDED_OVER, nodes=(*blue, first, replace(others[0], task=None), others[1]))

@@ -236,7 +236,7 @@ class TestSteady:
     def test_a_tenth_of_the_time_may_be_missing(self) -> None:
         assert self.look(9).decision is Decision.PROCEED
         assert self.look(8.9).sentence == (
-            "The two looks are 8.9 s apart, the policy requires at least 10 s; look again."
+            "The two polls are 8.9 s apart, the policy requires at least 10 s; poll again."
         )
 
     def test_another_leader_is_not(self) -> None:

@@ -214,7 +214,7 @@ def test_a_task_that_others_protect_takes_a_place() -> None:
         (fleet(3, 0, locked="b1 b3"), POLICY, True, "a locked quorum is enough"),
         (fleet(3, 0, locked="b1 b3"), Policy(reconcile=False), False, "reconcile is false"),
         (fleet(3, 0, locked="b1 b3", silent="b2"), POLICY, False, "b2 does not answer"),
-        (fleet(3, 0, locked="b1 b3", gone="b2"), POLICY, False, "the task has ended"),
+        (fleet(3, 0, locked="b1 b3", gone="b2"), POLICY, False, "the task has stopped"),
         (fleet(3, 0, locked="b1 b3", desired=2), POLICY, False, "(2), and 2 are protected"),
     ],
 )
@@ -229,7 +229,7 @@ def test_a_task_that_was_told_to_stop_needs_no_lock() -> None:
     seen = fleet(3, 0, locked="b1 b3", gone="b2")
     nodes = tuple(replace(node, stopping=node.address == "b2") for node in seen.nodes)
     reasons = unlocked_votes(replace(seen, nodes=nodes), POLICY)
-    assert reasons == {"b2": "AWS has told the task to stop, which no lock prevents"}
+    assert reasons == {"b2": "AWS is stopping the task, which no lock prevents"}
 
 
 def test_the_protection_of_somebody_else_counts_until_it_ends_and_only_while_ecs_shows_it() -> None:
@@ -239,5 +239,5 @@ def test_the_protection_of_somebody_else_counts_until_it_ends_and_only_while_ecs
     assert not is_pinned(replace(node, locked_until=None), NOW)
 
 
-def test_without_a_deployment_an_open_vote_is_left_to_the_keeper() -> None:
-    assert "the keeper" in unlocked_votes(fleet(3, 0, locked="b1 b2"), POLICY)["b3"]
+def test_without_a_deployment_an_open_vote_is_left_to_the_periodic_reconciler() -> None:
+    assert "periodic reconciler" in unlocked_votes(fleet(3, 0, locked="b1 b2"), POLICY)["b3"]

@@ -100,7 +100,7 @@ def test_green_does_not_vote_unlocked_for_a_task_that_somebody_else_protects() -
     it = Sketch("pinned b1")
     found = planned(it.seen)
     assert (found.decision, len(found.path)) == (PlanDecision.WAIT, 1)
-    assert "somebody else protects b1. End that protection" in found.sentence
+    assert "somebody else protects b1. Remove that protection" in found.sentence
     allowed = planned(it.seen, Policy(allow_unlocked=True))
     assert allowed.path[-1].voters == ("g1", "g2", "g3")
 

@@ -244,7 +244,7 @@ def test_a_goal_that_has_vanished_is_refused() -> None:
     gone = Goal(frozenset({"g1", "g2", "g9"}))
     found = plan(fleet(3, 3), gone, ETCD, Policy())
     assert found.decision is PlanDecision.BLOCKED
-    assert found.sentence == "The tasks of g9 have ended. Plan for the tasks that exist."
+    assert found.sentence == "The tasks of g9 have stopped. Plan for the tasks that exist."
 
 
 def test_a_row_tells_the_tolerance_after_losses() -> None:
@@ -334,7 +334,7 @@ def test_a_renewal_comes_first_unless_locks_are_refused() -> None:
 def test_all_ended_tasks_of_the_goal_are_named_in_order() -> None:
     goal = Goal(frozenset(f"g{at}" for at in range(1, 10)))
     found = plan(fleet(3, 2, learners="g2", gone="g2"), goal, ETCD, Policy())
-    assert found.reason == "The tasks of g2, g3, g4, g5, g6, g7, g8, g9 have ended."
+    assert found.reason == "The tasks of g2, g3, g4, g5, g6, g7, g8, g9 have stopped."
 
 
 def test_an_alarm_blocks_a_goal_with_a_single_green_voter() -> None:

@@ -52,7 +52,7 @@ def test_it_counts_the_voters_that_answer() -> None:
 def test_a_task_that_was_told_to_stop_still_runs() -> None:
     found = lost(without_quorum(3, silent="b2 b3"))
     b2, b3 = (replace(node, ready=False) for node in found.unreachable)
-    assert list(voter_lines(replace(found, silent=(b2, replace(b3, stopping=True)))))[1:] == [
+    assert list(voter_lines(replace(found, unreachable=(b2, replace(b3, stopping=True)))))[1:] == [
         "b2 does not answer, but its task is not ready",
         "b3 does not answer, but its task runs",
     ]

@@ -89,7 +89,7 @@ def test_a_gap_says_what_to_do_and_by_when() -> None:
 
 
 @pytest.mark.parametrize(
-    ("rollout", "green", "needed"),
+    ("deployment", "green", "needed"),
     [
         (FOREIGN, 1, True),
         (FOREIGN, 0, False),
@@ -100,9 +100,9 @@ def test_a_gap_says_what_to_do_and_by_when() -> None:
     ],
 )
 def test_hooks_are_expected_of_a_foreign_deployment_that_has_tasks(
-    rollout: Deployment, green: int, needed: bool
+    deployment: Deployment, green: int, needed: bool
 ) -> None:
-    assert needs_hooks(rollout, fleet(3, green)) is needed
+    assert needs_hooks(deployment, fleet(3, green)) is needed
 
 
 def test_a_deployment_without_hooks_is_stopped_only_if_that_is_safe_and_possible() -> None:
@@ -121,14 +121,17 @@ def test_a_deployment_without_hooks_is_stopped_only_if_that_is_safe_and_possible
 
 def test_votes_go_back_when_a_foreign_deployment_is_rolled_back() -> None:
     seen = fleet(3, 3, voters="g1 g2 g3", leader="g1")
-    facts = PeriodicObservation(seen, other="d-10", foreign=STOPPED, called=ATTEMPTS - 1)
+    facts = PeriodicObservation(seen, other="d-10", foreign=STOPPED, reverse_handovers=ATTEMPTS - 1)
     assert (decide(facts, POLICY), gaps_of(facts, POLICY)) == (
         (PeriodicAction.REVERSE_HANDOVER,),
         (),
     )
     assert decide(replace(facts, cluster=fleet(3, 3)), POLICY) == ()
-    given_up = replace(facts, called=ATTEMPTS)
+    given_up = replace(facts, reverse_handovers=ATTEMPTS)
     assert decide(given_up, POLICY) == ()
-    for stuck in (given_up, PeriodicObservation(seen, STOPPED, undoing=True, called=ATTEMPTS)):
+    for stuck in (
+        given_up,
+        PeriodicObservation(seen, STOPPED, undoing=True, reverse_handovers=ATTEMPTS),
+    ):
         assert [gap.code for gap in gaps_of(stuck, POLICY)] == ["stranded-d-9"]
         assert gaps_of(replace(stuck, moving=True), POLICY) == ()

@@ -51,7 +51,10 @@ def test_a_voter_that_aws_ends_soon_is_the_last_choice() -> None:
     nodes = tuple(replace(node, stopping=node.address == "b5") for node in LOST.nodes)
     found = plan(replace(LOST, nodes=nodes))
     assert found.address == "b1"
-    assert "b5 has a longer log, up to term 7, index 1,003, but AWS ends its task." in found.costs
+    assert (
+        "b5 has a longer log, up to term 7, index 1,003, but AWS is stopping its task."
+        in found.costs
+    )
     last = without_quorum(gone="b2 b3").nodes
     alone = tuple(replace(node, stopping=node.address == "b1") for node in last)
     assert plan(replace(LOST, nodes=alone)).address == "b1", "better than to lose it all"
@@ -114,7 +117,9 @@ def test_a_learner_of_the_lost_cluster_does_not_hold_the_way_back_up(
         assert not any("longer log" in cost for cost in found.costs)
         ahead = replace(learner, report=replace(report, last_index=1004))
         more = plan(replace(LOST, nodes=(b1, *others, ahead)), g1=True)
-        assert "g1 learns, and has a longer log, up to term 7, index 1,004." in " ".join(more.costs)
+        assert "g1 is a learner with a longer log, up to term 7, index 1,004." in " ".join(
+            more.costs
+        )
         assert "b1 and g1 will drop their data, and join again." in found.costs
 
 
@@ -184,7 +189,7 @@ def test_without_a_snapshot_or_a_task_only_a_person_can_help() -> None:
 def test_a_snapshot_is_not_used_before_every_task_has_answered() -> None:
     found = restore(b5=None)
     assert (found.decision, found.starting, found.way) == (RecoveryDecision.WAIT, True, "")
-    assert "b5 does not tell whether there are data" in found.reason
+    assert "b5 does not report whether there are data" in found.reason
 
 
 def test_data_that_are_left_are_better_than_a_snapshot() -> None:
@@ -259,7 +264,7 @@ def test_the_reason_says_who_was_seen_and_how_many() -> None:
         (plan(fleet(0, 0)), "Nobody knows who votes. No node answers. If"),
         (plan(LOST, b6=None), "b6 does not answer, but its task runs."),
         (plan(LOST, b6=None, b7=None), "b6 and b7 do not answer, but their tasks run."),
-        (restore(b4=None, b5=None), "b4 and b5 do not tell"),
+        (restore(b4=None, b5=None), "b4 and b5 do not report"),
         (restore(b5=True), "Do not stop it."),
         (restore(b4=True, b5=True), "Do not stop them."),
     ):

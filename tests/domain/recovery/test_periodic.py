@@ -67,91 +67,91 @@ ALONE = replace(POLICY, reconcile=False)
 """The votes do not follow the tasks between deployments."""
 
 
-def deeds(facts: PeriodicObservation, policy: Policy = POLICY) -> set[PeriodicAction]:
+def actions(facts: PeriodicObservation, policy: Policy = POLICY) -> set[PeriodicAction]:
     return set(decide(facts, policy))
 
 
-@pytest.mark.parametrize("rollout", [RUNNING, STOPPED, SUCCEEDED, None])
+@pytest.mark.parametrize("ours", [RUNNING, STOPPED, SUCCEEDED, None])
 @pytest.mark.parametrize("green", [(), ("g1",)])
 def test_while_an_execution_runs_the_keeper_only_renews_locks(
-    rollout: Deployment | None, green: tuple[str, ...]
+    ours: Deployment | None, green: tuple[str, ...]
 ) -> None:
-    seen = PeriodicObservation(cluster(*green), rollout, suspended_for="d-1")
+    seen = PeriodicObservation(cluster(*green), ours, suspended_for="d-1")
     for live in (
         replace(seen, followed=True),
         replace(seen, followed=False, moving=True),
         replace(seen, followed=False, other="d-2"),
     ):
-        assert deeds(live) == set()
+        assert actions(live) == set()
         short = replace(live, cluster=cluster(*green, left=POLICY.lock_minutes * 60 * RENEW_BELOW))
         at_stake = green or live.running or live.other
-        assert deeds(short) == {PeriodicAction.RENEW}
-        assert deeds(short, ALONE) == ({PeriodicAction.RENEW} if at_stake else set())
+        assert actions(short) == {PeriodicAction.RENEW}
+        assert actions(short, ALONE) == ({PeriodicAction.RENEW} if at_stake else set())
 
 
-def test_a_rollout_that_nobody_follows_is_stopped_and_its_votes_go_home() -> None:
+def test_a_deployment_that_nobody_follows_is_stopped_and_its_votes_return_to_blue() -> None:
     seen = PeriodicObservation(cluster("g1"), RUNNING, followed=False, suspended_for="d-1")
-    assert deeds(seen) == {
-        PeriodicAction.HOLD,
+    assert actions(seen) == {
+        PeriodicAction.LOCK_QUORUM,
         PeriodicAction.STOP,
         PeriodicAction.REVERSE_HANDOVER,
     }
-    undone = replace(seen, rollout=STOPPED, undoing=True)
-    assert deeds(undone) == {PeriodicAction.HOLD, PeriodicAction.REVERSE_HANDOVER}
-    assert deeds(replace(undone, cluster=cluster())) == {PeriodicAction.HOLD}
-    assert deeds(replace(undone, called=ATTEMPTS)) == {PeriodicAction.HOLD}
+    undone = replace(seen, ours=STOPPED, undoing=True)
+    assert actions(undone) == {PeriodicAction.LOCK_QUORUM, PeriodicAction.REVERSE_HANDOVER}
+    assert actions(replace(undone, cluster=cluster())) == {PeriodicAction.LOCK_QUORUM}
+    assert actions(replace(undone, reverse_handovers=ATTEMPTS)) == {PeriodicAction.LOCK_QUORUM}
 
 
 def test_after_it_scaling_goes_on_once_the_votes_are_home() -> None:
     seen = PeriodicObservation(cluster(), STOPPED, followed=False, suspended_for="d-1")
-    assert deeds(seen) == {PeriodicAction.CLEAN_UP, PeriodicAction.RECONCILE}
-    assert deeds(seen, ALONE) == {PeriodicAction.CLEAN_UP}
-    home = {PeriodicAction.HOLD, PeriodicAction.REVERSE_HANDOVER}
-    assert deeds(replace(seen, cluster=cluster("g1"))) == home
-    assert deeds(replace(seen, suspended_for=None), ALONE) == set()
+    assert actions(seen) == {PeriodicAction.CLEAN_UP, PeriodicAction.RECONCILE}
+    assert actions(seen, ALONE) == {PeriodicAction.CLEAN_UP}
+    home = {PeriodicAction.LOCK_QUORUM, PeriodicAction.REVERSE_HANDOVER}
+    assert actions(replace(seen, cluster=cluster("g1"))) == home
+    assert actions(replace(seen, suspended_for=None), ALONE) == set()
 
 
 def test_a_replacement_is_ended_once_the_node_has_left_and_no_deployment_runs() -> None:
     here = replace(cluster(), replacement=Replacement("b1", 3, since=1000))
     seen = PeriodicObservation(here, None, followed=False, suspended_for="replace-b1")
     finish = PeriodicAction.FINISH_REPLACEMENT
-    assert finish in deeds(seen), "its task has ended"
-    assert PeriodicAction.CLEAN_UP not in deeds(seen), "this restores the scaling too"
-    assert finish not in deeds(replace(seen, moving=True))
-    assert finish not in deeds(replace(seen, other="d-1"))
+    assert finish in actions(seen), "its task has ended"
+    assert PeriodicAction.CLEAN_UP not in actions(seen), "this restores the scaling too"
+    assert finish not in actions(replace(seen, moving=True))
+    assert finish not in actions(replace(seen, other="d-1"))
     nodes = tuple(replace(node, task=f"arn/{node.address}") for node in here.nodes)
     votes = replace(seen, cluster=replace(here, nodes=nodes))
-    assert deeds(votes) == {PeriodicAction.RECONCILE}, "it still votes, and scaling must wait"
+    assert actions(votes) == {PeriodicAction.RECONCILE}, "it still votes, and scaling must wait"
     late = replace(votes.cluster, at=1000 + LONGEST_SECONDS + 1)
-    assert finish in deeds(replace(votes, cluster=late))
+    assert finish in actions(replace(votes, cluster=late))
 
 
-def test_a_rollout_that_has_succeeded_is_never_undone() -> None:
+def test_a_deployment_that_has_succeeded_is_never_undone() -> None:
     seen = PeriodicObservation(cluster("g1"), SUCCEEDED, followed=False)
-    assert deeds(seen) == {PeriodicAction.HOLD, PeriodicAction.RECONCILE}
+    assert actions(seen) == {PeriodicAction.LOCK_QUORUM, PeriodicAction.RECONCILE}
 
 
 def test_the_keeper_answers_for_a_dead_handover() -> None:
-    seen = PeriodicObservation(cluster(), RUNNING, question="hook-1")
-    assert deeds(seen) == {PeriodicAction.ANSWER}
-    assert deeds(replace(seen, moving=True)) == set()
-    assert deeds(replace(seen, rollout=Deployment("d-1", Progress.RUNNING))) == set()
+    seen = PeriodicObservation(cluster(), RUNNING, unanswered_hook="hook-1")
+    assert actions(seen) == {PeriodicAction.ANSWER}
+    assert actions(replace(seen, moving=True)) == set()
+    assert actions(replace(seen, ours=Deployment("d-1", Progress.RUNNING))) == set()
 
 
-def test_without_reconcile_votes_still_leave_running_tasks_of_a_failed_rollout() -> None:
+def test_without_reconcile_votes_still_leave_running_tasks_of_a_failed_deployment() -> None:
     seen = PeriodicObservation(cluster("g1"), SUCCEEDED, followed=False)
-    assert PeriodicAction.RECONCILE in deeds(seen, ALONE)
+    assert PeriodicAction.RECONCILE in actions(seen, ALONE)
     dead = tuple(
         replace(node, task=None) if node.address == "g1" else node for node in seen.cluster.nodes
     )
     gone = replace(seen, cluster=replace(seen.cluster, nodes=dead))
-    assert PeriodicAction.RECONCILE not in deeds(gone, ALONE)
-    assert PeriodicAction.RECONCILE in deeds(gone)
+    assert PeriodicAction.RECONCILE not in actions(gone, ALONE)
+    assert PeriodicAction.RECONCILE in actions(gone)
 
 
 def test_while_nobody_knows_who_votes_locks_are_renewed_and_nothing_is_moved() -> None:
     seen = PeriodicObservation(cluster(left=60, known=False), RUNNING, followed=False)
-    assert deeds(seen) == {PeriodicAction.RENEW, PeriodicAction.STOP}
+    assert actions(seen) == {PeriodicAction.RENEW, PeriodicAction.STOP}
 
 
 OLD = float(LOCKED - EVERY_SECONDS)
@@ -169,13 +169,13 @@ def outside(seen: ClusterObservation, *addresses: str, left: float = OLD) -> Clu
 
 def let_go(facts: PeriodicObservation, policy: Policy = ALONE) -> set[str]:
     released = locks_to_release(facts, policy)
-    assert (PeriodicAction.LET_GO in deeds(facts, policy)) is bool(released)
+    assert (PeriodicAction.RELEASE in actions(facts, policy)) is bool(released)
     return {node.address for node in released}
 
 
-@pytest.mark.parametrize("rollout", [STOPPED, SUCCEEDED, None])
-def test_locks_that_nothing_needs_are_given_back(rollout: Deployment | None) -> None:
-    seen = PeriodicObservation(cluster(left=OLD), rollout, followed=False)
+@pytest.mark.parametrize("ours", [STOPPED, SUCCEEDED, None])
+def test_locks_that_nothing_needs_are_given_back(ours: Deployment | None) -> None:
+    seen = PeriodicObservation(cluster(left=OLD), ours, followed=False)
     assert let_go(seen) == {"b1", "b2", "b3"}
     assert let_go(seen, POLICY) == set(), "a vote stays locked"
     assert let_go(replace(seen, cluster=cluster(left=OLD + 1))) == set(), "somebody has just begun"
@@ -203,12 +203,12 @@ def test_locks_of_others_are_never_given_back() -> None:
 
 
 @pytest.mark.parametrize("followed", [True, False])
-@pytest.mark.parametrize("rollout", [RUNNING, STOPPED])
+@pytest.mark.parametrize("ours", [RUNNING, STOPPED])
 def test_a_lock_on_a_task_that_does_not_vote_is_given_back_unless_votes_are_moved(
-    rollout: Deployment, followed: bool
+    ours: Deployment, followed: bool
 ) -> None:
     """CodeDeploy could not end the task, because its lock was never removed."""
-    seen = PeriodicObservation(outside(cluster(), "g1", "g2"), rollout, followed=followed)
+    seen = PeriodicObservation(outside(cluster(), "g1", "g2"), ours, followed=followed)
     assert let_go(seen) == {"g1", "g2"}
     assert let_go(replace(seen, moving=True)) == set()
     assert let_go(replace(seen, cluster=outside(cluster(), "g1", left=OLD + 1))) == set()
@@ -227,19 +227,19 @@ def test_a_lost_quorum_is_told_even_if_every_event_was_missed() -> None:
     seen = without_quorum(3, gone="b2 b3")
     for policy in (POLICY, ALONE):
         facts = PeriodicObservation(seen, SUCCEEDED, followed=False)
-        assert PeriodicAction.RECONCILE in deeds(facts, policy)
-        assert PeriodicAction.RECONCILE not in deeds(replace(facts, moving=True), policy)
-        assert PeriodicAction.RECONCILE not in deeds(replace(facts, rollout=RUNNING), policy)
+        assert PeriodicAction.RECONCILE in actions(facts, policy)
+        assert PeriodicAction.RECONCILE not in actions(replace(facts, moving=True), policy)
+        assert PeriodicAction.RECONCILE not in actions(replace(facts, ours=RUNNING), policy)
 
 
-def test_a_rollout_that_cannot_be_undone_any_more_goes_on_though_nobody_follows_it() -> None:
+def test_a_deployment_that_cannot_be_undone_any_more_goes_on_though_nobody_follows_it() -> None:
     done = (DeploymentStage(HANDOVER_STAGE, StageStatus.DONE),)
     final = replace(RUNNING, stages=done, irreversible=True)
     seen = PeriodicObservation(cluster("g1"), final, followed=False, suspended_for="d-1")
-    assert deeds(seen) == {PeriodicAction.HOLD}
-    undone = replace(seen, rollout=replace(final, irreversible=False))
-    assert deeds(undone) == {
-        PeriodicAction.HOLD,
+    assert actions(seen) == {PeriodicAction.LOCK_QUORUM}
+    undone = replace(seen, ours=replace(final, irreversible=False))
+    assert actions(undone) == {
+        PeriodicAction.LOCK_QUORUM,
         PeriodicAction.STOP,
         PeriodicAction.REVERSE_HANDOVER,
     }
@@ -249,7 +249,7 @@ def test_between_deployments_nothing_is_given_up_while_nobody_knows_who_votes() 
     unknown = replace(fleet(3, 0, locked="b1"), membership=Membership.LOCAL)
     ending = replace(unknown, at=LATER - 60)
     seen = PeriodicObservation(ending, STOPPED, followed=False, suspended_for="d-1")
-    assert deeds(seen, ALONE) == {PeriodicAction.RENEW}
+    assert actions(seen, ALONE) == {PeriodicAction.RENEW}
 
 
 @pytest.mark.parametrize(
@@ -261,10 +261,10 @@ def test_the_lock_that_ends_first_decides_unless_it_has_ended(left: float, renew
     assert needs_renewal(replace(cluster(), nodes=nodes), POLICY) is renewed
 
 
-def test_a_rollout_that_has_ended_waits_for_no_answer() -> None:
-    seen = PeriodicObservation(cluster(), replace(STOPPED, stages=ASKED), question="hook-1")
-    assert deeds(seen) == set()
+def test_a_deployment_that_has_ended_waits_for_no_answer() -> None:
+    seen = PeriodicObservation(cluster(), replace(STOPPED, stages=ASKED), unanswered_hook="hook-1")
+    assert actions(seen) == set()
 
 
-def test_without_a_rollout_nothing_must_go_on() -> None:
+def test_without_a_deployment_nothing_must_go_on() -> None:
     assert not PeriodicObservation(cluster()).final

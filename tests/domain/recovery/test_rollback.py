@@ -42,10 +42,10 @@ def seen(**changes: Any) -> RollbackObservation:
     base = RollbackObservation(
         waited=15,
         deadline=3600,
-        rollout=STOPPED,
+        deployment=STOPPED,
         undo=UNDONE,
         cluster=cluster(),
-        hand_back=ReverseHandovers(running=False),
+        reverse_handovers=ReverseHandovers(running=False),
         minimum_voters=3,
     )
     return replace(base, **changes)
@@ -60,31 +60,35 @@ ALONE = replace(STOPPED, undone_by=None)
         ({}, "done", "d-2 has ended well"),
         ({"undo": replace(UNDONE, progress=Progress.RUNNING)}, "wait", "under way"),
         ({"undo": replace(UNDONE, progress=Progress.FAILED)}, "failed", "d-2 ended failed"),
-        ({"rollout": replace(STOPPED, progress=Progress.RUNNING)}, "wait", "being stopped"),
-        ({"rollout": ALONE, "undo": None}, "done", "nothing had to be rolled back"),
-        ({"rollout": ALONE, "undo": None, "waited": 10}, "done", "nothing had to be rolled back"),
-        ({"rollout": ALONE, "undo": None, "waited": 9}, "wait", "not started the rollback yet"),
+        ({"deployment": replace(STOPPED, progress=Progress.RUNNING)}, "wait", "being stopped"),
+        ({"deployment": ALONE, "undo": None}, "done", "nothing had to be rolled back"),
         (
-            {"rollout": replace(ALONE, replaced_by="d-3"), "cluster": cluster(green=GREEN)},
+            {"deployment": ALONE, "undo": None, "waited": 10},
+            "done",
+            "nothing had to be rolled back",
+        ),
+        ({"deployment": ALONE, "undo": None, "waited": 9}, "wait", "not started the rollback yet"),
+        (
+            {"deployment": replace(ALONE, replaced_by="d-3"), "cluster": cluster(green=GREEN)},
             "done",
             "d-3 took its place",
         ),
         (
-            {"rollout": ALONE, "undo": None, "cluster": cluster(green=GREEN)},
+            {"deployment": ALONE, "undo": None, "cluster": cluster(green=GREEN)},
             "wait",
             "has not started the rollback",
         ),
         (
-            {"rollout": ALONE, "undo": None, "cluster": cluster(green=GREEN), "waited": GRACE},
+            {"deployment": ALONE, "undo": None, "cluster": cluster(green=GREEN), "waited": GRACE},
             "failed",
             "3 green tasks still run",
         ),
         (
-            {"rollout": Deployment("d-1", Progress.RUNNING, unstoppable=True)},
+            {"deployment": Deployment("d-1", Progress.RUNNING, unstoppable=True)},
             "wait",
-            "blue is ending",
+            "blue is stopping",
         ),
-        ({"hand_back": ReverseHandovers(running=True)}, "wait", "handed back"),
+        ({"reverse_handovers": ReverseHandovers(running=True)}, "wait", "handed back"),
         ({"cluster": cluster(membership=Membership.LOCAL)}, "wait", "no quorum confirms"),
         ({"cluster": cluster(membership=Membership.UNKNOWN)}, "wait", "no quorum confirms"),
         (
@@ -100,11 +104,11 @@ def test_a_look_at_a_rollback(changes: dict[str, Any], decision: str, says: str)
 
 
 @pytest.mark.parametrize("waited", [15, 3600])
-def test_a_rollout_that_has_succeeded_is_not_rolled_back(waited: int) -> None:
+def test_a_deployment_that_has_succeeded_is_not_rolled_back(waited: int) -> None:
     """Blue is gone, so no vote belongs to it."""
     gone = cluster(blue=(), green=GREEN, voters=GREEN)
-    rollout = replace(STOPPED, progress=Progress.SUCCEEDED, undone_by=None)
-    meaning = assess_rollback(seen(rollout=rollout, undo=None, cluster=gone, waited=waited))
+    deployment = replace(STOPPED, progress=Progress.SUCCEEDED, undone_by=None)
+    meaning = assess_rollback(seen(deployment=deployment, undo=None, cluster=gone, waited=waited))
     assert meaning.decision is RollbackDecision.SUCCEEDED
 
 
@@ -129,7 +133,7 @@ def test_a_member_without_a_task_is_removed_too() -> None:
 def test_after_some_attempts_a_person_is_asked() -> None:
     voting = cluster(green=GREEN, voters=("b1", "g1", "g2"))
     spent = ReverseHandovers(running=False, ended=ATTEMPTS, why="no blue task is ready")
-    meaning = assess_rollback(seen(cluster=voting, hand_back=spent))
+    meaning = assess_rollback(seen(cluster=voting, reverse_handovers=spent))
     assert meaning.decision is RollbackDecision.FAILED
     assert "no blue task is ready" in meaning.reason
 
@@ -174,7 +178,7 @@ def test_too_few_voters_are_made_up_from_blue_once(voters: int, ended: int, deci
     """A cluster was recovered from one node before any vote had moved. The deployment ended as
     failed, and told people to add voters."""
     left = cluster(voters=("b1", "b2", "b3")[:voters])
-    found = assess_rollback(seen(cluster=left, hand_back=ReverseHandovers(False, ended)))
+    found = assess_rollback(seen(cluster=left, reverse_handovers=ReverseHandovers(False, ended)))
     assert found.decision == decision
 
 
@@ -192,7 +196,7 @@ DEATHS = {
 }
 
 
-def rollout(progress: Progress, stage: StageStatus) -> Deployment:
+def deployment(progress: Progress, stage: StageStatus) -> Deployment:
     return Deployment("d-1", progress, stages=(DeploymentStage(HANDOVER_STAGE, stage),))
 
 
@@ -201,28 +205,35 @@ def rollout(progress: Progress, stage: StageStatus) -> Deployment:
 def test_an_open_call_is_answered_unless_the_handover_can_be_resumed(
     death: str, stage: StageStatus
 ) -> None:
-    found = recovery_of(DEATHS[death], rollout(Progress.RUNNING, stage), LONGEST)
+    found = recovery_of(DEATHS[death], deployment(Progress.RUNNING, stage), LONGEST)
     assert found is (Recovery.RESUME if death == "stopped" else Recovery.ANSWER)
 
 
 @pytest.mark.parametrize("stage", [StageStatus.DONE, StageStatus.FAILED])
 @pytest.mark.parametrize("death", DEATHS)
 def test_an_answered_call_is_not_answered_again(death: str, stage: StageStatus) -> None:
-    assert recovery_of(DEATHS[death], rollout(Progress.RUNNING, stage), LONGEST) is Recovery.NOTHING
     assert (
-        recovery_of(DEATHS[death], rollout(Progress.SUCCEEDED, stage), LONGEST) is Recovery.NOTHING
+        recovery_of(DEATHS[death], deployment(Progress.RUNNING, stage), LONGEST) is Recovery.NOTHING
+    )
+    assert (
+        recovery_of(DEATHS[death], deployment(Progress.SUCCEEDED, stage), LONGEST)
+        is Recovery.NOTHING
     )
 
 
 @pytest.mark.parametrize("progress", [Progress.STOPPED, Progress.FAILED])
-def test_while_the_rollout_is_rolled_back_the_votes_still_have_to_go_home(
+def test_while_the_deployment_is_rolled_back_the_votes_still_have_to_return_to_blue(
     progress: Progress,
 ) -> None:
     for stage in (StageStatus.RUNNING, StageStatus.FAILED):
-        assert recovery_of(ABORTED, rollout(progress, stage), LONGEST) is Recovery.RESUME
+        assert recovery_of(ABORTED, deployment(progress, stage), LONGEST) is Recovery.RESUME
     failed = DEATHS["failed"]
-    assert recovery_of(failed, rollout(progress, StageStatus.RUNNING), LONGEST) is Recovery.ANSWER
-    assert recovery_of(failed, rollout(progress, StageStatus.FAILED), LONGEST) is Recovery.NOTHING
+    assert (
+        recovery_of(failed, deployment(progress, StageStatus.RUNNING), LONGEST) is Recovery.ANSWER
+    )
+    assert (
+        recovery_of(failed, deployment(progress, StageStatus.FAILED), LONGEST) is Recovery.NOTHING
+    )
 
 
 @pytest.mark.parametrize("death", DEATHS)

@@ -56,7 +56,9 @@ class Service:
             self,
             SystemClock(),
             POLICY,
-            end_task=lambda task, _: pytest.fail(f"{task} was ended, and etcd can move leadership"),
+            stop_task=lambda task, _: pytest.fail(
+                f"{task} was ended, and etcd can move leadership"
+            ),
         )
 
     def roster(self, deployment: str | None) -> Roster:

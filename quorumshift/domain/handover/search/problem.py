@@ -80,7 +80,7 @@ class Problem:
     here: tuple[int, ...] = ()
     """How many nodes of each group vote now. Refused steps are avoided only as long as the same
     nodes vote, because the next change may be what they needed. Empty: no step was refused."""
-    ending: bool = False
+    released_tasks_stop: bool = False
     """Whether a leaving task stops as soon as it is not locked, as green's do in a rollback."""
     locks_green: bool = True
     """Whether a green node is locked for as long as it votes, so that a rollback stops no voter."""
@@ -212,10 +212,10 @@ class Votes:
         """With one voter more, which has not got the log yet (dissertation, section 4.2.1)."""
         return Tally(quorum(self.total + 1), self.healthy, self.blue, self.green)
 
-    def while_electing(self, ended: Colour) -> Tally:
+    def while_electing(self, stopped: Colour) -> Tally:
         """Return the tally after a healthy leader of this colour has stopped, until it is
         removed."""
-        blue, green = self.blue - (ended is Colour.BLUE), self.green - (ended is Colour.GREEN)
+        blue, green = self.blue - (stopped is Colour.BLUE), self.green - (stopped is Colour.GREEN)
         return Tally(self.quorum, self.healthy - 1, blue, green)
 
     def quorum_without(self, colour: Colour) -> bool:

@@ -15,9 +15,9 @@ edge is one operation that leads to another state. There is no edge for what may
   releases no green voter even without that rule. Only the last leader that cannot transfer
   leadership has to stop as a voter.
 - A lock of somebody else is released.
-- A voter's lock is released, its task stops for that (``Problem.ending``), and fewer voters or less
-  tolerance stay than the policy requires. The last leader that cannot transfer leadership has to
-  stop all the same.
+- A voter's lock is released, its task stops for that (``Problem.released_tasks_stop``), and fewer
+  voters or less tolerance stay than the policy requires. The last leader that cannot transfer
+  leadership has to stop all the same.
 - A node is admitted while a voter is unhealthy, if the Raft refuses that.
 - A step is done that was refused for long, while the same nodes vote as then.
 - The leader is removed, or a healthy voter while an unhealthy one may leave instead.
@@ -109,7 +109,7 @@ class Space(Layout):
         """How many votes of the goal's quorum cannot be locked."""
         self.goal_locks = goal.quorum - self.goal_unlockable
         """How many votes of the goal must be locked in the end."""
-        self._forward = problem.locks_green and not problem.ending
+        self._forward = problem.locks_green and not problem.released_tasks_stop
         self._goal_green = goal.green if self._forward else 0
         self._green = [at for at, one in enumerate(self.groups) if one.colour is Colour.GREEN]
         theirs = sum(one.size for one in self.groups if one.pinned and not one.goal)
@@ -182,7 +182,7 @@ class Space(Layout):
     def _least_uncovered(self, state: int) -> int:
         """How many locks are missing even if those that may move are spread as well as possible."""
         votes, cover = self.votes(state & self.voters_mask), self.problem.cover
-        if not (self.problem.locks_green or self.problem.ending):
+        if not (self.problem.locks_green or self.problem.released_tasks_stop):
             return votes.floors[cover]
         held = sum(state >> self.locked_at[at] & COUNTER for at in self._green)
         places = max(0, self.problem.budget - held)
@@ -232,9 +232,9 @@ class Space(Layout):
         last = voters == self.goal_voters + (1 << self.voters_at[at])
         if last and at == self.leader(after) and not problem.transfer:
             return True
-        if group.colour is Colour.GREEN and (problem.locks_green or problem.ending):
+        if group.colour is Colour.GREEN and (problem.locks_green or problem.released_tasks_stop):
             return False
-        if _needs_no_lock(group) or not group.healthy or not problem.ending:
+        if _needs_no_lock(group) or not group.healthy or not problem.released_tasks_stop:
             return True
         staying = sum(
             after >> (self.voters_at if _needs_no_lock(one) else self.locked_at)[each] & COUNTER
@@ -287,7 +287,7 @@ class Space(Layout):
         if meanwhile is None:
             return 0
         before = self.votes(plain & self.voters_mask)
-        excused = self.problem.ending and before.healthy == before.total
+        excused = self.problem.released_tasks_stop and before.healthy == before.total
         required = 0 if excused else min(self.problem.tolerance, before.tolerance)
         tolerance = meanwhile.healthy - meanwhile.quorum
         if tolerance < max(weakest, required):

@@ -55,7 +55,9 @@ def space_of(puzzle: Puzzle, cover: LockCover = LockCover.QUORUM) -> Space:
         minimum_voters=puzzle.minimum,
         locks_green=puzzle.locks_green,
     )
-    return Space(replace(asked, groups=groups, strict=True, ending=puzzle.ending, cover=cover))
+    return Space(
+        replace(asked, groups=groups, strict=True, released_tasks_stop=puzzle.ending, cover=cover)
+    )
 
 
 def packed(space: Space, state: State, nodes: Sequence[str] = NODES) -> int:
