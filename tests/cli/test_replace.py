@@ -20,8 +20,8 @@ from quorumshift.usecases.observer import Observer
 from tests.cli.test_recover import on_a_terminal
 from tests.config.files import IN_THE_CLEAR
 from tests.usecases.test_between_deployments import quiet, reconcile
+from tests.usecases.test_iterations import POLICY
 from tests.usecases.test_replacing import finish, replacing
-from tests.usecases.test_turns import POLICY
 
 
 class Scene:

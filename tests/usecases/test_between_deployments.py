@@ -20,7 +20,7 @@ from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import MemoryService
-from tests.usecases.test_turns import POLICY, machine
+from tests.usecases.test_iterations import POLICY, machine
 
 
 def reconcile(

@@ -1,4 +1,4 @@
-"""Before blue may end, the handover waits for its users, but not for ever."""
+"""Before blue may stop, the handover waits for its users, but not for ever."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour, R
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.handover.draining import (
-    LATEST_SECONDS,
-    PAUSE_SECONDS,
+from quorumshift.domain.handover.iteration import (
+    DRAIN_DEADLINE_SECONDS,
+    DRAIN_PAUSE_SECONDS,
     DrainWait,
     drain_wait,
+    next_iteration,
     users_of_blue,
 )
-from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import LONGEST_SECONDS, StepKind
 from quorumshift.usecases.handover import Handover
@@ -64,7 +64,7 @@ def test_it_waits_for_blues_users_and_counts_its_pauses() -> None:
             "2 min."
         )
         assert planned.stuck_since is None, "to wait for users is no standstill"
-        assert 0 < planned.settle_seconds <= PAUSE_SECONDS
+        assert 0 < planned.settle_seconds <= DRAIN_PAUSE_SECONDS
         handed_out += planned.settle_seconds
         assert planned.drained_seconds == handed_out
         planned = turn(seen, planned)
@@ -112,11 +112,11 @@ def test_without_a_wait_users_are_not_mentioned() -> None:
 
 def test_that_time_is_up_is_said_only_if_users_are_left() -> None:
     many, few = with_users(HANDED_OVER, b1=99), with_users(HANDED_OVER, b1=1)
-    assert drain_wait(many, POLICY, 60, LATEST_SECONDS).text.endswith(
+    assert drain_wait(many, POLICY, 60, DRAIN_DEADLINE_SECONDS).text.endswith(
         "and the deployment must have its answer now."
     )
-    assert drain_wait(many, POLICY, 120, LATEST_SECONDS).text.endswith("of 2 min.")
-    assert drain_wait(few, POLICY, 60, LATEST_SECONDS).text.endswith("of 2 min.")
+    assert drain_wait(many, POLICY, 120, DRAIN_DEADLINE_SECONDS).text.endswith("of 2 min.")
+    assert drain_wait(few, POLICY, 60, DRAIN_DEADLINE_SECONDS).text.endswith("of 2 min.")
 
 
 def test_the_wait_ends_when_few_users_are_left() -> None:
@@ -147,7 +147,12 @@ def test_the_answer_is_in_time_even_with_many_drain_minutes() -> None:
         seen = replace(with_users(HANDED_OVER, b1=99), at=HANDED_OVER.at + passed)
         planned = turn(seen, planned, policy)
     assert planned.decision is IterationDecision.DONE
-    assert LATEST_SECONDS <= passed < LATEST_SECONDS + 60 + PAUSE_SECONDS < LONGEST_SECONDS
+    assert (
+        DRAIN_DEADLINE_SECONDS
+        <= passed
+        < DRAIN_DEADLINE_SECONDS + 60 + DRAIN_PAUSE_SECONDS
+        < LONGEST_SECONDS
+    )
     assert "the deployment must have its answer now" in planned.reason
 
 
@@ -163,7 +168,7 @@ def test_locks_are_renewed_during_the_wait() -> None:
     assert (renewing.decision, renewing.plan.step.kind) == (IterationDecision.STEP, StepKind.LOCK)
     assert (renewing.settle_seconds, renewing.drained_seconds) == (0, waiting.drained_seconds)
     again = turn(seen, renewing)
-    assert again.drained_seconds == waiting.drained_seconds + PAUSE_SECONDS
+    assert again.drained_seconds == waiting.drained_seconds + DRAIN_PAUSE_SECONDS
 
 
 def test_after_a_stop_the_reason_names_the_wait() -> None:
@@ -182,7 +187,7 @@ def test_after_a_stop_the_reason_names_the_wait() -> None:
     stopped=st.booleans(),
     dialect=dialects(),
     policy=policies(),
-    earlier=st.sampled_from([0.0, 30.0, LATEST_SECONDS, LONGEST_SECONDS + 1]),
+    earlier=st.sampled_from([0.0, 30.0, DRAIN_DEADLINE_SECONDS, LONGEST_SECONDS + 1]),
     drained=st.integers(0, 150),
     last_seen=observations(),
 )

@@ -15,7 +15,7 @@ from quorumshift.domain.handover.memory import Iteration
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.usecases.handover import FRESH_SECONDS, RETRY_SECONDS, STARTS_SECONDS, Handover
 from tests.usecases.service import DEPLOYMENT, MemoryService
-from tests.usecases.test_turns import POLICY, machine
+from tests.usecases.test_iterations import POLICY, machine
 
 
 @dataclass

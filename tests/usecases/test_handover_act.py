@@ -14,7 +14,7 @@ from quorumshift.domain.handover.memory import Iteration, IterationDecision, Ste
 from quorumshift.domain.handover.steps import Step, StepKind
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import DEPLOYMENT, MemoryService
-from tests.usecases.test_turns import POLICY, machine
+from tests.usecases.test_iterations import POLICY, machine
 
 OTHER = Deployment("d-2", Progress.RUNNING)
 

@@ -11,8 +11,8 @@ from quorumshift.domain.cluster.state import SAME_CAUSE_SECONDS
 from quorumshift.usecases.reconciling import Reconciled, Reconciler
 from tests.usecases.service import MemoryService
 from tests.usecases.test_between_deployments import quiet
+from tests.usecases.test_iterations import POLICY, machine
 from tests.usecases.test_recovering import Executions
-from tests.usecases.test_turns import POLICY, machine
 
 
 def look(service: MemoryService) -> Reconciled:

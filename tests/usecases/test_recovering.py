@@ -25,7 +25,7 @@ from tasks import recover
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import MemoryService
 from tests.usecases.test_between_deployments import has_quorum, quiet, reconcile
-from tests.usecases.test_turns import POLICY, machine
+from tests.usecases.test_iterations import POLICY, machine
 
 CONTEXT = SimpleNamespace(get_remaining_time_in_millis=lambda: 900_000)
 

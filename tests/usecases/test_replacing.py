@@ -1,4 +1,4 @@
-"""A person replaces a node without a deployment."""
+"""The operator replaces a node without a deployment."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from quorumshift.usecases.reconciling import NodeReplacer
 from tests.adapters.aws.ecs.one_target import OneTarget
 from tests.usecases.service import MemoryService
 from tests.usecases.test_between_deployments import quiet, reconcile
-from tests.usecases.test_turns import POLICY
+from tests.usecases.test_iterations import POLICY
 
 
 @dataclass

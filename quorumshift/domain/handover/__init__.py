@@ -12,7 +12,7 @@ The state machine ``handover`` repeats three states: ``Observe``, ``Plan``, ``Ac
                               search/    A* over configurations of voters and locks
                               obstacles  why there is no path, and what the operator can do
       4. decide             iteration  step, wait, done or blocked
-                              draining, between_deployments: two more reasons to wait
+                              between_deployments: the rules when no deployment runs
     -> Iteration, stored as JSON
 
 Only a plan that is blocked, stuck or at the end of a pause leads back to 2, once: the goal becomes

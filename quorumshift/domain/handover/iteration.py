@@ -14,7 +14,6 @@ from quorumshift.domain.handover.between_deployments import (
     votes_belong_to,
     with_votes_locked,
 )
-from quorumshift.domain.handover.draining import drain_wait
 from quorumshift.domain.handover.facts import Facts, derive_facts
 from quorumshift.domain.handover.goal import Course, current_course, goal_for
 from quorumshift.domain.handover.locks import is_pinned
@@ -40,6 +39,11 @@ PAUSES = (1, 10)
 """The shortest and the longest pause between two iterations without progress, in seconds."""
 PROTECTION_SECONDS = 1800.0
 """How long the handover waits for somebody else's protection of a blue task to expire."""
+DRAIN_PAUSE_SECONDS = 15
+"""The pause between two counts of blue's users, in the deployment's seconds."""
+DRAIN_DEADLINE_SECONDS = 2100.0
+"""After this time the handover waits for no user any more, in real seconds since it began.
+CodeDeploy wants an answer within an hour, and some of it is kept for what may still go wrong."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -386,3 +390,46 @@ def _pause(now: _Context, route: _Route, ruling: _Ruling) -> int:
     if since is None:
         return shortest
     return min(longest, max(shortest, round((now.at - since) / 6)))
+
+
+# Drain: blue's users get a limited time to disconnect
+
+
+@dataclass(frozen=True, slots=True)
+class DrainWait:
+    """Whether to wait for blue's users."""
+
+    text: str
+    """How many users there are and how long it has waited; empty: the policy requires no wait, or
+    no node reports its users."""
+    pause: int
+    """Seconds until the next observation; 0: do not wait any longer."""
+
+
+def drain_wait(seen: ClusterObservation, policy: Policy, waited: int, lasted: float) -> DrainWait:
+    """Whether to wait for blue's users, now that blue could stop.
+
+    ``waited``: all pauses for users so far, in the deployment's seconds. They are counted, not
+    measured: ``seen.at`` and ``lasted``, the time since the handover began, are the cluster's
+    seconds, and in a rehearsal a deployment runs faster than its cluster.
+    """
+    users = users_of_blue(seen)
+    longest = policy.drain_minutes * 60
+    if users is None or not longest:
+        return DrainWait("", 0)
+    text = f"{users:,} user{' is' if users == 1 else 's are'} still connected to blue"
+    text += f" (limit {policy.drain_connections:,}); waited {waited / 60:.1f} of {longest / 60:.0f}"
+    left = max(0, longest - waited) if users > policy.drain_connections else 0
+    if left and lasted >= DRAIN_DEADLINE_SECONDS:
+        return DrainWait(f"{text} min, and the deployment must have its answer now.", 0)
+    return DrainWait(f"{text} min.", min(DRAIN_PAUSE_SECONDS, left))
+
+
+def users_of_blue(seen: ClusterObservation) -> int | None:
+    """Return how many users are connected to blue tasks; ``None``: no task reports it."""
+    reported = [
+        node.connections
+        for node in seen.nodes
+        if node.colour is Colour.BLUE and node.connections is not None
+    ]
+    return sum(reported) if reported else None

@@ -81,7 +81,7 @@ class PeriodicObservation:
     """Everything that the periodic reconciler knows when it decides.
 
     ``cluster``: the Raft cluster.
-    ``ours``: the last one that an execution of ours started, if there is one.
+    ``ours``: the last deployment that an execution of ours started, if there is one.
     ``undoing``: the rollback of that deployment is under way.
     ``other``: the id of any other deployment that is under way, or empty.
     ``followed``: the deployment's execution runs, has only just ended, or is not known.

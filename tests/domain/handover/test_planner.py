@@ -349,7 +349,7 @@ def test_nobody_is_told_to_stop_a_task_that_has_ended() -> None:
     assert found.reason == "Only 2 of 3 green tasks exist; ECS is starting the others."
 
 
-# What a turn decides besides the plan. Whole handovers: tests/usecases/test_turns.py.
+# What a turn decides besides the plan. Whole handovers: tests/usecases/test_iterations.py.
 
 
 def test_a_handover_that_is_overtaken_plans_nothing() -> None:

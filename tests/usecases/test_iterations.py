@@ -1,4 +1,4 @@
-"""The handover, turn by turn, over a cluster that follows the real rules."""
+"""Whole handovers, iteration by iteration, over a cluster that follows the real rules."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""The way back when something stays wrong: tasks are missing, voters stay silent, steps are refused
-for good or are never done."""
+"""The reverse handover when something stays wrong: tasks are missing, voters stay unreachable,
+steps are refused for good or are never done."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from quorumshift.domain.handover.memory import (
 from quorumshift.domain.handover.steps import LONGEST_SECONDS
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import DEPLOYMENT, MemoryService
-from tests.usecases.test_turns import POLICY, machine
+from tests.usecases.test_iterations import POLICY, machine
 
 Meddle = Callable[[Iteration | None], None]
 TURNS = 400
@@ -226,7 +226,7 @@ def test_on_the_way_forward_a_step_that_is_never_done_turns_back() -> None:
 
 
 def test_a_voter_that_is_silent_for_a_moment_keeps_its_vote_in_the_last_resort() -> None:
-    """The last resort replaces only voters that stay silent."""
+    """The last resort replaces only voters that stay unreachable."""
     back = Back("b1 b3 g1 g2")
     back.service.still.add("b2")  # it learns nothing, for a long time
     blinked = back.node("b3")

@@ -1,5 +1,5 @@
-"""Green nodes that founded clusters of their own: others vote instead, or the handover turns
-back."""
+"""Green nodes that bootstrapped clusters of their own: others vote instead, or the handover is
+reversed."""
 
 from __future__ import annotations
 

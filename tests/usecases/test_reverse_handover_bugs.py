@@ -1,4 +1,4 @@
-"""Defects that the way back once had, put in again: its tests must find each of them."""
+"""Defects that the reverse handover once had, put in again: its tests must find each of them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from quorumshift.domain.handover import goal
 from quorumshift.domain.handover import iteration as turns
 from quorumshift.domain.handover import memory as standstill
 from quorumshift.domain.handover.memory import Memory
-from tests.usecases import test_way_back as tests
+from tests.usecases import test_reverse_handover as tests
 
 Patch = pytest.MonkeyPatch
 BUGS: dict[str, tuple[Callable[[Patch], object], Callable[[], object]]] = {
