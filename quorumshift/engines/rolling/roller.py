@@ -381,7 +381,9 @@ class Roller:
         needed = taken * (1 + seen.memory.left / done) if done else 0
         for tool, minutes in _WAITS:
             cause = f"{record.id}-{tool}"
-            if max(needed, taken / 0.75) >= minutes * 60 > taken and not self.w.sent.told(cause):
+            if max(needed, taken / 0.75) >= minutes * 60 > taken and not self.w.sent.was_sent(
+                cause
+            ):
                 text = (
                     f"If {tool} started it, {tool} may stop waiting in {minutes - taken / 60:.0f} "
                     f"minutes, and {seen.memory.left} nodes are left. The quorum is guarded all "
