@@ -90,15 +90,21 @@ class SecurityGroups(Construct):
         self._vpc = vpc
         self.made: set[str] = set()
         adopt = configuration.adopt
-        self.balancer = self._group(
-            "Balancer", adopt.load_balancer_security_group, "load balancer", outbound=False
-        )
+        self.balancer_id = ""
+        if configuration.shifts_traffic:
+            self.balancer = self._group(
+                "Balancer", adopt.load_balancer_security_group, "load balancer", outbound=False
+            )
+            self.balancer_id = self.balancer.security_group_id
         self.tasks = self._group("Tasks", adopt.tasks_security_group, "tasks")
         self.functions = self._group(
             "Functions", adopt.functions_security_group, "functions of the deployment"
         )
         self._open_tasks(configuration)
-        if configuration.load_balancer.internal:
+        if not configuration.shifts_traffic:
+            for peer in map(ec2.Peer.ipv4, ranges if self._is_made(self.tasks) else ()):
+                self.tasks.add_ingress_rule(peer, ec2.Port.tcp(configuration.service.port), "users")
+        elif configuration.load_balancer.internal:
             self._open_to_the_vpc(configuration, ranges)
         else:
             self._open_listeners(configuration, outgoing)
@@ -121,8 +127,11 @@ class SecurityGroups(Construct):
     def _open_tasks(self, configuration: Configuration) -> None:
         service, raft = configuration.service, configuration.raft
         for port in sorted({service.port, service.health[0]}):
-            self._allow(self.balancer, self.tasks, port, "load balancer")
-            self._allow(self.functions, self.tasks, port, "health checks of hooks")
+            if configuration.shifts_traffic:
+                self._allow(self.balancer, self.tasks, port, "load balancer")
+                self._allow(self.functions, self.tasks, port, "health checks of hooks")
+            elif port == service.port and any(check.path for check in configuration.checks):
+                self._allow(self.functions, self.tasks, port, "checks of a new node")
         for port in (raft.port, raft.peer_port):
             self._allow(self.tasks, self.tasks, port, "Raft between tasks")
         self._allow(self.functions, self.tasks, raft.port, "Raft observation and handover")
@@ -180,6 +189,9 @@ class SecurityGroups(Construct):
 def is_needed(configuration: Configuration) -> bool:
     """Whether the stack would create anything: the VPC, a security group, or a rule."""
     adopt = configuration.adopt
+    if not configuration.shifts_traffic:  # the guard of an adopted service is a single stack
+        groups = adopt.tasks_security_group and adopt.functions_security_group
+        return not (adopt.service or groups)
     groups = (
         adopt.load_balancer_security_group,
         adopt.tasks_security_group,
@@ -210,7 +222,7 @@ class NetworkStack(Stack):
             vpc=made.vpc.vpc_id if made else adopt.vpc,
             private_subnets=_ids(made.vpc.private_subnets) if made else adopt.private_subnets,
             public_subnets=_ids(made.vpc.public_subnets) if made else adopt.public_subnets,
-            balancer=groups.balancer.security_group_id,
+            balancer=groups.balancer_id,
             tasks=groups.tasks.security_group_id,
             functions=groups.functions.security_group_id,
         )
@@ -231,7 +243,8 @@ class NetworkStack(Stack):
             "LoadBalancerSecurityGroup": resources.balancer,
         }
         for name, value in values.items():
-            CfnOutput(self, name, value=value)
+            if value:
+                CfnOutput(self, name, value=value)
 
     def _output_who_connects(self) -> None:
         """The database belongs to somebody else, whose security group has to let these groups

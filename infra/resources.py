@@ -103,6 +103,11 @@ class TrafficResources:
             test_listener=adopt.test_listener,
         )
 
+    @classmethod
+    def absent(cls) -> TrafficResources:
+        """For an engine that shifts no traffic: every name is empty."""
+        return cls("", "", TargetGroupNames("", ""), TargetGroupNames("", ""), "", "")
+
     def test_url(self, configuration: Configuration) -> str:
         """Where the hooks send requests to green before users reach it."""
         balancer = configuration.load_balancer

@@ -14,6 +14,7 @@ from aws_cdk import App, CfnOutput, Stack
 from aws_cdk import aws_iam as iam
 from constructs import Construct
 
+from infra.deployment.guard import GuardStack
 from infra.deployment.stack import DeploymentStack
 from infra.network import NetworkStack, is_needed
 from infra.packaging import libraries, packages
@@ -38,16 +39,17 @@ def add_stacks(scope: Construct, configuration: Configuration, artifacts: Artifa
     else:
         network = NetworkResources.adopted(configuration)
     if configuration.adopt.service:
-        traffic, service = (
-            TrafficResources.adopted(configuration),
-            ServiceResources.adopted(configuration),
-        )
+        traffic, service = None, ServiceResources.adopted(configuration)
     else:
         running = ServiceStack(scope, configuration, network)
         traffic, service = running.traffic, running.service
         _after(running, before)
         before.append(running)
-    deployment = DeploymentStack(scope, configuration, network, traffic, service, artifacts)
+    if configuration.shifts_traffic:
+        traffic = traffic or TrafficResources.adopted(configuration)
+        deployment = DeploymentStack(scope, configuration, network, traffic, service, artifacts)
+    else:
+        deployment = GuardStack(scope, configuration, network, service, artifacts)
     _after(deployment, before)
     for stack in (*before, deployment):
         # Not a tag: CloudFormation would update every resource with each release, listeners too.

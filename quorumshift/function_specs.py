@@ -11,10 +11,12 @@ from dataclasses import dataclass, replace
 from enum import StrEnum, auto
 from typing import TYPE_CHECKING
 
-from quorumshift.names import HOOKS, KEEP, RECONCILE, RECOVER, SLACK, WAKE, WATCHDOG
+from quorumshift import registry
+from quorumshift.names import HOOKS, KEEP, RECONCILE, RECOVER, RELEASE_LOCKS, SLACK, WAKE, WATCHDOG
 from quorumshift.states import SAVE_SNAPSHOT, STATES
 
 if TYPE_CHECKING:
+    from quorumshift.config import Configuration
     from quorumshift.engines.base import Engine
 
 
@@ -48,6 +50,7 @@ class FunctionSpec:
     ``memory``: megabytes.
     ``reserved``: its reserved concurrency: how many may run at once, however busy the account is,
     and no more. 0: none is reserved.
+    ``role``: functions with the same one share a role and a log group. Empty: it has its own.
     """
 
     name: str
@@ -58,6 +61,7 @@ class FunctionSpec:
     timeout_seconds: int = 50
     memory: int = 256
     reserved: int = 0
+    role: str = ""
 
 
 TAG_A_TASK = "ecs:TagResource#task"
@@ -70,7 +74,7 @@ def action_of(granted: str) -> str:
 
 
 # What the actions are for, so that functions can be granted a purpose rather than single actions.
-_OBSERVE = (
+READ_TASKS = (
     "ecs:DescribeServices",
     "ecs:DescribeTaskDefinition",
     "ecs:DescribeTasks",
@@ -78,7 +82,7 @@ _OBSERVE = (
     "ecs:ListTasks",
     Need.READ_TASK_SETS,
 )
-_LOCK = (
+LOCK_TASKS = (
     "ecs:DescribeTasks",
     "ecs:GetTaskProtection",
     "ecs:UpdateTaskProtection",
@@ -96,14 +100,14 @@ _SCALE = (
     "ecs:DescribeServices",
     "ecs:UpdateService",
 )
-_RESUME_SCALING = (*_SCALE, "application-autoscaling:UntagResource")
-_SUSPEND_SCALING = (*_RESUME_SCALING, "application-autoscaling:TagResource")
+RESUME_SCALING = (*_SCALE, "application-autoscaling:UntagResource")
+_SUSPEND_SCALING = (*RESUME_SCALING, "application-autoscaling:TagResource")
 _READ_EVIDENCE = ("logs:GetLogEvents",)
 _START_HANDOVER = ("states:DescribeExecution", "states:StartExecution")
 _RESUME_HANDOVER = ("states:RedriveExecution",)
 _NOTIFY = ("sns:Publish",)
 _MEASURE_TRAFFIC = (Need.READ_ROUTES, "elasticloadbalancing:DescribeTargetHealth")
-_CLEAN_UP = (*_OBSERVE, *_LOCK, *_DEPLOYMENTS, *_RESUME_SCALING)
+_CLEAN_UP = (*READ_TASKS, *LOCK_TASKS, *_DEPLOYMENTS, *RESUME_SCALING)
 _STOP_AND_CLEAN_UP = (
     *_CLEAN_UP,
     Need.STOP_DEPLOYMENT,
@@ -134,8 +138,8 @@ _DEPLOY = (
     FunctionSpec(
         "MakeRoom",
         (
-            *_OBSERVE,
-            *_LOCK,
+            *READ_TASKS,
+            *LOCK_TASKS,
             *_DEPLOYMENTS,
             *_START_HANDOVER,
             *_RESUME_HANDOVER,
@@ -167,12 +171,12 @@ _DEPLOY = (
         ),
     ),
     FunctionSpec(
-        "VerifyRaft", (*_OBSERVE, Need.LIST_DEPLOYMENTS), reaches_nodes=True, settles=True
+        "VerifyRaft", (*READ_TASKS, Need.LIST_DEPLOYMENTS), reaches_nodes=True, settles=True
     ),
     FunctionSpec(
         # It may also write into the bucket for snapshots, if there is one.
         SAVE_SNAPSHOT,
-        _OBSERVE,
+        READ_TASKS,
         reaches_nodes=True,
         timeout_seconds=890,
         memory=_SNAPSHOT_MEMORY,
@@ -190,8 +194,8 @@ _DEPLOY = (
     FunctionSpec(
         "PollDeployment",
         (
-            *_OBSERVE,
-            *_LOCK,
+            *READ_TASKS,
+            *LOCK_TASKS,
             Need.READ_DEPLOYMENT,
             *_READ_EVIDENCE,
             "cloudwatch:DescribeAlarms",
@@ -211,7 +215,7 @@ _DEPLOY = (
     FunctionSpec("NotifyRollingBack", _NOTIFY, timeout_seconds=NOTIFY_SECONDS),
     FunctionSpec(
         "PollRollback",
-        (*_OBSERVE, *_DEPLOYMENTS, *_START_HANDOVER, *_RESUME_HANDOVER),
+        (*READ_TASKS, *_DEPLOYMENTS, *_START_HANDOVER, *_RESUME_HANDOVER),
         reaches_nodes=True,
         timeout_seconds=110,
     ),
@@ -233,26 +237,26 @@ _DEPLOY = (
 _HANDOVER = (
     FunctionSpec(
         "Observe",
-        (*_OBSERVE, *_DEPLOYMENTS, *_READ_EVIDENCE),
+        (*READ_TASKS, *_DEPLOYMENTS, *_READ_EVIDENCE),
         reaches_nodes=True,
     ),
     FunctionSpec("Plan", _NOTIFY, memory=512),
     FunctionSpec(
         "Act",
-        (*_LOCK, *_DEPLOYMENTS),
+        (*LOCK_TASKS, *_DEPLOYMENTS),
         reaches_nodes=True,
         timeout_seconds=290,
     ),
     FunctionSpec(
         "AnswerSucceeded",
-        (*_OBSERVE, *_DEPLOYMENTS, *_ANSWER_HOOK),
+        (*READ_TASKS, *_DEPLOYMENTS, *_ANSWER_HOOK),
         reaches_nodes=True,
     ),
     FunctionSpec(
         "Conclude",
         (
-            *_OBSERVE,
-            *_LOCK,
+            *READ_TASKS,
+            *LOCK_TASKS,
             *_DEPLOYMENTS,
             *_ANSWER_HOOK,
             *_READ_EVIDENCE,
@@ -267,20 +271,20 @@ _HOOKS = tuple(
     for spec in (
         FunctionSpec(
             "BeforeInstall",
-            (*_OBSERVE, *_LOCK, Need.READ_DEPLOYMENT, *_ANSWER_HOOK),
+            (*READ_TASKS, *LOCK_TASKS, Need.READ_DEPLOYMENT, *_ANSWER_HOOK),
             "Checks the Raft cluster and locks a quorum of its votes",
             reaches_nodes=True,
         ),
         FunctionSpec(
             "AfterInstall",
-            (*_OBSERVE, *_LOCK, Need.READ_DEPLOYMENT, *_ANSWER_HOOK),
+            (*READ_TASKS, *LOCK_TASKS, Need.READ_DEPLOYMENT, *_ANSWER_HOOK),
             "Checks that every green task runs, is healthy and has no vote",
             reaches_nodes=True,
         ),
         FunctionSpec(
             "AfterAllowTestTraffic",
             (
-                *_OBSERVE,
+                *READ_TASKS,
                 Need.READ_DEPLOYMENT,
                 *_ANSWER_HOOK,
                 *_MEASURE_TRAFFIC,
@@ -293,7 +297,7 @@ _HOOKS = tuple(
         FunctionSpec(
             "BeforeAllowTraffic",
             (
-                *_OBSERVE,
+                *READ_TASKS,
                 Need.READ_DEPLOYMENT,
                 *_ANSWER_HOOK,
                 "ecr:BatchGetImage",
@@ -328,7 +332,7 @@ _WATCHDOG = FunctionSpec(
 _RECONCILE = FunctionSpec(
     RECONCILE,
     (
-        *_OBSERVE,
+        *READ_TASKS,
         Need.LIST_DEPLOYMENTS,
         "states:ListExecutions",
         "states:StartExecution",
@@ -357,7 +361,7 @@ _KEEP = FunctionSpec(
 )
 _RECOVER = FunctionSpec(
     RECOVER,
-    (*_OBSERVE, Need.LIST_DEPLOYMENTS, "states:ListExecutions", "states:StartExecution"),
+    (*READ_TASKS, Need.LIST_DEPLOYMENTS, "states:ListExecutions", "states:StartExecution"),
     "Plans the recovery of a lost quorum, and runs it after the operator has confirmed twice",
     reaches_nodes=True,
     timeout_seconds=LONGEST_SECONDS,
@@ -398,7 +402,7 @@ SLACK_SPEC = FunctionSpec(
     timeout_seconds=80,
 )
 """Only for a service whose configuration names a webhook."""
-PACKAGES = (*FUNCTIONS, SLACK)
+PACKAGES = (*FUNCTIONS, SLACK, RELEASE_LOCKS)
 """All functions that are packaged."""
 PINGED = tuple(name for name in PACKAGES if name != KEEP)
 """Those that may be idle for weeks, so that a schedule must keep them active."""
@@ -418,12 +422,23 @@ def specs_for(engine: Engine) -> dict[str, FunctionSpec]:
         # The handover cannot complete the last hook, so the hook itself observes the votes and the
         # alarms. In a rollback it starts the reverse handover.
         last = specs[HOOKS[-1]]
-        actions = (*last.actions, *_OBSERVE, *_RESUME_HANDOVER, "cloudwatch:DescribeAlarms")
+        actions = (*last.actions, *READ_TASKS, *_RESUME_HANDOVER, "cloudwatch:DescribeAlarms")
         specs[last.name] = replace(last, actions=actions, reaches_nodes=True)
+    specs = engine.functions(specs)
     return {name: replace(one, actions=resolve(one.actions, engine)) for name, one in specs.items()}
+
+
+def specs_of(configuration: Configuration) -> dict[str, FunctionSpec]:
+    """Return the functions that the stacks create for this configuration."""
+    engine = registry.engine(configuration.deployment.engine)
+    unused = engine.unused_functions(configuration)
+    specs = {name: spec for name, spec in specs_for(engine).items() if name not in unused}
+    return specs | ({SLACK: SLACK_SPEC} if configuration.notifications.slack_secret else {})
 
 
 def runs_own_checks(engine: Engine) -> tuple[str, ...]:
     """Return the functions that run the team's own checks: on test traffic, and at each step."""
+    if engine.polls_in_function:
+        return ("PollDeployment",)
     at_steps = "BeforeAllowTraffic" if engine.has_hook_per_step else "PollDeployment"
     return "AfterAllowTestTraffic", at_steps

@@ -27,6 +27,8 @@ RECOVER = "Recover"
 """The function that `quorumshift recover` calls."""
 SLACK = "Slack"
 """The function that posts messages to Slack."""
+RELEASE_LOCKS = "ReleaseLocks"
+"""The function that CloudFormation calls when it deletes a guard's stack."""
 _MEASURES = ("response-time", "failed-requests", "unhealthy-hosts")
 """What the alarms of each target group watch."""
 PING = {"quorumshift": "ping"}
@@ -85,6 +87,16 @@ class Names:
     def handover(self) -> str:
         """The state machine that moves the votes."""
         return f"{self.root}-handover"
+
+    @property
+    def pings(self) -> str:
+        """The state machine that keeps a guard's functions active, and its schedule."""
+        return f"{self.root}-pings"
+
+    @property
+    def shared_logs(self) -> str:
+        """The log group that a guard's functions share."""
+        return f"/aws/lambda/{self.root}-functions"
 
     @property
     def canary(self) -> str:

@@ -28,11 +28,20 @@ def servers() -> tuple[str, ...]:
     return tuple(name for name in registry.SERVERS if registry.server_kind(name).launcher)
 
 
-def files(server: str, name: str) -> dict[str, bytes]:
-    """Return file name → content, for a service called ``name``."""
+def files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
+    """Return file name → content, for a service called ``name``. ``engine``: empty for the default
+    one. Raises ``InvalidRequest`` if the server kind has no configuration for it."""
     folder = _SOURCES.joinpath(*registry.SERVERS[server].split("."), "starter")
+    known = {next(iter(registry.ENGINES)): folder / CONFIGURATION}
+    known |= {one: file for one in registry.ENGINES if (file := folder / f"{one}.toml").exists()}
+    configuration = known.get(engine) if engine else folder / CONFIGURATION
+    if configuration is None:
+        raise InvalidRequest(
+            f"--server {server} has no file for --engine {engine}, only for {' and '.join(known)}; "
+            "leave --engine out, and set deployment.engine in the file"
+        )
     return {
-        CONFIGURATION: (folder / CONFIGURATION).read_bytes().replace(b"NAME", name.encode()),
+        CONFIGURATION: configuration.read_bytes().replace(b"NAME", name.encode()),
         DOCKERFILE: (folder / DOCKERFILE).read_bytes(),
         LAUNCHER: launcher(server),
     }

@@ -349,6 +349,30 @@ DEPLOY = (
 )
 """The states of ``deploy``."""
 
+POLLING_COMMENTS = {
+    "MakeRoom": "Stops the deployment that is in progress, and follows its rollback to its end.",
+    CREATE_DEPLOYMENT: "Starts the deployment in each ECS service, or finds the one that somebody "
+    "else has started. If an earlier attempt has started it, the execution continues with that.",
+    "WaitForDeployment": "Waits for a second. The poll itself waits for the nodes.",
+    POLL_DEPLOYMENT: "Replaces one node at a time: it releases a lock only when the Raft cluster "
+    "can spare that node, and alarms, checks and approvals allow it. Reports show these polls.",
+    "HowIsItGoing": "The deployment continues, has succeeded, or has to be stopped: the new "
+    "version is bad, or the deadline has passed.",
+    "StopDeployment": "Rolls the deployment back to the revisions before. Somebody else's is held "
+    "instead, unless the configuration allows its rollback.",
+    "WaitForRollback": "Waits for a second. The poll itself waits for the nodes.",
+    "PollRollback": "Replaces one node at a time until all run the revisions before. If AWS does "
+    "not respond, this state waits.",
+    "VerifyOutcome": "Checks that only new tasks vote, and that the Raft cluster is healthy. "
+    "Voters stay locked.",
+    "VerifyRollback": "Checks that the Raft cluster is healthy and stable again. Voters stay "
+    "locked.",
+    **dict.fromkeys(
+        ("PauseForDeployment", "PauseForRollback"), "Waits until the next poll, after one failed."
+    ),
+}
+"""State of ``deploy`` → what it does instead with ``Engine.polls_in_function``."""
+
 HANDOVER = (
     State(
         OBSERVE,

@@ -8,11 +8,12 @@ import json
 import sys
 from typing import Any
 
-from workflows.deploy import deploy
+from workflows.deploy import deploy, deploy_polling
 from workflows.handover import handover
 from workflows.rendered import GOLDEN
 
 MACHINES = {"deploy": deploy, "handover": handover}
+VARIANTS = {"deploy-polling": deploy_polling}
 
 
 def render(definition: dict[str, Any]) -> str:
@@ -26,7 +27,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument("--check", action="store_true", help="compare instead of writing")
     check = parser.parse_args(arguments).check
     differ = []
-    for name, make in MACHINES.items():
+    for name, make in (VARIANTS | MACHINES).items():
         file = GOLDEN / f"{name}.asl.json"
         text = render(make())
         if not check:

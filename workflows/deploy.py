@@ -10,8 +10,11 @@ What each state does stands in ``quorumshift/states.py``.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
 from typing import Any
 
+from quorumshift.states import POLLING_COMMENTS
 from workflows import sdk
 
 TIMEOUT_SECONDS = 12 * 24 * 3600
@@ -38,20 +41,44 @@ _COMMENT = (
     "console with rollback. This execution then follows the rollback."
 )
 """Shown in the AWS console, also to somebody who sees the state machine for the first time."""
+_POLLING_COMMENT = (
+    "Follows one rolling deployment, without ever costing the Raft cluster its quorum: every voter "
+    "is locked, and ECS may stop the next one only when the cluster can spare it. A deployment "
+    'that somebody else starts gets an execution with the input {"follow": true}. To deploy, start '
+    'it with {}, which deploys the current revision again, or with a request, such as {"image": '
+    '"v2", "description": "why"}. It takes the requests of `quorumshift deploy`. To end a '
+    "deployment, run `quorumshift stop`. This execution then follows the rollback."
+)
 
 POLL_SECONDS = 120
+STEPPING_SECONDS = 300
+"""For a poll that also does the deployment's steps."""
 SETTLE_SECONDS = 900
 """The longest that Lambda allows. How long a cluster may take to settle is set in the policy."""
 
 
 def deploy() -> dict[str, Any]:
     """The definition in Amazon States Language, with ``${State}`` for each function's ARN."""
-    machine = sdk.Machine(*_states_before(), *_states_of_deployment(), *_states_of_end())
+    wait = partial(sdk.wait_for_event, seconds_path="$.timing.pollSeconds")
+    return _definition(_COMMENT, wait, POLL_SECONDS)
+
+
+def deploy_polling() -> dict[str, Any]:
+    """The same for ``Engine.polls_in_function``: no state waits for an event."""
+    definition = _definition(_POLLING_COMMENT, sdk.wait_a_second, STEPPING_SECONDS)
+    for name, comment in POLLING_COMMENTS.items():
+        definition["States"][name]["Comment"] = comment
+    return definition
+
+
+def _definition(comment: str, wait: Callable[[str], Any], poll_seconds: int) -> dict[str, Any]:
+    following = _states_of_deployment(wait, poll_seconds)
+    machine = sdk.Machine(*_states_before(), *following, *_states_of_end())
     _prepare(machine)
     _follow_deployment(machine)
     _follow_rollback(machine)
     _catch_failures(machine)
-    return machine.definition(_COMMENT, "Receive", TIMEOUT_SECONDS)
+    return machine.definition(comment, "Receive", TIMEOUT_SECONDS)
 
 
 def _states_before() -> tuple[Any, ...]:
@@ -81,21 +108,21 @@ def _states_before() -> tuple[Any, ...]:
     )
 
 
-def _states_of_deployment() -> tuple[Any, ...]:
+def _states_of_deployment(wait: Callable[[str], Any], poll_seconds: int) -> tuple[Any, ...]:
     return (
         sdk.notify("NotifyStarted"),
-        sdk.wait_for_event("WaitForDeployment", "$.timing.pollSeconds"),
+        wait("WaitForDeployment"),
         sdk.wait("PauseForDeployment", "$.timing.pollSeconds"),
-        sdk.poll("PollDeployment", "$.observation", seconds=POLL_SECONDS),
+        sdk.poll("PollDeployment", "$.observation", seconds=poll_seconds),
         sdk.count_failed_poll("CountFailedPoll", "$.missed"),
         sdk.choice("PollAgain"),
         sdk.choice("HowIsItGoing"),
         sdk.task("StopDeployment", "$.stop", policy=sdk.FOR_AN_HOUR),
         sdk.choice("DidItSucceed"),
         sdk.notify("NotifyRollingBack"),
-        sdk.wait_for_event("WaitForRollback", "$.timing.pollSeconds"),
+        wait("WaitForRollback"),
         sdk.wait("PauseForRollback", "$.timing.pollSeconds"),
-        sdk.poll("PollRollback", "$.rollback", seconds=POLL_SECONDS),
+        sdk.poll("PollRollback", "$.rollback", seconds=poll_seconds),
         sdk.count_failed_poll("CountFailedRollbackPoll", "$.missedOfRollback"),
         sdk.choice("PollRollbackAgain"),
         sdk.copy("GiveUpRollback", "$.unseen", "$.failure"),

@@ -12,5 +12,6 @@ NAMES = ("deploy", "handover")
 
 
 def machine(name: str) -> dict[str, Any]:
-    """The definition of one of :data:`NAMES`, with ``${State}`` for each function's ARN."""
+    """The definition of one of :data:`NAMES`, or of the variant ``deploy-polling``, with
+    ``${State}`` for each function's ARN."""
     return dict(json.loads((GOLDEN / f"{name}.asl.json").read_text(encoding="utf-8")))

@@ -195,6 +195,11 @@ def wait(name: str, seconds_path: str) -> Any:
     return steps.Wait(name, comment=STATES[name].comment, seconds_path=seconds_path)
 
 
+def wait_a_second(name: str) -> Any:
+    """Takes the place of :func:`wait_for_event` if the poll itself waits."""
+    return steps.Wait(name, comment=STATES[name].comment, seconds=1)
+
+
 def wait_for_event(name: str, seconds_path: str) -> Any:
     """Waits as :func:`wait` does, or until the function ``Wake`` returns the task token that this
     puts into the queue ``${Waits}``. ``${SendToken}`` becomes the ARN of
@@ -236,10 +241,11 @@ class Machine:
 
     def wait_before(self, then: str, waits: str, pauses: str) -> None:
         """Go from the ``wait_for_event`` state ``waits`` to ``then``, with or without an event. If
-        that state cannot wait, the plain wait ``pauses`` replaces it."""
+        that state cannot wait, the plain wait ``pauses`` replaces it. A plain wait cannot fail."""
         self.chain(waits, then)
-        self._catch(waits, ("States.Timeout",), then, _WOKEN)
-        self._catch(waits, ("States.ALL",), pauses, _WOKEN)
+        if isinstance(self._states[waits], steps.Task):
+            self._catch(waits, ("States.Timeout",), then, _WOKEN)
+            self._catch(waits, ("States.ALL",), pauses, _WOKEN)
         self.chain(pauses, then)
 
     def when(self, branch: str, variable: str, equals: str | bool, then: str) -> None:

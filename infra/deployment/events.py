@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from aws_cdk import Duration
@@ -25,6 +25,7 @@ from quorumshift.names import KEEP, PING, Names
 _TASK_STATES = ("RUNNING", "DEACTIVATING", "DEPROVISIONING", "STOPPED")
 """A task that ECS stops is DEACTIVATING until it has left its target groups, and still responds.
 One whose container has exited is DEPROVISIONING first."""
+SERVICE_ACTION = "ECS Service Action"
 _SHORTEST_SECONDS = 60
 """SQS, Lambda and EventBridge keep nothing for a shorter time."""
 _TWICE_A_WEEK = "cron(17 3 ? * MON,THU *)"
@@ -75,6 +76,7 @@ class ReconcileRules(Construct):
     which those are ignored. A failed handover does not: a retry would fail too.
 
     ``reconciles``: ``False`` leaves only the events of tasks, which the bootstrap needs.
+    ``service_events``: the ``detail-type``s of the services' events that count.
     """
 
     def __init__(
@@ -84,6 +86,9 @@ class ReconcileRules(Construct):
         function: lambda_.IFunction,
         undelivered: sqs.IQueue,
         reconciles: bool,
+        *,
+        service_events: Sequence[str] = (SERVICE_ACTION,),
+        has_handover: bool = True,
     ) -> None:
         super().__init__(scope, "Reconciliation")
         names = arns.names
@@ -98,7 +103,7 @@ class ReconcileRules(Construct):
                 detail_type=["ECS Task State Change"],
                 detail={
                     "clusterArn": [arns.cluster()],
-                    "group": [f"service:{names.service}"],
+                    "group": [f"service:{one}" for one in arns.service_names],
                     "lastStatus": list(_TASK_STATES),
                 },
             ),
@@ -112,14 +117,14 @@ class ReconcileRules(Construct):
             rule_name=f"{names.root}-service",
             description=f"{names.service} scales, is steady, or cannot stop tasks",
             event_pattern=events.EventPattern(
-                source=["aws.ecs"], detail_type=["ECS Service Action"], resources=[arns.service()]
+                source=["aws.ecs"], detail_type=list(service_events), resources=arns.services()
             ),
             targets=[target],
         )
-        for construct, machine, statuses in (
-            ("Deploy", names.deploy, ("SUCCEEDED", "FAILED", "TIMED_OUT", "ABORTED")),
-            ("Handover", names.handover, ("SUCCEEDED",)),
-        ):
+        ends = [("Deploy", names.deploy, ["SUCCEEDED", "FAILED", "TIMED_OUT", "ABORTED"])]
+        if has_handover:
+            ends.append(("Handover", names.handover, ["SUCCEEDED"]))
+        for construct, machine, statuses in ends:
             events.Rule(
                 self,
                 construct,
@@ -207,17 +212,7 @@ class PeriodicSchedule(Construct):
             allow("lambda:InvokeFunction", arns.function(KEEP)),
             allow("sqs:SendMessage", arns.undelivered()),
         )
-        _Schedule(
-            self,
-            "Schedule",
-            name=names.reconciler,
-            description=f"Reconciles the locks, votes, scaling and deployments of {names.service} "
-            "when no execution does",
-            schedule_expression=f"rate({EVERY_SECONDS // 60} minutes)",
-            flexible_time_window=_window(0),
-            state="ENABLED",
-            target=_retried(function.function_arn, role, {}, undelivered, EVERY_SECONDS, 3),
-        )
+        _periodic(self, names, function, role, undelivered)
 
 
 class PingSchedules(Construct):
@@ -265,7 +260,7 @@ class CanarySchedule(Construct):
         self, scope: Construct, configuration: Configuration, arns: Arns, undelivered: sqs.IQueue
     ) -> None:
         super().__init__(scope, "Schedule")
-        names, settings = arns.names, configuration.schedule
+        names = arns.names
         deploy = arns.state_machine(names.deploy)
         role = _scheduler_role(
             self,
@@ -274,18 +269,89 @@ class CanarySchedule(Construct):
             allow("states:StartExecution", deploy),
             allow("sqs:SendMessage", arns.undelivered()),
         )
+        _canary(self, configuration, deploy, REQUEST, role, undelivered)
+
+
+class GuardSchedules(Construct):
+    """The same three for a guard, with one role. The pings are one execution of a state machine,
+    and the canary exists only if it is enabled."""
+
+    def __init__(
+        self,
+        scope: Construct,
+        configuration: Configuration,
+        arns: Arns,
+        keep: lambda_.IFunction,
+        undelivered: sqs.IQueue,
+    ) -> None:
+        super().__init__(scope, "Keeper")
+        names, has_canary = arns.names, configuration.schedule.enabled
+        pings, deploy = arns.state_machine(names.pings), arns.state_machine(names.deploy)
+        role = _scheduler_role(
+            self,
+            arns,
+            f"Schedules of {names.root}",
+            allow("lambda:InvokeFunction", arns.function(KEEP)),
+            allow("states:StartExecution", pings, *([deploy] if has_canary else [])),
+            allow("sqs:SendMessage", arns.undelivered()),
+        )
+        _periodic(self, names, keep, role, undelivered)
         _Schedule(
             self,
-            "Canary",
-            name=names.canary,
-            description=f"Deploys the current revision of {names.service} again, as a canary, "
-            "unless another deployment is under way. See [schedule] in quorumshift.toml",
-            schedule_expression=settings.expression,
-            schedule_expression_timezone=settings.time_zone,
-            flexible_time_window=_window(settings.window_minutes),
-            state="ENABLED" if settings.enabled else "DISABLED",
-            target=_retried(deploy, role, REQUEST, undelivered, 3600, 10),
+            "Pings",
+            name=names.pings,
+            description="Keeps the functions active; the calls do nothing",
+            schedule_expression=_TWICE_A_WEEK,
+            flexible_time_window=_window(0),
+            state="ENABLED",
+            target=_Schedule.TargetProperty(arn=pings, role_arn=role.role_arn, input="{}"),
         )
+        if has_canary:
+            request = {key: one for key, one in REQUEST.items() if key != "deploymentConfig"}
+            _canary(self, configuration, deploy, request, role, undelivered)
+
+
+def _periodic(
+    scope: Construct,
+    names: Names,
+    keep: lambda_.IFunction,
+    role: iam.IRole,
+    undelivered: sqs.IQueue,
+) -> None:
+    _Schedule(
+        scope,
+        "Schedule",
+        name=names.reconciler,
+        description=f"Reconciles the locks, votes, scaling and deployments of {names.service} "
+        "when no execution does",
+        schedule_expression=f"rate({EVERY_SECONDS // 60} minutes)",
+        flexible_time_window=_window(0),
+        state="ENABLED",
+        target=_retried(keep.function_arn, role, {}, undelivered, EVERY_SECONDS, 3),
+    )
+
+
+def _canary(
+    scope: Construct,
+    configuration: Configuration,
+    deploy: str,
+    request: Mapping[str, object],
+    role: iam.IRole,
+    undelivered: sqs.IQueue,
+) -> None:
+    names, settings = configuration.names, configuration.schedule
+    _Schedule(
+        scope,
+        "Canary",
+        name=names.canary,
+        description=f"Deploys the current revision of {names.service} again, as a canary, "
+        "unless another deployment is under way. See [schedule] in quorumshift.toml",
+        schedule_expression=settings.expression,
+        schedule_expression_timezone=settings.time_zone,
+        flexible_time_window=_window(settings.window_minutes),
+        state="ENABLED" if settings.enabled else "DISABLED",
+        target=_retried(deploy, role, request, undelivered, 3600, 10),
+    )
 
 
 def _scheduler_role(

@@ -1,9 +1,9 @@
-"""Creates the Lambda functions, each with its own role."""
+"""Creates the Lambda functions, and their roles."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -32,12 +32,11 @@ from quorumshift.function_specs import (
     END_THE_LEADER,
     LONGEST_SECONDS,
     READ_SECRET,
-    SLACK_SPEC,
     WRITE_EVIDENCE,
     FunctionSpec,
     resolve,
     runs_own_checks,
-    specs_for,
+    specs_of,
 )
 from quorumshift.names import (
     EVENT_HANDLERS,
@@ -50,7 +49,7 @@ from quorumshift.names import (
     Names,
     module,
 )
-from quorumshift.states import SAVE_SNAPSHOT
+from quorumshift.states import OBSERVE, SAVE_SNAPSHOT
 
 _RUNTIME = lambda_.Runtime.PYTHON_3_12
 _ARCHITECTURES = {"arm64": lambda_.Architecture.ARM_64, "x86_64": lambda_.Architecture.X86_64}
@@ -62,6 +61,8 @@ _UNTIL_NEXT_CALL: Mapping[str, Any] = {
     "max_event_age": Duration.seconds(EVERY_SECONDS),
 }
 """The schedule invokes the periodic reconciler again anyway."""
+_CALLED_BY_COMMANDS = (OBSERVE, RECOVER, SAVE_SNAPSHOT)
+"""Each has its own log group, which a command names when the function fails."""
 _WRITE_LOGS = ("CreateLogStream", "PutLogEvents")
 _SNAPSHOTS = {
     SAVE_SNAPSHOT: ("AbortMultipartUpload", "PutObject"),
@@ -110,9 +111,9 @@ class Functions(Construct):
         }
         libraries = artifacts.libraries
         self._layers = [self._layer(self._names, libraries, configuration)] if libraries else []
-        specs = specs_for(self._engine)
-        if configuration.notifications.slack_secret:
-            specs[SLACK] = SLACK_SPEC
+        self._specs = specs = specs_of(configuration)
+        self._log_groups: dict[str, logs.ILogGroup] = {}
+        self._roles: dict[str, iam.IRole] = {}
         self.by_name = {
             name: self._function(spec, own.get(name, settings)) for name, spec in specs.items()
         }
@@ -141,14 +142,7 @@ class Functions(Construct):
 
     def _function(self, spec: FunctionSpec, settings: Settings) -> lambda_.Function:
         options = self._configuration.functions
-        group = f"/aws/lambda/{self._names.function(spec.name)}"
-        log_group = logs.LogGroup(
-            self,
-            f"{spec.name}Logs",
-            log_group_name=group,
-            retention=logs.RetentionDays.ONE_MONTH,
-            removal_policy=RemovalPolicy.DESTROY,
-        )
+        log_group = self._log_group(spec)
         function = lambda_.Function(
             self,
             spec.name,
@@ -163,7 +157,7 @@ class Functions(Construct):
             timeout=Duration.seconds(self._timeout(spec)),
             reserved_concurrent_executions=(spec.reserved if options.reserve else 0) or None,
             environment=settings.environment(),
-            role=self._role(spec, group),
+            role=self._role(spec),
             log_group=log_group,
             tracing=lambda_.Tracing.ACTIVE,
             **(self._in_vpc if spec.reaches_nodes else {}),
@@ -183,17 +177,61 @@ class Functions(Construct):
         waits = raft.settle_deadline_seconds + 2 * raft.stabilisation_seconds if spec.settles else 0
         return min(LONGEST_SECONDS, round(spec.timeout_seconds + waits))
 
-    def _role(self, spec: FunctionSpec, group: str) -> iam.IRole:
-        arns, configuration = self._arns, self._configuration
-        actions = [*spec.actions, *TRACING, *self._extra[spec.name]]
-        if spec.reaches_nodes:
+    def _log_group_name(self, spec: FunctionSpec) -> str:
+        if spec.role and spec.name not in _CALLED_BY_COMMANDS:
+            return self._names.shared_logs
+        return f"/aws/lambda/{self._names.function(spec.name)}"
+
+    def _log_group(self, spec: FunctionSpec) -> logs.ILogGroup:
+        name = self._log_group_name(spec)
+        if name not in self._log_groups:
+            self._log_groups[name] = logs.LogGroup(
+                self,
+                "SharedLogs" if name == self._names.shared_logs else f"{spec.name}Logs",
+                log_group_name=name,
+                retention=logs.RetentionDays.ONE_MONTH,
+                removal_policy=RemovalPolicy.DESTROY,
+            )
+        return self._log_groups[name]
+
+    def _role(self, spec: FunctionSpec) -> iam.IRole:
+        name = spec.role or spec.name
+        if name not in self._roles:
+            users = [one for one in self._specs.values() if (one.role or one.name) == name]
+            functions = ", ".join(self._names.function(one.name) for one in users)
+            self._roles[name] = exact_role(
+                self,
+                f"{name}Role",
+                service="lambda",
+                # A source condition has made the first function of a VPC fail
+                # (aws/aws-parallelcluster, pull 6926). Only this account can pass the role to a
+                # function anyway.
+                says_for_whom=False,
+                description=functions if spec.role else f"{functions}: {spec.description}",
+                statements=self._statements(users),
+            )
+        return self._roles[name]
+
+    def _statements(self, users: Sequence[FunctionSpec]) -> list[dict[str, Any]]:
+        """What the functions of one role need."""
+        arns = self._arns
+        actions = [one for spec in users for one in (*spec.actions, *self._extra[spec.name])]
+        if in_vpc := any(spec.reaches_nodes for spec in users):
             actions += NETWORK_INTERFACES
-            actions += READ_SECRET if configuration.secrets_of_functions else ()
-        statements = self._grants.statements(actions)
-        streams = arns.log_streams(group)
-        statements += [allow(f"logs:{verb}", streams) for verb in _WRITE_LOGS]
-        if spec.reaches_nodes:
-            statements.append(not_by_its_code(NETWORK_INTERFACES, arns.function(spec.name)))
+            actions += READ_SECRET if self._configuration.secrets_of_functions else ()
+        statements = self._grants.statements([*actions, *TRACING])
+        streams = [arns.log_streams(one) for one in sorted({*map(self._log_group_name, users)})]
+        statements += [allow(f"logs:{verb}", *streams) for verb in _WRITE_LOGS]
+        if in_vpc:
+            functions = [arns.function(spec.name) for spec in users]
+            statements.append(not_by_its_code(NETWORK_INTERFACES, *functions))
+        for spec in users:
+            statements += [one for one in self._own_statements(spec) if one not in statements]
+        return statements
+
+    def _own_statements(self, spec: FunctionSpec) -> list[dict[str, Any]]:
+        """The statements that no list of actions can express."""
+        arns, configuration, statements = self._arns, self._configuration, []
         if spec.name == SLACK:
             webhook = arns.secret(configuration.notifications.slack_secret)
             statements += [allow(action, webhook) for action in READ_SECRET]
@@ -214,16 +252,7 @@ class Functions(Construct):
             statements.append(allow("lambda:InvokeFunction", *asked))
         if spec.name in HOOKS and self._engine.has_async_hooks:
             statements.append(allow("lambda:InvokeFunction", *map(arns.function, (WAKE, WATCHDOG))))
-        return exact_role(
-            self,
-            f"{spec.name}Role",
-            service="lambda",
-            # A source condition has made the first function of a VPC fail (aws/aws-parallelcluster,
-            # pull 6926). Only this account can pass the role to a function anyway.
-            says_for_whom=False,
-            description=f"{self._names.function(spec.name)}: {spec.description}",
-            statements=statements,
-        )
+        return statements
 
     def _watch_hooks(self) -> None:
         """Call the watchdog for a hook that has died, because its deployment would wait for an

@@ -230,11 +230,20 @@ class OperatingAlarms(Construct):
     them stops a deployment."""
 
     def __init__(
-        self, scope: Construct, names: Names, arns: Arns, queue: sqs.IQueue, topic: sns.ITopic
+        self,
+        scope: Construct,
+        names: Names,
+        arns: Arns,
+        queue: sqs.IQueue,
+        topic: sns.ITopic,
+        *,
+        has_handover: bool = True,
     ) -> None:
         super().__init__(scope, "OperatingAlarms")
         self._topic = topic
-        machines = (("Deploy", names.deploy, _DEPLOY), ("Handover", names.handover, _HANDOVER))
+        machines = [("Deploy", names.deploy, _DEPLOY)]
+        if has_handover:
+            machines.append(("Handover", names.handover, _HANDOVER))
         for construct, machine, next_ in machines:
             for metric, (word, said) in _ENDS.items():
                 self._add(
@@ -304,37 +313,24 @@ class OperatingAlarms(Construct):
 
 
 class Dashboard(Construct):
-    """The service's dashboard: executions, traffic, and the Raft cluster during deployments."""
+    """The service's dashboard: executions, the Raft cluster during deployments, and the traffic
+    if deployments shift it."""
 
     def __init__(
-        self, scope: Construct, names: Names, arns: Arns, traffic: TrafficResources
+        self, scope: Construct, names: Names, arns: Arns, traffic: TrafficResources | None
     ) -> None:
         super().__init__(scope, "Dashboard")
-        self._names, self._arns, self._traffic = names, arns, traffic
+        self._names, self._arns = names, arns
+        words = self._words(has_hooks=traffic is not None)
+        executions = _graph("Executions of deploy", self._executions())
+        of_traffic = self._traffic_graphs(traffic) if traffic else []
         cloudwatch.Dashboard(
             self,
             "Page",
             dashboard_name=names.root,
             widgets=[
-                [cloudwatch.TextWidget(markdown=self._words(), width=24, height=3)],
-                [
-                    _graph("Executions of deploy", self._executions()),
-                    _graph(
-                        "Traffic of the green task set, percent",
-                        [self._polled(polled.GREEN_TRAFFIC, "Maximum")],
-                    ),
-                    _graph(
-                        "Requests answered with 5xx",
-                        self._of_both("HTTPCode_Target_5XX_Count", "Sum"),
-                    ),
-                ],
-                [
-                    _graph("Requests", self._of_both("RequestCount", "Sum")),
-                    _graph(
-                        "Response time, seconds", self._of_both("TargetResponseTime", "Average")
-                    ),
-                    _graph("Healthy hosts", self._of_both("HealthyHostCount", "Minimum")),
-                ],
+                [cloudwatch.TextWidget(markdown=words, width=24, height=3)],
+                [executions, *of_traffic],  # three graphs fill a row
                 [
                     _graph("Raft voters", [self._polled(polled.VOTERS, "Minimum")]),
                     _graph("Leader changes", [self._polled(polled.LEADER_CHANGES, "Sum")]),
@@ -343,15 +339,36 @@ class Dashboard(Construct):
             ],
         )
 
-    def _words(self) -> str:
+    def _traffic_graphs(self, traffic: TrafficResources) -> list[cloudwatch.IWidget]:
+        colours = {"blue": traffic.blue, "green": traffic.green}
+
+        def of_both(metric: str, statistic: str) -> list[cloudwatch.IMetric]:
+            return [
+                target_metric(traffic, group, metric, statistic, _PERIOD, label=colour)
+                for colour, group in colours.items()
+            ]
+
+        green = self._polled(polled.GREEN_TRAFFIC, "Maximum")
+        return [
+            _graph("Traffic of the green task set, percent", [green]),
+            _graph("Requests answered with 5xx", of_both("HTTPCode_Target_5XX_Count", "Sum")),
+            _graph("Requests", of_both("RequestCount", "Sum")),
+            _graph("Response time, seconds", of_both("TargetResponseTime", "Average")),
+            _graph("Healthy hosts", of_both("HealthyHostCount", "Minimum")),
+        ]
+
+    def _words(self, *, has_hooks: bool) -> str:
         """The links stay inside the CloudWatch console, so they work in every partition of AWS."""
         group = quote(evidence_group(self._names.service), safe="").replace("%", "$25")
+        machines = f"State machine: `{self._names.deploy}`. [Evidence]"
+        if has_hooks:
+            both = f"`{self._names.deploy}`, `{self._names.handover}`"
+            machines = f"State machines: {both}. [Evidence of the hooks]"
         return (
             f"**{self._names.service}**: what runs and what serves: `quorumshift status`. Follow a "
             "deployment: `quorumshift watch`. Stop it and roll it back: `quorumshift stop`. Go "
             "back to the previous revision: `quorumshift rollback`. Where the votes would go: "
-            f"`quorumshift plan`. State machines: `{self._names.deploy}`, "
-            f"`{self._names.handover}`. [Evidence of the hooks](#logsV2:log-groups/log-group/"
+            f"`quorumshift plan`. {machines}(#logsV2:log-groups/log-group/"
             f"{group}), [alarms](#alarmsV2:?search={self._names.root})"
         )
 
@@ -377,13 +394,6 @@ class Dashboard(Construct):
             statistic=statistic,
             period=_PERIOD,
         )
-
-    def _of_both(self, metric: str, statistic: str) -> list[cloudwatch.IMetric]:
-        colours = {"blue": self._traffic.blue, "green": self._traffic.green}
-        return [
-            target_metric(self._traffic, group, metric, statistic, _PERIOD, label=colour)
-            for colour, group in colours.items()
-        ]
 
 
 def _graph(title: str, metrics: list[cloudwatch.IMetric]) -> cloudwatch.IWidget:

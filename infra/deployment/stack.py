@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from aws_cdk import CfnOutput, RemovalPolicy, Stack
-from aws_cdk import aws_logs as logs
+from aws_cdk import CfnOutput, Stack
 from constructs import Construct, IDependable
 
 from infra.deployment.engine import resources_of
@@ -27,12 +26,12 @@ from infra.deployment.monitoring import (
     OperatingAlarms,
 )
 from infra.deployment.state_machines import GitHubRole, StateMachines
-from infra.deployment.storage import BootstrapTable, SnapshotBucket
+from infra.deployment.storage import BootstrapTable, SnapshotBucket, evidence_log
 from infra.packaging.packages import DATABASE_CA, Artifacts
 from infra.permissions.grants import Arns
 from infra.resources import NetworkResources, ServiceResources, TrafficResources, stack_properties
 from quorumshift.config import Configuration
-from quorumshift.config.settings import Settings, evidence_group
+from quorumshift.config.settings import Settings
 from quorumshift.names import KEEP, RECONCILE, SLACK, WAKE, WATCHDOG, Names
 from quorumshift.states import CREATE_DEPLOYMENT
 
@@ -67,7 +66,8 @@ class DeploymentStack(Stack):
             ImageBuild(self, configuration, names, arns)
         if configuration.github.repository:
             GitHubRole(self, configuration, names, arns, service.task_roles)
-        evidence = self._evidence(configuration)
+        adopted = configuration.adopted_from_ecs or configuration.adopt.deployment_group
+        evidence = evidence_log(self, configuration, adopted=adopted)
         days = configuration.raft.snapshot_days
         snapshots = SnapshotBucket(self, days).name if days else ""
         settings = _settings(configuration, names, arns, traffic, snapshots)
@@ -118,24 +118,6 @@ class DeploymentStack(Stack):
                 service.node.add_dependency(*rules)
         CanarySchedule(self, self._configuration, arns, undelivered)
         PingSchedules(self, arns, by_name)
-
-    def _evidence(self, configuration: Configuration) -> logs.LogGroup:
-        """Create the log of the hooks' results."""
-        kept = configuration.environment.is_kept
-        adopted = configuration.adopted_from_ecs or configuration.adopt.deployment_group
-        return logs.LogGroup(
-            self,
-            # If somebody adopts the service or the deployment group that this very stack has
-            # created, CloudFormation would delete it. With another id it first has to create this
-            # log group, finds the name taken, and rolls back before it removes anything.
-            "EvidenceOfAnAdoptedService" if adopted else "Evidence",
-            log_group_name=evidence_group(configuration.names.service),
-            retention=logs.RetentionDays.THREE_MONTHS,  # as long as CodeDeploy keeps a deployment
-            # Not if the stack is rolled back while it is made: the next try needs the name.
-            removal_policy=RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE
-            if kept
-            else RemovalPolicy.DESTROY,
-        )
 
     def _outputs(self, names: Names, arns: Arns, snapshots: str) -> None:
         values = {

@@ -1,10 +1,13 @@
-"""Creates the two state machines, and the role with which GitHub Actions starts them."""
+"""Creates the state machines, and the role with which GitHub Actions starts them."""
 
 from __future__ import annotations
 
+import itertools
+import json
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 from aws_cdk import Aws, CfnOutput, Duration, RemovalPolicy, Stack
 from aws_cdk import aws_iam as iam
@@ -17,7 +20,9 @@ from constructs import Construct
 from infra.permissions.grants import LOG_DELIVERY, SAMPLED_TRACING, Arns, Grants, allow
 from infra.permissions.roles import anything_of, exact_role, role_of
 from quorumshift.config import Configuration
-from quorumshift.names import Names
+from quorumshift.function_specs import PINGED
+from quorumshift.names import PING, Names
+from quorumshift.states import HANDOVER, STATES, tasks
 
 _PLACEHOLDER = re.compile(r"\$\{([A-Za-z0-9]+)\}")
 _SEND_TOKEN = f"arn:{Aws.PARTITION}:states:::sqs:sendMessage.waitForTaskToken"
@@ -50,43 +55,123 @@ class StateMachines(Construct):
 
     def _machine(self, construct: str, name: str, file: Path) -> sfn.StateMachine:
         text = file.read_text(encoding="utf-8")
-        used = sorted(set(_PLACEHOLDER.findall(text)))
-        return sfn.StateMachine(
-            self,
-            construct,
-            state_machine_name=name,
-            state_machine_type=sfn.StateMachineType.STANDARD,
-            definition_body=sfn.DefinitionBody.from_string(text),
-            definition_substitutions={key: self._values[key] for key in used},
-            role=self._role(construct, name, used),
-            tracing_enabled=True,
-            logs=sfn.LogOptions(
-                destination=logs.LogGroup(
-                    self,
-                    f"{construct}Logs",
-                    # Log groups with this prefix need no resource policy of their own, and an
-                    # account can have only ten of them.
-                    log_group_name=f"/aws/vendedlogs/states/{name}",
-                    retention=logs.RetentionDays.ONE_MONTH,
-                    removal_policy=RemovalPolicy.DESTROY,
-                ),
-                level=sfn.LogLevel.ALL,
-                # Inputs and outputs are only in the execution history.
-                include_execution_data=False,
-            ),
+        grants = [self._grants[key] for key in _placeholders(text) if key in self._grants]
+        role = _role(self, construct, f"State machine {name}", grants)
+        return _machine(
+            self, construct, name, text, self._values, role, _logs(self, construct, name)
         )
 
-    def _role(self, construct: str, name: str, used: list[str]) -> iam.IRole:
-        statements = [self._grants[key] for key in used if key in self._grants]
-        statements += [allow(action, "*") for action in (*LOG_DELIVERY, *SAMPLED_TRACING)]
-        return exact_role(
-            self,
-            f"{construct}Role",
-            service="states",
-            source=anything_of(self, "states"),
-            description=f"State machine {name}",
-            statements=statements,
-        )
+
+class GuardMachines(Construct):
+    """The state machines of a guard, with one role and one log group: ``deploy``, ``pings``, and
+    ``handover`` if its functions exist (``has_handover``).
+
+    ``pings`` invokes each function, so that one schedule keeps them all active.
+    """
+
+    def __init__(
+        self,
+        scope: Construct,
+        arns: Arns,
+        definitions: Path,
+        functions: Mapping[str, lambda_.Function],
+    ) -> None:
+        super().__init__(scope, "Workflows")
+        names = arns.names
+        made = {name: function.function_arn for name, function in functions.items()}
+        # No request reaches a state whose function does not exist.
+        values = {name: arns.function(name) for name in STATES} | made
+        pinged = [name for name in PINGED if name in functions]
+        grant = allow("lambda:InvokeFunction", *(made[name] for name in pinged))
+        role = _role(self, "Shared", f"State machines of {names.root}", [grant])
+        log_group = _logs(self, "Shared", names.root)
+        self.has_handover = set(tasks(HANDOVER)) <= functions.keys()
+        files = [("Deploy", names.deploy, "deploy-polling.asl.json")]
+        if self.has_handover:
+            files.append(("Handover", names.handover, "handover.asl.json"))
+        for construct, name, file in files:
+            text = (definitions / file).read_text(encoding="utf-8")
+            _machine(self, construct, name, text, values, role, log_group)
+        _machine(self, "Pings", names.pings, _pings(pinged), values, role, log_group)
+
+
+def _pings(functions: Sequence[str]) -> str:
+    """A definition that pings one function after the other. A call that fails because the function
+    is inactive has woken it."""
+    states: dict[str, object] = {
+        name: {
+            "Type": "Task",
+            "Resource": f"${{{name}}}",
+            "Parameters": PING,
+            "TimeoutSeconds": 60,
+            "Catch": [{"ErrorEquals": ["States.ALL"], "Next": following}],
+            "Next": following,
+        }
+        for name, following in itertools.pairwise([*functions, "Pinged"])
+    }
+    return json.dumps(
+        {
+            "Comment": "Keeps the functions active; the calls do nothing.",
+            "StartAt": functions[0],
+            "States": states | {"Pinged": {"Type": "Succeed"}},
+        }
+    )
+
+
+def _placeholders(text: str) -> list[str]:
+    return sorted(set(_PLACEHOLDER.findall(text)))
+
+
+def _machine(
+    scope: Construct,
+    construct: str,
+    name: str,
+    text: str,
+    values: Mapping[str, str],
+    role: iam.IRole,
+    log_group: logs.ILogGroup,
+) -> sfn.StateMachine:
+    return sfn.StateMachine(
+        scope,
+        construct,
+        state_machine_name=name,
+        state_machine_type=sfn.StateMachineType.STANDARD,
+        definition_body=sfn.DefinitionBody.from_string(text),
+        definition_substitutions={key: values[key] for key in _placeholders(text)},
+        role=role,
+        tracing_enabled=True,
+        logs=sfn.LogOptions(
+            destination=log_group,
+            level=sfn.LogLevel.ALL,
+            # Inputs and outputs are only in the execution history.
+            include_execution_data=False,
+        ),
+    )
+
+
+def _logs(scope: Construct, construct: str, name: str) -> logs.ILogGroup:
+    return logs.LogGroup(
+        scope,
+        f"{construct}Logs",
+        # Log groups with this prefix need no resource policy of their own, and an account can have
+        # only ten of them.
+        log_group_name=f"/aws/vendedlogs/states/{name}",
+        retention=logs.RetentionDays.ONE_MONTH,
+        removal_policy=RemovalPolicy.DESTROY,
+    )
+
+
+def _role(
+    scope: Construct, construct: str, description: str, grants: list[dict[str, Any]]
+) -> iam.IRole:
+    return exact_role(
+        scope,
+        f"{construct}Role",
+        service="states",
+        source=anything_of(scope, "states"),
+        description=description,
+        statements=[*grants, *(allow(one, "*") for one in (*LOG_DELIVERY, *SAMPLED_TRACING))],
+    )
 
 
 class GitHubRole(Construct):

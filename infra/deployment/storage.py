@@ -1,15 +1,33 @@
-"""Creates the table for the bootstrap's record, and the bucket for snapshots."""
+"""Creates the evidence log, the table for the bootstrap's record, and the bucket for snapshots."""
 
 from __future__ import annotations
 
 from aws_cdk import Duration, RemovalPolicy
 from aws_cdk import aws_dynamodb as dynamodb
+from aws_cdk import aws_logs as logs
 from aws_cdk import aws_s3 as s3
 from constructs import Construct
 
 from infra.permissions.roles import accept
-from quorumshift.config.settings import bootstrap_table
+from quorumshift.config import Configuration
+from quorumshift.config.settings import bootstrap_table, evidence_group
 from quorumshift.names import Names
+
+
+def evidence_log(scope: Construct, configuration: Configuration, *, adopted: bool) -> logs.LogGroup:
+    """Create the log of the hooks' results and of the deployments' records."""
+    kept = configuration.environment.is_kept
+    return logs.LogGroup(
+        scope,
+        # If somebody adopts the service or the deployment group that this very stack has created,
+        # CloudFormation would delete it. With another id it first has to create this log group,
+        # finds the name taken, and rolls back before it removes anything.
+        "EvidenceOfAnAdoptedService" if adopted else "Evidence",
+        log_group_name=evidence_group(configuration.names.service),
+        retention=logs.RetentionDays.THREE_MONTHS,  # as long as CodeDeploy keeps a deployment
+        # Not if the stack is rolled back while it is made: the next try needs the name.
+        removal_policy=RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE if kept else RemovalPolicy.DESTROY,
+    )
 
 
 class BootstrapTable(Construct):

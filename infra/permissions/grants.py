@@ -6,7 +6,7 @@ an engine's module ``cdk`` does so for its own actions.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -110,10 +110,16 @@ _VIA_SERVICE = {"Condition": {"Bool": {"aws:ViaAWSService": "true"}}}
 @dataclass(frozen=True, slots=True)
 class Arns:
     """The ARNs of a service's resources, made from names. So no resource depends on another one
-    only because it needs its ARN."""
+    only because it needs its ARN. ``per_node``: ``cluster.services``."""
 
     stack: Stack
     names: Names
+    per_node: tuple[str, ...] = ()
+
+    @property
+    def service_names(self) -> tuple[str, ...]:
+        """The names of the ECS services that run the nodes."""
+        return self.per_node or (self.names.service,)
 
     def state_machine(self, name: str) -> str:
         """A state machine."""
@@ -127,6 +133,11 @@ class Arns:
         """The ECS service."""
         return self.of("ecs", "service", f"{self.names.cluster}/{self.names.service}")
 
+    def services(self) -> list[str]:
+        """The ECS services that run the nodes."""
+        cluster = self.names.cluster
+        return [self.of("ecs", "service", f"{cluster}/{one}") for one in self.service_names]
+
     def cluster(self) -> str:
         """The ECS cluster."""
         return self.of("ecs", "cluster", self.names.cluster)
@@ -136,8 +147,10 @@ class Arns:
         return self.of("ecs", "task", f"{self.names.cluster}/*")
 
     def task_definitions(self) -> str:
-        """All revisions of the service's family."""
-        return self.of("ecs", "task-definition", f"{self.names.family}:*")
+        """All revisions of the service's family. With a service for each node, only ECS knows
+        the families."""
+        family = "*" if self.per_node else self.names.family
+        return self.of("ecs", "task-definition", f"{family}:*")
 
     def scalable_targets(self) -> str:
         """All scalable targets, because AWS chooses their ids."""
@@ -284,15 +297,15 @@ def _resources(arns: Arns) -> dict[str, list[str]]:
         "ecr:BatchGetImage": [arns.repository()],
         "ecr:DescribeImages": [arns.repository()],
         "ecr:DescribeRepositories": [arns.repository()],
-        "ecs:DescribeServices": [arns.service()],
+        "ecs:DescribeServices": arns.services(),
         "ecs:DescribeTasks": [arns.tasks()],
         "ecs:GetTaskProtection": [arns.tasks()],
         "ecs:ListTasks": ["*"],
         "ecs:TagResource": [arns.task_definitions()],
         TAG_A_TASK: [arns.tasks()],
         "ecs:StopTask": [arns.tasks()],
-        "ecs:UntagResource": [arns.tasks(), arns.service()],
-        "ecs:UpdateService": [arns.service()],
+        "ecs:UntagResource": [arns.tasks(), *arns.services()],
+        "ecs:UpdateService": arns.services(),
         "ecs:UpdateTaskProtection": [arns.tasks()],
         "logs:CreateLogStream": [arns.log_streams(evidence)],
         "logs:GetLogEvents": [arns.log_streams(evidence)],
@@ -329,7 +342,9 @@ def _conditions(arns: Arns) -> dict[str, dict[str, Any]]:
         # A task's ARN names only its cluster. Its service shows only in a tag that ECS sets for
         # services with managed tags, which ours may lack.
         "ecs:StopTask": {
-            "StringEqualsIfExists": {"aws:ResourceTag/aws:ecs:serviceName": arns.names.service}
+            "StringEqualsIfExists": {
+                "aws:ResourceTag/aws:ecs:serviceName": _one_or_all(arns.service_names)
+            }
         },
         "ecs:TagResource": {"StringEquals": {"ecs:CreateAction": "RegisterTaskDefinition"}},
         "iam:PassRole": {"StringEquals": {"iam:PassedToService": "ecs-tasks.amazonaws.com"}},
@@ -338,14 +353,14 @@ def _conditions(arns: Arns) -> dict[str, dict[str, Any]]:
 
 def allow(action: str, *resources: str) -> dict[str, Any]:
     """A statement that allows one action."""
-    return {
-        "Effect": "Allow",
-        "Action": action,
-        "Resource": resources[0] if len(resources) == 1 else list(resources),
-    }
+    return {"Effect": "Allow", "Action": action, "Resource": _one_or_all(resources)}
 
 
-def not_by_its_code(actions: Iterable[str], function: str) -> dict[str, Any]:
+def _one_or_all(values: Sequence[str]) -> str | list[str]:
+    return values[0] if len(values) == 1 else list(values)
+
+
+def not_by_its_code(actions: Iterable[str], *functions: str) -> dict[str, Any]:
     """A statement that leaves these actions to Lambda itself: only calls from the function's code
     have the condition key (Lambda Developer Guide, "Giving Lambda functions access to resources in
     an Amazon VPC", "Security best practices")."""
@@ -353,5 +368,5 @@ def not_by_its_code(actions: Iterable[str], function: str) -> dict[str, Any]:
         "Effect": "Deny",
         "Action": list(actions),
         "Resource": "*",
-        "Condition": {"ArnEquals": {"lambda:SourceFunctionArn": function}},
+        "Condition": {"ArnEquals": {"lambda:SourceFunctionArn": _one_or_all(functions)}},
     }

@@ -25,7 +25,7 @@ _WILDCARDS = {
     ":log-group:": "log streams of one log group get their names when they are created",
     ":task-set/": "ECS makes the ids of a service's task sets",
     ":task/": "ECS makes the ids of a cluster's tasks",
-    ":task-definition/": "every deployment registers a new revision of the one family",
+    ":task-definition/": "every deployment registers a new revision of each service's family",
     ":execution:": "executions of one state machine get their names when they start",
     ":deploymentconfig:*": "a request may name any CodeDeploy configuration",
     ":scalable-target/*": "Application Auto Scaling makes the ids; a condition says which kind",

@@ -3,6 +3,9 @@
 A service that is created for ECS's own deployments is in the deployment stack, together
 with the hooks (``quorumshift/engines/ecs/cdk.py``).
 
+One without a load balancer is created for rolling deployments. Its template, too, names the task
+definition by its family, so that an update of the stack does not go back to the first revision.
+
 All others are created with the CODE_DEPLOY controller. After the first deployment CodeDeploy
 manages the service's task definition, load balancers and network configuration, and ECS refuses to
 change them through CloudFormation. So the template names the task definition by its family (a new
@@ -13,6 +16,7 @@ may give the service to ECS, and the template stays as it is.
 from __future__ import annotations
 
 from shlex import quote
+from typing import Any
 
 from aws_cdk import CfnOutput, Duration, Fn, RemovalPolicy, Stack
 from aws_cdk import aws_ec2 as ec2
@@ -40,6 +44,14 @@ _ON_ARM = ecs.RuntimePlatform(
     cpu_architecture=ecs.CpuArchitecture.ARM64,
     operating_system_family=ecs.OperatingSystemFamily.LINUX,
 )
+_BY_CODEDEPLOY: dict[str, Any] = {
+    "deployment_controller": ecs.DeploymentController(type=ecs.DeploymentControllerType.CODE_DEPLOY)
+}
+_ROLLING: dict[str, Any] = {
+    "deployment_strategy": ecs.DeploymentStrategy.ROLLING,
+    # Without it, CloudFormation waits three hours for first tasks that cannot start.
+    "circuit_breaker": ecs.DeploymentCircuitBreaker(enable=True, rollback=True),
+}
 
 
 class EcsService(Construct):
@@ -53,7 +65,7 @@ class EcsService(Construct):
         names: Names,
         network: NetworkResources,
         vpc: ec2.IVpc,
-        balancing: LoadBalancing,
+        balancing: LoadBalancing | None,
     ) -> None:
         super().__init__(scope, "Service")
         self._configuration = configuration
@@ -64,12 +76,16 @@ class EcsService(Construct):
         name = ""
         if not configuration.created_for_ecs:
             service = self._service(cluster, definition, network)
-            service.attach_to_application_target_group(balancing.blue)
+            if balancing:
+                service.attach_to_application_target_group(balancing.blue)
+                # ECS accepts a target group only after a listener forwards to it. The CDK adds this
+                # dependency by itself, except for adopted groups.
+                service.node.add_dependency(*balancing.listeners)
+            else:  # the CDK does this by itself for CodeDeploy only
+                service.node.default_child.task_definition = names.family  # ty: ignore[invalid-assignment] # it is a CfnService
+                service.node.add_dependency(definition)
             if registry:
                 service.associate_cloud_map_service(service=registry)
-            # ECS accepts a target group only after a listener forwards to it. The CDK adds this
-            # dependency by itself, except for adopted groups.
-            service.node.add_dependency(*balancing.listeners)
             # The CDK leaves this out, too. Then a stack cannot be deleted: its cluster would lose
             # the capacity providers that the service still uses.
             if not configuration.adopt.cluster:
@@ -89,9 +105,10 @@ class EcsService(Construct):
         """The service's name for the stack of deployments. The export goes with the service, and
         CloudFormation removes no export that another stack uses. So a changed ``deployment.engine``
         alone does not end all voters at once."""
-        name = f"{Stack.of(self).stack_name}:ServiceName"
+        output = "ServiceName" if self._configuration.shifts_traffic else "RollingServiceName"
+        name = f"{Stack.of(self).stack_name}:{output}"
         CfnOutput(self, "Name", value=self._names.service, export_name=name).override_logical_id(
-            "ServiceName"
+            output
         )
         return Fn.import_value(name)
 
@@ -286,9 +303,7 @@ class EcsService(Construct):
             desired_count=service.desired_count,
             min_healthy_percent=100,
             max_healthy_percent=200,
-            deployment_controller=ecs.DeploymentController(
-                type=ecs.DeploymentControllerType.CODE_DEPLOY
-            ),
+            **(_BY_CODEDEPLOY if self._configuration.shifts_traffic else _ROLLING),
             capacity_provider_strategies=[
                 ecs.CapacityProviderStrategy(
                     capacity_provider=one.provider, weight=one.weight, base=one.base or None

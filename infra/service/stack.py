@@ -13,18 +13,22 @@ from quorumshift.config import Configuration
 
 
 class ServiceStack(Stack):
-    """``traffic`` and ``service``: what the stack of deployments uses."""
+    """``traffic`` and ``service``: what the stack of deployments uses. An engine that shifts no
+    traffic gets no load balancer."""
 
     def __init__(
         self, scope: Construct, configuration: Configuration, network: NetworkResources
     ) -> None:
+        shifts = configuration.shifts_traffic
+        what = "load balancer, cluster and tasks" if shifts else "cluster and tasks"
         super().__init__(
             scope,
             f"{configuration.service.name}-service",
-            **stack_properties(configuration, "service", "load balancer, cluster and tasks"),
+            **stack_properties(configuration, "service", what),
         )
         vpc = imported_resources.vpc(self, network.vpc)
-        balancing = LoadBalancing(self, configuration, network, vpc)
+        balancing = LoadBalancing(self, configuration, network, vpc) if shifts else None
         service = EcsService(self, configuration, configuration.names, network, vpc, balancing)
-        balancing.output()
-        self.traffic, self.service = balancing.resources, service.resources
+        if balancing:
+            balancing.output()
+        self.traffic, self.service = balancing.resources if balancing else None, service.resources

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from quorumshift.adopt.reading import ServiceReader
     from quorumshift.adopt.running_service import RunningService
     from quorumshift.config import Configuration
-    from quorumshift.function_specs import Need
+    from quorumshift.function_specs import FunctionSpec, Need
     from quorumshift.ports.deployments import (
         AlarmReader,
         Deployments,
@@ -163,6 +163,14 @@ class Engine:
     def actions(self) -> Mapping[Need, tuple[str, ...]]:
         """Return the IAM actions that meet each need of a function. A missing need takes none."""
         return {}
+
+    def functions(self, usual: dict[str, FunctionSpec]) -> dict[str, FunctionSpec]:
+        """Return its functions by name. ``usual``: those of an engine with hooks."""
+        return usual
+
+    def unused_functions(self, configuration: Configuration) -> set[str]:
+        """Return those of its functions that this configuration does not get."""
+        return set()
 
     # Doctor, probe and adoption
 

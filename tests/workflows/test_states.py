@@ -14,7 +14,11 @@ from workflows.rendered import machine
 
 ROOT = Path(__file__).parents[2]
 TABLE = Path("quorumshift/states.py")
-GRANTS = {Path("quorumshift/function_specs.py"), Path("quorumshift/engines/ecs/cdk.py")}
+GRANTS = {
+    Path("quorumshift/function_specs.py"),
+    Path("quorumshift/engines/ecs/cdk.py"),
+    Path("quorumshift/engines/rolling/functions.py"),
+}
 WORKFLOWS = {Path("workflows/deploy.py"), Path("workflows/handover.py")}
 SOURCES = ("quorumshift", "tasks", "infra", "workflows", "packages/rehearsal", "benchmarks")
 OTHER_MEANINGS = {

@@ -248,16 +248,23 @@ def test_a_machine_with_substitutions_runs(world: World, create: Create, role: s
     assert json.loads(result["output"]) == {"a": 1}
 
 
-def test_a_log_group_that_would_stay_empty(create: Create, role: str) -> None:
+def test_a_function_logs_to_the_group_that_it_names(
+    world: World, create: Create, role: str
+) -> None:
     function = resource(
         "Lambda::Function",
         Handler="index.handler",
         Role=role,
         Runtime="python3.12",
-        Code={"ZipFile": "x = 1"},
+        FunctionName="sharing",
+        Code={"ZipFile": "def handler(event, context): print('hello')"},
         LoggingConfig={"LogGroup": "/somewhere/else"},
     )
-    assert "logs to /somewhere/else" in refused(create, {"Function": function})
+    create({"Function": function})
+    world.client("lambda").invoke(FunctionName="sharing")
+    events = world.client("logs").filter_log_events(logGroupName="/somewhere/else")["events"]
+    (said,) = (one for one in events if "hello" in one["message"])
+    assert "/sharing[$LATEST]" in said["logStreamName"]
 
 
 def test_a_layer_and_the_function_that_uses_it(world: World, create: Create, role: str) -> None:

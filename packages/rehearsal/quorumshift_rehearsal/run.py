@@ -198,6 +198,7 @@ class Rehearsal:
         # Nothing deploys beside what is rehearsed, unless it is to. The periodic reconciler's
         # schedule runs.
         aws.schedules.hold(self.configuration.names.canary)
+        aws.schedules.hold(self.configuration.names.pings)
         for function in PINGED:
             aws.schedules.hold(self.configuration.names.ping(function))
         self._exits.callback(aws.stop)

@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 from typing import Any
 
-from quorumshift import starter
+from quorumshift import registry, starter
 from quorumshift.adopt.drafting import draft, draft_of
 from quorumshift.adopt.obstacles import refuse_unsupported, to_do
 from quorumshift.adopt.running_service import short_name
@@ -50,6 +50,11 @@ def add_to(verb: Any) -> None:
         choices=starter.servers(),
         help="also write a Dockerfile and the launcher, which run this server unmodified",
     )
+    verb.add_argument(
+        "--engine",
+        choices=tuple(registry.ENGINES),
+        help="with --server: what deploys it; rolling needs no load balancer",
+    )
     verb.add_argument("--region", metavar="NAME", help="AWS region (default: as for AWS's tools)")
     verb.add_argument("--profile", metavar="NAME", help="AWS profile (default: as for AWS's tools)")
     add_debug(verb)
@@ -65,13 +70,15 @@ def _run(options: argparse.Namespace) -> int:
     target = Path(options.config)
     if options.server and options.from_service:
         raise InvalidRequest("--server describes a new service; leave --from-service out")
+    if options.engine and not options.server:
+        raise InvalidRequest("--engine needs --server; otherwise set deployment.engine in the file")
     starter.refuse_existing(target, "name another file with --config")
     name, left = short_name(options.name or Path.cwd().name), ()
     which = "" if target == default_configuration() else f" --config {target}"
     if options.server:
         files = {
             target if file == starter.CONFIGURATION else target.with_name(file): content
-            for file, content in starter.files(options.server, name).items()
+            for file, content in starter.files(options.server, name, options.engine or "").items()
         }
         then = f"run `quorumshift rehearse{which}`"
     else:

@@ -10,9 +10,11 @@ from quorumshift.engines.base import Engine
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
+    from quorumshift.config import Configuration
     from quorumshift.engines.base import Handler
     from quorumshift.engines.rolling.fleet import Fleet
     from quorumshift.engines.rolling.records import RollingDeployments
+    from quorumshift.function_specs import FunctionSpec
     from quorumshift.ports.deployments import AlarmReader
     from quorumshift.ports.raft import RaftControl
     from quorumshift.wiring import Wiring
@@ -79,6 +81,16 @@ class Rolling(Engine):
         return HANDLERS[name](wiring(), event, usual) if name in HANDLERS else usual(event)
 
     # Provisioning
+
+    def functions(self, usual: dict[str, FunctionSpec]) -> dict[str, FunctionSpec]:
+        from quorumshift.engines.rolling import functions
+
+        return functions.specs(usual)
+
+    def unused_functions(self, configuration: Configuration) -> set[str]:
+        from quorumshift.engines.rolling import functions
+
+        return functions.unused(configuration)
 
     # Doctor, probe and adoption
 

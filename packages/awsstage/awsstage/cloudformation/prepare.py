@@ -66,15 +66,10 @@ def secret_value(properties: Properties, client: Clients) -> Properties:
 
 
 def function_code(properties: Properties, _: Clients) -> Properties:
-    """Pack code that stands in the template; refuse a log group that would stay empty."""
-    group = properties.get("LoggingConfig", {}).get("LogGroup")
-    expected = f"/aws/lambda/{properties['FunctionName']}"
-    if group not in (None, expected):
-        raise NotStaged(f"the function logs to {group}; here it can be {expected} alone")
-    rest = _without(properties, "LoggingConfig")
-    if "ZipFile" in properties["Code"]:
-        rest["Code"] = {"ZipFile": packed({"index.py": properties["Code"]["ZipFile"]})}
-    return rest
+    """Pack code that stands in the template."""
+    if "ZipFile" not in properties["Code"]:
+        return properties
+    return {**properties, "Code": {"ZipFile": packed({"index.py": properties["Code"]["ZipFile"]})}}
 
 
 def project_source(properties: Properties, _: Clients) -> Properties:

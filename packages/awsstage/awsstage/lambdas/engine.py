@@ -98,7 +98,10 @@ class LambdaEngine:
     def _create_function(self, original: Any, _: Any, spec: dict[str, Any]) -> Any:
         if not self.names_source:
             check_trust(spec)
-        return original(spec)
+        function = original(spec)
+        if group := (spec.get("LoggingConfig") or {}).get("LogGroup"):  # moto does not read it
+            function.logs_group_name = group
+        return function
 
     def start(self) -> None:
         """Start the process that environments are forked from; it warms up by itself."""

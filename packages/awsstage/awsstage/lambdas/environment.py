@@ -95,8 +95,11 @@ class Environment:
     ) -> None:
         self.name: str = function.function_name
         self.identity = identity(function)
-        self.group = f"/aws/lambda/{function.function_name}"
-        self.stream = f"{time.strftime('%Y/%m/%d')}/[$LATEST]{uuid.uuid4().hex}"
+        self.group: str = function.logs_group_name
+        # In another group, a stream has the function's name (Lambda Developer Guide, "Configuring
+        # CloudWatch log groups").
+        whose = "" if self.group == f"/aws/lambda/{self.name}" else self.name
+        self.stream = f"{time.strftime('%Y/%m/%d')}/{whose}[$LATEST]{uuid.uuid4().hex}"
         self.key = "ASIA" + "".join(secrets.choice(_KEY_LETTERS) for _ in range(16))
         self.killed = False
         self._pidfd = -1

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import chunks, message
+from quorumshift.adapters.aws.client import chunks, code, every, message
 from quorumshift.adapters.aws.ecs.service import TaskLocks, record_of
 from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.data import key_at, tags_named
@@ -99,6 +99,21 @@ class EcsTaskProtection:
                 f"ECS refuses to end the protection of task {task_id(left[0].get('arn'))}: "
                 f"{left[0].get('reason')} {left[0].get('detail', '')}; it expires by itself"
             )
+
+    def release_all(self, services: Sequence[str]) -> list[str]:
+        """Release our locks on all tasks of these services, and return those tasks. It asks no
+        node, and a service that is gone has no locks. Raises ``ChangeRefused``."""
+        tasks: list[str] = []
+        for service in services:
+            try:
+                where = {"cluster": self._cluster, "serviceName": service}
+                tasks += every(self._ecs.list_tasks, "taskArns", **where)
+            except ClientError as error:
+                if code(error) not in ("ClusterNotFoundException", "ServiceNotFoundException"):
+                    raise
+        ours = [task for task, one in self._held(tasks).items() if one.record]
+        self.release(ours)
+        return ours
 
     def _held(self, tasks: Sequence[str]) -> dict[str, _Held]:
         until = self._locks.protected_until(tasks)

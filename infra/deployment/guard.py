@@ -1,0 +1,157 @@
+"""Creates the stack ``<name>-deployment`` for an engine that shifts no traffic: the guard.
+
+It has only what the configuration uses, so that many clusters fit into one account. For adopted
+services it is the only stack, and it defines nothing of theirs.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from aws_cdk import CfnOutput, CfnResource, Stack
+from aws_cdk import aws_ec2 as ec2
+from aws_cdk import aws_iam as iam
+from constructs import Construct
+
+from infra import resources as imported_resources
+from infra.deployment.engine import resources_of
+from infra.deployment.events import (
+    SERVICE_ACTION,
+    GuardSchedules,
+    ReconcileRules,
+    UndeliveredEvents,
+)
+from infra.deployment.functions import Functions
+from infra.deployment.image_build import ImageBuild, registry
+from infra.deployment.monitoring import Dashboard, NotificationTopic, OperatingAlarms
+from infra.deployment.state_machines import GitHubRole, GuardMachines
+from infra.deployment.storage import BootstrapTable, SnapshotBucket, evidence_log
+from infra.network import SecurityGroups
+from infra.packaging.packages import DATABASE_CA, Artifacts
+from infra.permissions.grants import Arns
+from infra.resources import NetworkResources, ServiceResources, TrafficResources, stack_properties
+from quorumshift.config import Configuration
+from quorumshift.config.settings import Settings
+from quorumshift.names import KEEP, RECONCILE, RELEASE_LOCKS, SLACK
+
+_SERVICE_EVENTS = (SERVICE_ACTION, "ECS Deployment State Change")
+_RELEASE_SECONDS = 1200
+"""Lambda tries a function that dies three times."""
+
+
+class GuardStack(Stack):
+    """The state machines with their functions, and the rules, schedules, alarms and
+    notifications."""
+
+    def __init__(
+        self,
+        scope: Construct,
+        configuration: Configuration,
+        network: NetworkResources,
+        service: ServiceResources,
+        artifacts: Artifacts,
+    ) -> None:
+        super().__init__(
+            scope,
+            f"{configuration.service.name}-deployment",
+            **stack_properties(configuration, "deployment", "the guard of its rolling deployments"),
+        )
+        names = configuration.names
+        arns = Arns(self, names, configuration.cluster.services)
+        if not network.functions:
+            network = replace(network, functions=self._security_group(configuration))
+        undelivered = UndeliveredEvents(self, names).queue
+        notifications = NotificationTopic(self, configuration, names)
+        alarms, traffic = list(configuration.alarms.own), TrafficResources.absent()
+        parts = (self, configuration, arns, network, traffic, service, alarms)
+        engine = resources_of(configuration)(*parts)
+        engine.create()
+        if configuration.build.repository:
+            ImageBuild(self, configuration, names, arns)
+        if configuration.github.repository:
+            GitHubRole(self, configuration, names, arns, service.task_roles)
+        if configuration.raft.bootstrap_port:
+            BootstrapTable(self, names)
+        evidence_log(self, configuration, adopted=configuration.adopt.service)
+        days = configuration.raft.snapshot_days
+        snapshots = SnapshotBucket(self, days).name if days else ""
+        settings = _settings(configuration, arns, snapshots)
+        functions = Functions(engine, artifacts, settings, {}, undelivered)
+        by_name = functions.by_name
+        if SLACK in by_name:
+            notifications.post_to(by_name[SLACK], undelivered)
+        has_handover = GuardMachines(self, arns, artifacts.workflows, by_name).has_handover
+        needed = self.node.children
+        rules = ReconcileRules(
+            self,
+            arns,
+            by_name[RECONCILE],
+            undelivered,
+            reconciles=True,
+            service_events=_SERVICE_EVENTS,
+            has_handover=has_handover,
+        )
+        schedules = GuardSchedules(self, configuration, arns, by_name[KEEP], undelivered)
+        # The schedule fires as soon as it exists (EventBridge Scheduler User Guide, "Rate-based
+        # schedules"). The queue's policy names the rules, so they cannot wait for it.
+        for trigger in (rules, schedules):
+            trigger.node.add_dependency(*(one for one in needed if one != undelivered.node.scope))
+        self._release_on_deletion(functions, service)
+        Dashboard(self, names, arns, None)
+        OperatingAlarms(
+            self, names, arns, undelivered, notifications.topic, has_handover=has_handover
+        )
+        outputs = {
+            "Deploy": settings.deploy,
+            "Handover": settings.handover if has_handover else "",
+            "Topic": settings.topic,
+            "Snapshots": snapshots,
+        }
+        for name, value in outputs.items():
+            if value:
+                CfnOutput(self, name, value=value)
+
+    def _security_group(self, configuration: Configuration) -> str:
+        """Create the functions' group. The rules that admit it to the adopted tasks are resources
+        of this stack, and go with it."""
+        vpc = imported_resources.vpc(self, configuration.adopt.vpc)
+        group: ec2.ISecurityGroup = SecurityGroups(self, configuration, vpc, (), ()).functions
+        CfnOutput(self, "FunctionsSecurityGroup", value=group.security_group_id)
+        return group.security_group_id
+
+    def _release_on_deletion(self, functions: Functions, service: ServiceResources) -> None:
+        """Create the resource whose deletion releases every vote lock.
+
+        The roles of all other functions depend on it. So CloudFormation first deletes those, with
+        the functions, state machines, rules and schedules, and nothing can lock a task again.
+        """
+        function = functions.by_name[RELEASE_LOCKS]
+        locks = CfnResource(
+            self,
+            "VoteLocks",
+            type="AWS::CloudFormation::CustomResource",
+            properties={
+                "ServiceToken": function.function_arn,
+                "ServiceTimeout": _RELEASE_SECONDS,
+                # Of a service that the stacks create this is an import, which keeps the service.
+                "Service": service.name,
+            },
+        )
+        for role in functions.node.children:
+            if isinstance(role, iam.Role) and role.node.id != f"{RELEASE_LOCKS}Role":
+                role.node.add_dependency(locks)
+
+
+def _settings(configuration: Configuration, arns: Arns, snapshots: str) -> Settings:
+    names = configuration.names
+    return Settings.of(
+        configuration,
+        deploy=arns.state_machine(names.deploy),
+        handover=arns.state_machine(names.handover),
+        topic=arns.topic(),
+        repository=f"{registry()}/{names.repository}",
+        listener="",
+        test_url="",
+        snapshots=snapshots,
+        database_ca=DATABASE_CA if configuration.registry.certificates else "",
+    )

@@ -1,0 +1,36 @@
+"""Says on which resources a guard's functions may act. Only the CDK app loads this.
+
+The engine has no resource of its own: ECS deploys, and ``infra/deployment/guard.py`` is the stack.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from aws_cdk import Aws
+
+from infra.deployment.engine import EngineResources
+from infra.permissions.grants import allow
+from quorumshift.engines.rolling import functions
+from quorumshift.function_specs import action_of
+
+
+class Resources(EngineResources):
+    def statements(self) -> Mapping[str, dict[str, Any]]:
+        arns, deploy = self.arns, self.arns.names.deploy
+        deployments = (
+            arns.of("ecs", "service-deployment", f"{arns.names.cluster}/{one}/*")
+            for one in arns.service_names
+        )
+        resources = {
+            functions.START_DEPLOY: [arns.state_machine(deploy)],
+            functions.LIST_DEPLOYS: [arns.state_machine(deploy)],
+            functions.READ_STACK: [Aws.STACK_ID],
+            "ecs:ListServiceDeployments": arns.services(),
+            "ecs:StopServiceDeployment": [*arns.services(), *deployments],
+        }
+        return {action: allow(action_of(action), *on) for action, on in resources.items()}
+
+    def extra_actions(self) -> Mapping[str, tuple[str, ...]]:
+        return functions.extra_actions(self.configuration)

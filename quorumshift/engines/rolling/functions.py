@@ -1,0 +1,150 @@
+"""Lists the functions of a guard, and the roles that they share.
+
+There are no hooks, so nothing answers for a hook that died, and no event wakes an execution.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from quorumshift.config.keys import MANAGED
+from quorumshift.function_specs import (
+    LOCK_TASKS,
+    READ_TASKS,
+    RESUME_SCALING,
+    WRITE_EVIDENCE,
+    FunctionSpec,
+)
+from quorumshift.names import KEEP, RECONCILE, RECOVER, RELEASE_LOCKS
+from quorumshift.states import HANDOVER, OBSERVE, POLLING_COMMENTS, SAVE_SNAPSHOT, tasks
+
+if TYPE_CHECKING:
+    from quorumshift.config import Configuration
+
+START_DEPLOY = "states:StartExecution#deploy"
+LIST_DEPLOYS = "states:ListExecutions#deploy"
+"""These two are on the state machine ``deploy``. Without ``#deploy``: on ``handover``."""
+READ_STACK = "cloudformation:DescribeStacks"
+
+_READ_DEPLOYMENT = ("ecs:DescribeServices", "logs:GetLogEvents")
+_OBSERVE = (*_READ_DEPLOYMENT, *READ_TASKS)
+_LOCK = (*_OBSERVE, *LOCK_TASKS, *WRITE_EVIDENCE, "sns:Publish")
+_REGISTER = (
+    "ecs:DescribeTaskDefinition",
+    "ecs:ListTaskDefinitions",
+    "ecs:RegisterTaskDefinition",
+    "ecs:TagResource",
+    "iam:PassRole",
+)
+_UPDATE = (
+    "ecs:UpdateService",
+    # A rollback registers a revision again if its owner has deregistered it.
+    *_REGISTER,
+    # Only ECS can roll back a deployment of the same revision.
+    "ecs:ListServiceDeployments",
+    "ecs:StopServiceDeployment",
+)
+_LIST_TASKS = ("ecs:DescribeTasks", "ecs:ListTasks")
+_BUILDS = ("StartBuild", "PollBuild")
+
+
+class _Role(NamedTuple):
+    """``actions``: what all its ``functions`` may do."""
+
+    functions: tuple[str, ...]
+    actions: tuple[str, ...]
+
+
+_ROLES = {
+    "Notifier": _Role(
+        ("NotifyStarted", "NotifySucceeded", "NotifyRollingBack", "NotifyRolledBack", "Plan"),
+        (*_READ_DEPLOYMENT, "sns:Publish"),
+    ),
+    "Observer": _Role(
+        ("ValidateRequest", "VerifyRaft", "VerifyOutcome", "VerifyRollback", OBSERVE), _OBSERVE
+    ),
+    "Registrar": _Role(
+        (*_BUILDS, "RegisterTaskDefinition"),
+        (
+            *_READ_DEPLOYMENT,
+            *_REGISTER,
+            "ecr:BatchGetImage",
+            "ecr:DescribeImages",
+            "ecr:DescribeRepositories",
+            *_LIST_TASKS,
+        ),
+    ),
+    "Locker": _Role(
+        ("PollDeployment", "PollRollback", "Act", "AnswerSucceeded", "Conclude"), _LOCK
+    ),
+    "Deployer": _Role(
+        ("MakeRoom", "CreateDeployment", "StopDeployment", "NotifyFailed"),
+        (*_READ_DEPLOYMENT, *_LIST_TASKS, *_UPDATE, *WRITE_EVIDENCE, "sns:Publish"),
+    ),
+    "Follower": _Role((RECONCILE, KEEP), (*_LOCK, *_UPDATE, START_DEPLOY, LIST_DEPLOYS)),
+    SAVE_SNAPSHOT: _Role((SAVE_SNAPSHOT,), _OBSERVE),
+    RECOVER: _Role((RECOVER,), _OBSERVE),
+}
+_POLL = {"timeout_seconds": 290, "memory": 512}
+"""A poll plans and acts, so it gets the memory of ``Plan`` and the time of ``Act``."""
+_CHANGES: Mapping[str, Mapping[str, Any]] = {
+    "PollDeployment": _POLL,
+    "PollRollback": _POLL,
+    "MakeRoom": {"reaches_nodes": False},
+    "NotifyFailed": {"reaches_nodes": False},
+    RECONCILE: {"description": "Locks the voters, and follows a deployment that anybody starts"},
+    KEEP: {"description": "Periodically renews the locks, and follows deployments without events"},
+}
+_RELEASE_LOCKS = FunctionSpec(
+    # It has its own role, and stays outside the VPC: it runs when all else has been deleted.
+    RELEASE_LOCKS,
+    (*LOCK_TASKS, "ecs:ListTasks", READ_STACK),
+    "Releases every vote lock when CloudFormation deletes this stack",
+    timeout_seconds=290,
+)
+
+
+def specs(usual: Mapping[str, FunctionSpec]) -> dict[str, FunctionSpec]:
+    """Return all functions that a guard can have."""
+    found = {}
+    for role, (functions, actions) in _ROLES.items():
+        for name in functions:
+            description = POLLING_COMMENTS.get(name, usual[name].description)
+            spec = replace(usual[name], role=role, actions=actions, description=description)
+            found[name] = replace(spec, **_CHANGES.get(name, {}))
+    return found | {RELEASE_LOCKS: _RELEASE_LOCKS}
+
+
+def unused(configuration: Configuration) -> set[str]:
+    """Return the functions that this configuration would never invoke."""
+    names = set[str]()
+    if not configuration.build.repository:
+        names |= {*_BUILDS}
+    if not configuration.raft.snapshot_days:
+        names |= {SAVE_SNAPSHOT}
+    if configuration.membership != MANAGED:
+        names |= {*tasks(HANDOVER), RECOVER} - {OBSERVE}
+    return names
+
+
+def extra_actions(configuration: Configuration) -> dict[str, tuple[str, ...]]:
+    """Map functions to the IAM actions that only some configurations need."""
+    extra: dict[str, tuple[str, ...]] = defaultdict(tuple)
+    if configuration.build.repository:
+        extra["StartBuild"] = ("codebuild:BatchGetProjects", "codebuild:StartBuild")
+        extra["PollBuild"] = ("codebuild:BatchGetBuilds",)
+        verbs = ("BatchGetBuilds", "ListBuildsForProject", "StopBuild")
+        extra["NotifyFailed"] = tuple(f"codebuild:{verb}" for verb in verbs)
+    if configuration.alarms.own:
+        for name in ("CreateDeployment", "PollDeployment", "NotifyFailed"):
+            extra[name] += ("cloudwatch:DescribeAlarms",)
+    if configuration.membership == MANAGED:
+        handovers = ("states:ListExecutions", "states:StartExecution")
+        extra[RECOVER] = extra[RECONCILE] = handovers
+        # It ends what `quorumshift replace` has left unfinished.
+        extra[KEEP] = (*handovers, "states:DescribeExecution", "ecs:StopTask", *RESUME_SCALING)
+        extra["CreateDeployment"] += ("states:ListExecutions",)
+    return extra
