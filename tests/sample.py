@@ -74,4 +74,5 @@ def wired(settings: Settings) -> RaftControl:
 
 FUNCTIONS_OF = {name: specs_for(registry.engine(name)) for name in registry.ENGINES}
 """Engine → function → its spec, with IAM actions."""
-EVERY_SPEC = [spec for specs in FUNCTIONS_OF.values() for spec in specs.values()]
+EVERY_SPEC = [spec for name in ("codedeploy", "ecs") for spec in FUNCTIONS_OF[name].values()]
+"""Those of the engines whose functions each have their own role."""

@@ -11,7 +11,7 @@ import pytest
 
 from infra.packaging.packages import DATABASE_CA
 from quorumshift.config.settings import Settings
-from quorumshift.function_specs import PACKAGES, SPECS
+from quorumshift.function_specs import FUNCTIONS, SPECS
 from quorumshift.names import SLACK, Names
 from tests.infra.template import Template, as_list
 
@@ -67,7 +67,7 @@ def test_configured_names_are_used(snaketron: Template) -> None:
     assert application["ApplicationName"] == "snaketron-prod-app"
     assert group["DeploymentGroupName"] == "snaketron-prod-ecs-dg"
     assert snaketron.one("AWS::SNS::Topic")["TopicName"] == "snaketron-prod-deployments"
-    assert set(functions(snaketron)) == {NAMES.function(state) for state in PACKAGES}
+    assert set(functions(snaketron)) == {NAMES.function(state) for state in (*FUNCTIONS, SLACK)}
 
 
 def test_permissions_use_the_configured_names(snaketron: Template) -> None:

@@ -28,9 +28,9 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.releases import FORMAT
 from quorumshift.files import MOST_BYTES, MOST_LEVELS
-from quorumshift.function_specs import action_of
+from quorumshift.function_specs import FunctionSpec, action_of
 from tests.pages.blocks import ROOT
-from tests.sample import EVERY_SPEC
+from tests.sample import EVERY_SPEC, FUNCTIONS_OF
 
 _MARK = "<!-- Written by make golden, from tests/pages/reference.py. -->"
 _READS = re.compile(r"\w[\w-]*:(BatchGet|Describe|Get|List)")
@@ -211,6 +211,16 @@ def _commands() -> dict[tuple[str, ...], callers.Needs]:
     return {**callers.COMMANDS, ("doctor",): doctor}
 
 
+def _shared_roles() -> Iterator[str]:
+    roles: dict[str, list[FunctionSpec]] = {}
+    for spec in FUNCTIONS_OF["rolling"].values():
+        roles.setdefault(spec.role or spec.name, []).append(spec)
+    for specs in roles.values():
+        actions = {action_of(action) for spec in specs for action in spec.actions}
+        if changes := sorted(action for action in actions if not _READS.match(action)):
+            yield f"- {', '.join(sorted(spec.name for spec in specs))}: {_actions(changes)}"
+
+
 def permissions() -> str:
     """docs/permissions.md."""
     holders: dict[str, set[str]] = {}
@@ -231,9 +241,11 @@ def permissions() -> str:
         "## Functions",
         "The stacks give each function a role with exactly its own actions, on the service's own "
         "resources where IAM allows. `quorumshift synth` writes the whole policies, with the "
-        "grants that depend on the configuration. These actions change something, with either "
-        "engine:",
+        "grants that depend on the configuration. These actions change something, with the engines "
+        "`codedeploy` and `ecs`:",
         "\n".join(f"- {_actions(actions)}: {names}" for names, actions in changes.items()),
+        "With the engine `rolling`, functions with like grants share a role:",
+        "\n".join(_shared_roles()),
         f"IAM grants these only on `*`: {_actions(sorted(WITHOUT_RESOURCE & holders.keys()))}.",
         "In a shared cluster, `ecs:StopTask` excludes another service's tasks only if they have "
         "ECS's managed tags. On a shared load balancer, the engine may change every rule unless "

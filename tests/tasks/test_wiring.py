@@ -18,7 +18,16 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.config.settings import Settings, evidence_group
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.function_specs import FUNCTIONS, PACKAGES, PINGED
-from quorumshift.names import EVENT_HANDLERS, HOOKS, PING, RECOVER, SLACK, WAKE, module
+from quorumshift.names import (
+    EVENT_HANDLERS,
+    HOOKS,
+    PING,
+    RECOVER,
+    RELEASE_LOCKS,
+    SLACK,
+    WAKE,
+    module,
+)
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.servers.snaketron.control import SnaketronRaft
 from quorumshift.states import DEPLOY, HANDOVER
@@ -149,7 +158,7 @@ def test_the_evidence_is_in_the_log_of_the_service(world, monkeypatch):
 # One state, one file, one handler, one name.
 
 
-OWN = (*EVENT_HANDLERS, RECOVER, SLACK, WAKE)
+OWN = (*EVENT_HANDLERS, RECOVER, RELEASE_LOCKS, SLACK, WAKE)
 """Functions that belong to no state and no hook."""
 
 

@@ -112,12 +112,16 @@ class CodeBuilds:
         digest = exported.get(_DIGEST, "")
         return f"{self._repository}@{digest}" if _SHA256.fullmatch(digest) else ""
 
-    def _check_repository(self, source: Source) -> None:
+    def require_project(self) -> None:
+        """Raise ``InvalidRequest`` if the service builds nothing."""
         if not self._project:
             raise InvalidRequest(
                 "source: this service has no build project; deploy an image or a taskDefinition, "
                 "or configure a project"
             )
+
+    def _check_repository(self, source: Source) -> None:
+        self.require_project()
         found = self._codebuild.batch_get_projects(names=[self._project])["projects"]
         if not found:
             raise BuildFailed(f"there is no build project {self._project}; deploy the stack again")

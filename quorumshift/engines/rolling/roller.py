@@ -47,7 +47,7 @@ if TYPE_CHECKING:
     from quorumshift.wiring import Wiring
 
 LONGEST_POLL = 80
-"""Seconds; the function may run for 110."""
+"""Seconds; the function may run for 290, which leaves time for a last step or the checks."""
 _PAUSE, _RETRY, _IDLE = 1.0, 0.2, 10.0
 """Seconds before the next observation: while a node is replaced, after Raft has refused a step,
 and while an approval or the end of a freeze is awaited."""
