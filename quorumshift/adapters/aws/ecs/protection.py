@@ -106,8 +106,9 @@ class EcsTaskProtection:
         tasks: list[str] = []
         for service in services:
             try:
-                where = {"cluster": self._cluster, "serviceName": service}
-                tasks += every(self._ecs.list_tasks, "taskArns", **where)
+                tasks += every(
+                    self._ecs.list_tasks, "taskArns", cluster=self._cluster, serviceName=service
+                )
             except ClientError as error:
                 if code(error) not in ("ClusterNotFoundException", "ServiceNotFoundException"):
                     raise
