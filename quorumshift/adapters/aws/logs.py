@@ -23,7 +23,7 @@ LINES = 100
 """How many of the last lines are read."""
 
 
-def pages(
+def event_pages(
     logs: Any, stream: str, *, oldest_first: bool, **arguments: Any
 ) -> Iterator[list[dict[str, Any]]]:
     """The events of ``stream``, a page at a time. ``arguments``: others of GetLogEvents.
@@ -93,7 +93,9 @@ class EvidenceLog:
         clocks, and an operator's may be behind."""
         events: list[dict[str, Any]] = []
         try:
-            for page in pages(self._logs, deployment, oldest_first=True, logGroupName=self._group):
+            for page in event_pages(
+                self._logs, deployment, oldest_first=True, logGroupName=self._group
+            ):
                 events += page
         except ClientError as error:
             if code(error) != "ResourceNotFoundException":
@@ -154,7 +156,9 @@ class TaskLogs:
         try:
             stream = f"{prefix}/{self._container}/{task}"
             group = self._options["awslogs-group"]
-            found = pages(self._logs, stream, oldest_first=False, logGroupName=group, limit=LINES)
+            found = event_pages(
+                self._logs, stream, oldest_first=False, logGroupName=group, limit=LINES
+            )
             lines = (event["message"] for event in next(filter(None, found), ()))
             return "\n".join(lines) or "(it wrote nothing)"
         except ClientError as error:

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, cast
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import code
-from quorumshift.adapters.aws.logs import append, pages
+from quorumshift.adapters.aws.logs import append, event_pages, pages
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.marks import Mark, mark_for
 from quorumshift.domain.deployment.progress import Deployment, EndedBy, Progress
@@ -167,7 +167,7 @@ class RecordLog:
 
     def _pages(self) -> Iterator[list[dict[str, Any]]]:
         try:
-            yield from pages(
+            yield from event_pages(
                 self._logs, STREAM, oldest_first=False, logGroupName=self._group, limit=_PAGE
             )
         except ClientError as error:
