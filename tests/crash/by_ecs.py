@@ -1,6 +1,6 @@
 """ECS itself deploys: one deployment that goes back by itself, and hooks that answer by what they
 return. What AWS does not document can be either way, as on a stage
-(``awsstage/ecs/deployments/uncertain.py``).
+(``awsstage/ecs/uncertain.py``).
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from awsstage.ecs.deployments.uncertain import Uncertain
+from awsstage.ecs.uncertain import Uncertain
 from quorumshift.probe.questions import QUESTIONS
 from tests.pages.blocks import ROOT
 

@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 from awsstage.core.world import REGION, World
-from awsstage.ecs.deployments.uncertain import Uncertain
 from awsstage.ecs.engine import EcsEngine
+from awsstage.ecs.uncertain import Uncertain
 from awsstage.server import EmbeddedAws
 from quorumshift.adapters.aws.client import Client
 from quorumshift.cli.commands.probe import PREFIX

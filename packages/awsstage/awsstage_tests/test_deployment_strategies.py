@@ -11,7 +11,7 @@ import pytest
 from moto.ecs.exceptions import ECSException
 
 from awsstage.ecs import deployment_configuration as configuration
-from awsstage.ecs.deployments.uncertain import Protected, Survivor, Uncertain
+from awsstage.ecs.uncertain import Protected, Survivor, Uncertain
 from awsstage.testing.lifecycle_hooks import Hooks, hook
 from awsstage.testing.service import until
 from awsstage.testing.service_deployments import Shifting, service

@@ -7,7 +7,7 @@ from botocore.exceptions import ClientError
 
 from awsstage.core.world import World
 from awsstage.ecs.deployments import hooks, lifecycle
-from awsstage.ecs.deployments.uncertain import Back
+from awsstage.ecs.uncertain import Back
 from awsstage.server import EmbeddedAws
 from awsstage.testing.lifecycle_hooks import Hooks, hook
 from awsstage.testing.made import make_role

@@ -11,9 +11,9 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.core.world import World
-from awsstage.ecs.deployments.uncertain import Protected, RollingHooks, Uncertain
 from awsstage.ecs.engine import EcsEngine
 from awsstage.ecs.rolling import passes
+from awsstage.ecs.uncertain import Protected, RollingHooks, Uncertain
 from awsstage.testing.service import PORT, Stage, address, engine, service, stage, until
 from awsstage.testing.service_deployments import ENDED
 from awsstage.testing.waiting import heard

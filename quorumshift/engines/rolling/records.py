@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, cast
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import code
-from quorumshift.adapters.aws.logs import append, event_pages, pages
+from quorumshift.adapters.aws.logs import append, event_pages
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.marks import Mark, mark_for
 from quorumshift.domain.deployment.progress import Deployment, EndedBy, Progress

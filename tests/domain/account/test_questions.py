@@ -7,7 +7,7 @@ from typing import get_args, get_type_hints
 
 import pytest
 
-from awsstage.ecs.deployments.uncertain import Uncertain
+from awsstage.ecs.uncertain import Uncertain
 from quorumshift.probe.questions import PROTECTED, QUESTIONS
 
 

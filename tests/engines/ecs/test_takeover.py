@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from awsstage.core.world import World
-from awsstage.ecs.deployments.uncertain import Uncertain
+from awsstage.ecs.uncertain import Uncertain
 from awsstage.testing.lifecycle_hooks import Hooks, hook
 from awsstage.testing.service import until
 from awsstage.testing.service_deployments import Shifting, service, shifting

@@ -12,12 +12,12 @@ from moto.ecs.exceptions import ECSException
 from awsstage.cloudmap.registry import CloudMap
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.ecs.deployments.book import Deployments
-from awsstage.ecs.deployments.uncertain import Uncertain
 from awsstage.ecs.instances import Instances
 from awsstage.ecs.services import Service
 from awsstage.ecs.tasks.agent import Agent
 from awsstage.ecs.tasks.processes import Reaper
 from awsstage.ecs.tasks.record import TaskRecord
+from awsstage.ecs.uncertain import Uncertain
 
 TURN = 0.05
 """Real seconds between two passes over all services."""

@@ -16,7 +16,6 @@ from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.ecs import placement
 from awsstage.ecs.capacity import next_provider
 from awsstage.ecs.deployment_configuration import ROLLING, percentages, strategy
-from awsstage.ecs.deployments.uncertain import Uncertain
 from awsstage.ecs.instances import Instances
 from awsstage.ecs.rolling import passes
 from awsstage.ecs.service_events import ServiceEvents
@@ -32,6 +31,7 @@ from awsstage.ecs.tasks.record import (
     TaskRecord,
     now,
 )
+from awsstage.ecs.uncertain import Uncertain
 
 REMEMBERED_SECONDS = 3600.0
 LEAST_REMEMBERED = 60.0

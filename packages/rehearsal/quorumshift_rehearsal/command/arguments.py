@@ -204,8 +204,8 @@ def function(text: str) -> tuple[str, Path]:
 
 
 def uncertain(text: str) -> tuple[str, str | bool]:
-    """One setting of ``awsstage.ecs.deployments.uncertain``."""
-    from awsstage.ecs.deployments.uncertain import Uncertain
+    """One setting of ``awsstage.ecs.uncertain``."""
+    from awsstage.ecs.uncertain import Uncertain
 
     known = typing.get_type_hints(Uncertain)
     name, _, said = text.partition("=")

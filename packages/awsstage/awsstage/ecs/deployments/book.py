@@ -26,8 +26,8 @@ from awsstage.ecs.deployments.models import (
 )
 from awsstage.ecs.deployments.revisions import Revision, revised
 from awsstage.ecs.deployments.rolling import RollingLifecycle
-from awsstage.ecs.deployments.uncertain import Survivor, Uncertain
 from awsstage.ecs.services import Service
+from awsstage.ecs.uncertain import Survivor, Uncertain
 from awsstage.elb import forwarding
 
 

@@ -22,8 +22,8 @@ import botocore.exceptions
 from awsstage.core.permissions import denial
 from awsstage.core.world import World
 from awsstage.ecs.deployment_configuration import PAUSE, Hook
-from awsstage.ecs.deployments.uncertain import Uncertain
 from awsstage.ecs.tasks.record import now
+from awsstage.ecs.uncertain import Uncertain
 
 SUCCEEDED = "SUCCEEDED"
 FAILED = "FAILED"

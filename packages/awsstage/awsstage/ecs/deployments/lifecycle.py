@@ -22,7 +22,7 @@ from awsstage.ecs.deployments.models import (
 )
 from awsstage.ecs.deployments.revisions import Revision
 from awsstage.ecs.deployments.run import STAGE_LIMIT, Run
-from awsstage.ecs.deployments.uncertain import Protected
+from awsstage.ecs.uncertain import Protected
 
 
 class Lifecycle(Run):

@@ -19,8 +19,8 @@ from awsstage.ecs.deployments.errors import Deleted, Failed, Stopped
 from awsstage.ecs.deployments.hooks import Asked
 from awsstage.ecs.deployments.revisions import Revision
 from awsstage.ecs.deployments.routes import Routes
-from awsstage.ecs.deployments.uncertain import Uncertain
 from awsstage.ecs.tasks.record import now
+from awsstage.ecs.uncertain import Uncertain
 
 PENDING = "PENDING"
 IN_PROGRESS = "IN_PROGRESS"

@@ -14,8 +14,8 @@ from awsstage.ecs.deployments.errors import ROLLED_BACK, Failed
 from awsstage.ecs.deployments.hooks import FAILED, SUCCEEDED, TIMED_OUT, Asked, ask
 from awsstage.ecs.deployments.models import ROLLBACK_IN_PROGRESS, ServiceDeployment
 from awsstage.ecs.deployments.revisions import Revision
-from awsstage.ecs.deployments.uncertain import Protected
 from awsstage.ecs.tasks.record import STOPPED, now
+from awsstage.ecs.uncertain import Protected
 
 STAGE_LIMIT = 24 * 3600.0
 """AWS's seconds that a stage may last (developer guide, blue/green workflow)."""

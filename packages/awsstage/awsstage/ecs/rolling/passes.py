@@ -11,11 +11,11 @@ from collections.abc import Sequence
 
 from awsstage.ecs import placement
 from awsstage.ecs.deployment_configuration import Percentages
-from awsstage.ecs.deployments.uncertain import Uncertain
 from awsstage.ecs.rolling.decision import Decision, Deployment, State, Task, decide, limits
 from awsstage.ecs.service_events import ServiceEvents
 from awsstage.ecs.task_sets import PRIMARY, TaskSet
 from awsstage.ecs.tasks.record import SCHEDULER, STOPPED, TaskRecord
+from awsstage.ecs.uncertain import Uncertain
 
 LATE_SECONDS = 300.0
 """AWS's seconds from the end of a protection to the stop, where that is ``late``."""
