@@ -11,12 +11,14 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.core.world import World
+from awsstage.ecs import task_sets
 from awsstage.ecs.engine import EcsEngine
 from awsstage.ecs.rolling import passes
 from awsstage.ecs.uncertain import Protected, RollingHooks, Uncertain
 from awsstage.testing.service import PORT, Stage, address, engine, service, stage, until
-from awsstage.testing.service_deployments import ENDED
+from awsstage.testing.service_deployments import ENDED, shifting
 from awsstage.testing.waiting import heard
+from awsstage_tests.programs import launch
 
 pytestmark = pytest.mark.slow
 
@@ -350,3 +352,51 @@ def test_behind_a_network_load_balancer_and_in_cloud_map(world: World, engine: E
     answer = connection.getresponse()
     assert (answer.status, answer.version, answer.read()) == (500, 10, b"OK")
     made.end()
+
+
+def test_after_blue_green_it_rolls_in_the_group_that_has_the_traffic(
+    world: World, engine: EcsEngine, role: str
+) -> None:
+    made = shifting(world, engine, role)
+    made.end(made.create())
+    assert made.weights(made.production) == (0, 100)
+    made.end(made.deploy(strategy="ROLLING"))
+    (task,) = made.stage.tasks()
+    green = made.stage.elb.describe_target_health(TargetGroupArn=made.stage.green)
+    assert address(task) in [one["Target"]["Id"] for one in green["TargetHealthDescriptions"]]
+    made.stage.end()
+
+
+def test_a_first_deployment_has_nothing_to_roll_back_to(service: Stage) -> None:
+    breaker = {"deploymentCircuitBreaker": BREAKER | {"rollback": True}}
+    launch(service, service.definition("exit"), deploymentConfiguration=breaker)
+    until(lambda: service.described()["deployments"][0]["rolloutState"] == "FAILED")
+    listed = service.ecs.list_service_deployments(cluster=service.name, service=service.name)
+    assert [one["status"] for one in listed["serviceDeployments"]] == ["ROLLBACK_FAILED"]
+
+
+def test_without_health_checks_a_successor_counts_after_a_while(
+    service: Stage, world: World
+) -> None:
+    rolling = Rolling(service, taskDefinition=service.definition(healthCheck=None))
+    stopped = {"resources": rolling.old, "detail": {"lastStatus": ["STOPPED"]}}
+    events = heard(world, stopped | {"detail-type": ["ECS Task State Change"]})
+    service.protect(rolling.old)
+    service.engine.retire(rolling.old[0], notice=0)
+    assert until(events)[0]["detail"]["startedBy"] == rolling.first["deployments"][0]["id"]
+    old, (new,) = rolling.task(rolling.old[0]), service.tasks()
+    assert (old["stoppingAt"] - new["startedAt"]).total_seconds() >= task_sets.LEAST_WARM_UP
+
+
+def test_the_circuit_breaker_counts_tasks_that_fail_only_the_load_balancers_check(
+    service: Stage, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(task_sets, "REAL_START", 1.5)
+    balancer = {"targetGroupArn": service.blue, "containerName": "app", "containerPort": PORT}
+    rolling = Rolling(service, loadBalancers=[balancer])
+    deployment = rolling.update(
+        taskDefinition=service.definition("unhealthy", healthCheck=None),
+        deploymentConfiguration={"deploymentCircuitBreaker": BREAKER | {"rollback": False}},
+    )
+    rolling.end(deployment, "STOPPED")
+    assert rolling.old[0] in rolling.arns()

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 import botocore.exceptions
 from moto.ecs.exceptions import ECSException
@@ -151,7 +152,7 @@ class Deployments:
         record = service.record
         task_set = service.add_task_set(
             record.task_definition,
-            balancers=record.load_balancers if service.rolls else [],
+            balancers=_rolling_balancers(service) if service.rolls else [],
             network=record.network_configuration,
             launch=service.launch(),
             scale=0.0,
@@ -198,6 +199,18 @@ class Deployments:
             else:
                 task_set.drain()
         return standing
+
+
+def _rolling_balancers(service: Service) -> list[Mapping[str, Any]]:
+    """The service's. If blue/green deployments have left the traffic in the alternate target group,
+    new tasks join that one."""
+    primary = [one for one in service.task_sets if one.status == "PRIMARY"]
+    serving = {each["targetGroupArn"] for one in primary for each in one.balancers}
+    balancers = []
+    for balancer in service.record.load_balancers:
+        alternate = (balancer.get("advancedConfiguration") or {}).get("alternateTargetGroupArn")
+        balancers.append(balancer | ({"targetGroupArn": alternate} if alternate in serving else {}))
+    return balancers
 
 
 # Which revision stays when a deployment begins during another one.

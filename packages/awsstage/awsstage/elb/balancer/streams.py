@@ -17,11 +17,12 @@ class Stream(asyncio.Protocol):
     def __init__(self, group: Group | None) -> None:
         self._group = group
         self._target: TargetConnection | None = None
+        self._early = b""
+        self._ended = False
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         self._client = transport
-        transport.pause_reading()
         self._connecting = asyncio.get_running_loop().create_task(self._connect())
 
     async def _connect(self) -> None:
@@ -34,13 +35,18 @@ class Stream(asyncio.Protocol):
             self._client.abort()
             return
         self._target.exchange = self
-        self._client.resume_reading()
+        self._target.transport.write(self._early)
+        if self._ended:
+            self._target.transport.write_eof()
 
     def data_received(self, data: bytes) -> None:
-        if self._target is not None:
+        if self._target is None:
+            self._early += data  # early Python 3.11 ignores a pause in connection_made
+        else:
             self._target.transport.write(data)
 
     def eof_received(self) -> bool:
+        self._ended = True
         if self._target is not None:
             self._target.transport.write_eof()
         return True  # the answer may still come
