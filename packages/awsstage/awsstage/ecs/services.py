@@ -46,7 +46,7 @@ class Fargate(Host, Protocol):
     lacking: set[str]
 
     @property
-    def uncertain(self) -> Uncertain:
+    def uncertain(self) -> passes.Uncertain:
         """How ECS behaves where that is not documented."""
 
     def next(self) -> int:
