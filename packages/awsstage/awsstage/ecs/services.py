@@ -46,7 +46,7 @@ class Fargate(Host, Protocol):
     lacking: set[str]
 
     @property
-    def uncertain(self) -> passes.Uncertain:
+    def uncertain(self) -> Uncertain:
         """How ECS behaves where that is not documented."""
 
     def next(self) -> int:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
-from typing import Protocol
 
 from awsstage.ecs import placement
 from awsstage.ecs.deployment_configuration import Percentages
@@ -20,22 +19,6 @@ from awsstage.ecs.uncertain import Uncertain
 
 LATE_SECONDS = 300.0
 """AWS's seconds from the end of a protection to the stop, where that is ``late``."""
-
-
-class Uncertain(Protocol):
-    """The scheduler's part of :class:`awsstage.ecs.deployments.uncertain.Uncertain`."""
-
-    @property
-    def stops_released(self) -> str:
-        """``at-once`` or ``late``."""
-
-    @property
-    def superseded(self) -> str:
-        """``end``: protection does not hold in a superseded deployment."""
-
-    @property
-    def counts_stopping(self) -> bool:
-        """A stopping task counts towards ``DEPLOYMENT_BLOCKED``."""
 
 
 def run(
