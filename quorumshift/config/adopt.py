@@ -42,9 +42,9 @@ _NEEDS_BY_RULE = {**_NEEDS, "production_listener": ("load_balancer",)}
 """The same if the engine adds a rule of its own to the listener."""
 _NEEDS_WITHOUT_TRAFFIC = {
     **_NEEDS,
-    "service": ("cluster", "tasks_security_group", "execution_role"),
+    "service": ("cluster", "tasks_security_group"),
 }
-"""The same if the engine needs no load balancer."""
+"""The same if the engine needs no load balancer. Tasks on EC2 may have no execution role."""
 _JSON_KEY = r"[A-Za-z0-9_.-]{1,100}"
 _ADDRESS = r"(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)\.){3}(?:25[0-5]|2[0-4]\d|1?\d?\d)"
 _ROLE = r"arn:aws[a-z-]*:iam::\d{12}:role/[A-Za-z0-9+=,.@_/-]{1,512}"

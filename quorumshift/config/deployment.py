@@ -177,7 +177,8 @@ class Alarms:
     own: tuple[str, ...] = key(
         (), pattern=r".{1,255}", allowed="the name of a CloudWatch alarm", any_spaces=True
     )
-    """Up to four existing alarms that stop a deployment too. They must not fire without data."""
+    """Existing alarms that stop a deployment too; with blue/green up to four. They must not fire
+    without data."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -309,7 +310,7 @@ def _check_zones(configuration: Configuration, origin: Origin) -> None:
 
 def _check_alarms(configuration: Configuration, origin: Origin) -> None:
     own, period = configuration.alarms.own, configuration.alarms.period_seconds
-    if len(own) > OWN_ALARMS:
+    if len(own) > OWN_ALARMS and configuration.shifts_traffic:
         problem = f"must name at most {OWN_ALARMS} alarms, not {len(own)}"
         origin.refuse("alarms.own", f"{problem}: CodeDeploy takes ten, and six are made for you")
     for alarm in own:

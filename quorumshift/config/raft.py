@@ -17,6 +17,7 @@ from quorumshift.config.keys import (
     OPTIONAL,
     OPTIONAL_SECRET,
     PORT,
+    STATIC,
     TLS,
     TLS_OFF,
     VARIABLE,
@@ -37,6 +38,11 @@ if TYPE_CHECKING:
 _SHARED_PORTS = {("raft.port", "service.port"), ("raft.bootstrap_port", "raft.recovery_port")}
 """The pairs of keys that may name the same port."""
 _POLICY = Policy()
+STATIC_NEEDS = (
+    'static membership: deployment.engine = "rolling", one service for each node in '
+    'cluster.services, and no cluster.membership = "managed"'
+)
+"""How a server that can only be read is deployed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,9 +197,20 @@ class Database:
 
 def check(configuration: Configuration, origin: Origin) -> None:
     """Raise ``InvalidConfiguration`` for the first rule of these tables that is broken."""
+    _check_membership(configuration, origin)
     _check_policy(configuration, origin)
     _check_connections(configuration, origin)
     _check_database(configuration, origin)
+
+
+def _check_membership(configuration: Configuration, origin: Origin) -> None:
+    kind = registry.server_kind(configuration.raft.dialect)
+    if not kind.full_capabilities.removal and configuration.membership != STATIC:
+        origin.refuse(
+            "raft.dialect",
+            f'"{kind.name}" can only be read, so its members cannot be replaced; it needs '
+            f"{STATIC_NEEDS}",
+        )
 
 
 def _check_policy(configuration: Configuration, origin: Origin) -> None:

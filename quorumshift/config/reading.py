@@ -16,6 +16,7 @@ from dataclasses import Field, is_dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from quorumshift import registry
 from quorumshift.config import adopt, checks, deployment, load_balancer, raft, service
 from quorumshift.config.configuration import Configuration
 from quorumshift.config.keys import OwnKeys, keys_of, rule_of
@@ -141,13 +142,17 @@ def _plain(value: Any) -> Any:
     return dict(value) if isinstance(value, Mapping) else value
 
 
+def _chosen(tables: dict[str, Any], table: str) -> str:
+    """Return the name of the server kind or the engine that a table selects. It may be unknown."""
+    known, values = rooms(table), tables.get(table)
+    typed = values.get(SELECTORS[table]) if isinstance(values, dict) else None
+    return spelled_as(known, plain_spaces(str(typed or next(iter(known)))).strip())
+
+
 def _add_defaults(tables: dict[str, Any]) -> None:
     """Add the defaults of the selected server kind and engine. The reader reports any mistake."""
-    for table, selector in SELECTORS.items():
-        known, values = rooms(table), tables.get(table)
-        typed = values.get(selector) if isinstance(values, dict) else None
-        chosen = spelled_as(known, plain_spaces(str(typed or next(iter(known)))).strip())
-        for dotted, value in known.get(chosen, OwnKeys()).defaults.items():
+    for table in SELECTORS:
+        for dotted, value in rooms(table).get(_chosen(tables, table), OwnKeys()).defaults.items():
             section, name = dotted.split(".")
             if isinstance(tables.setdefault(section, {}), dict):
                 tables[section].setdefault(name, value)
@@ -248,7 +253,9 @@ def _upgrade(tables: dict[str, Any], origin: Origin) -> None:
     """Change the tables of a file without a format so that today's rules take what format 1
     allowed. Warns of each change."""
     balancer = tables.setdefault("load_balancer", {})
-    if isinstance(balancer, dict) and not balancer.keys() & _ABOUT_HTTPS:
+    engine = _chosen(tables, "deployment")
+    listens = engine not in registry.ENGINES or registry.engine(engine).shifts_traffic
+    if listens and isinstance(balancer, dict) and not balancer.keys() & _ABOUT_HTTPS:
         balancer["plain_http"] = True
         _warn(
             f"{origin.place('load_balancer')}: the listeners speak PLAIN HTTP, which everybody on "

@@ -236,7 +236,7 @@ class Cluster:
     """``[cluster]``: with the engine ``rolling``, the services that run the nodes."""
 
     services: tuple[str, ...] = key(
-        (), pattern=r"[A-Za-z0-9_-]{1,255}", allowed="the name of an ECS service"
+        (), pattern=r"[A-Za-z0-9_-]{1,255}", allowed="the bare name of a service of names.cluster"
     )
     """One for each node, all in ``names.cluster``. Empty: ``names.service`` runs all nodes."""
     membership: str = key("", pattern="|managed|static", allowed="managed, static, or empty")
@@ -429,6 +429,7 @@ def _check_task_definition(configuration: Configuration, origin: Origin) -> None
 def _check_names(configuration: Configuration, origin: Origin) -> None:
     if (
         configuration.names.balancer.startswith("internal-")
+        and configuration.shifts_traffic
         and not configuration.adopt.load_balancer
     ):
         origin.refuse(

@@ -48,6 +48,8 @@ EXAMPLES = {
     r"(?!service).*secret": (["orders/db", SECRET], [FUNCTION, "db#password"]),
     r"raft\.tls_name|.*\.host|.*dns_name": (["orders.example.com"], ["https://example.com"]),
     r"raft\.waits_with": (["JOIN=off", "A=" + "b" * 78], ["JOIN", "JOIN=", "A=" + "b" * 79]),
+    r"cluster\.services": (["Zk_1-a"], ["main/zk-1"]),
+    r"cluster\.membership": (["managed", "static"], ["fixed"]),
     r"raft\.voters": (["odd", "1", "9"], ["even", "0", "10"]),
     r"raft\.without": (["learners", "transfer"], ["removal"]),
     r"database\.region": (["eu-west-1"], ["a" * 51]),

@@ -14,6 +14,7 @@ from quorumshift.config import checked, load
 from quorumshift.config.keys import OPTIONAL_SECRET, OwnKeys, key, keyword, one_of
 from quorumshift.config.reading import load_raft
 from quorumshift.config.settings import RESOURCES, Settings
+from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.engines.base import Engine
 from quorumshift.servers.base import ServerKind
@@ -51,6 +52,7 @@ def check_size(configuration, origin):
 
 
 class ToyKind(ServerKind):
+    full_capabilities = Capabilities("toy", 1, leadership_transfer=True, removal=True)
     own_keys = OwnKeys(Groups, {"raft.tls": "a reason"}, {"raft.port": 2181}, check_size)
 
 

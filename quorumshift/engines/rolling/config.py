@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import STATIC, OwnKeys
+from quorumshift.config.keys import STATIC, OwnKeys, keys_of
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -14,24 +15,82 @@ STRATEGY = "rolling"
 """The only ``deploymentConfig``."""
 LONGEST_DEADLINE = 720
 """In minutes. A poll ends with its function, so a longer deadline would fill the history."""
+_DEFAULTS = {"deployment.config": STRATEGY, "deployment.termination_wait_minutes": 0}
+_WITH_ENGINE = 'with deployment.engine = "rolling"'
+_UNUSED = {
+    "a rolling deployment shifts no traffic": "deployment.config",
+    "an old task stops as soon as its lock is released": (
+        "deployment.termination_wait_minutes raft.drain_connections raft.drain_minutes"
+    ),
+    'to pause after the first node, use deployment.approve = ["before-handover"]': (
+        "raft.bake_before_majority"
+    ),
+    "no load balancer is created, read or changed": (
+        "load_balancer.* adopt.load_balancer adopt.load_balancer_dns_name "
+        "adopt.load_balancer_security_group adopt.production_listener adopt.test_listener "
+        "adopt.blue_target_group adopt.green_target_group adopt.public_subnets "
+        "adopt.outgoing_addresses"
+    ),
+    "there is no test traffic, and [[checks]] try each new node": (
+        "trial.* service.trial_path service.websocket_path"
+    ),
+    "it is for the alarms of target groups, and only alarms.own are watched": (
+        "alarms.response_time_seconds alarms.failed_percent alarms.unhealthy_hosts "
+        "alarms.period_seconds alarms.evaluation_periods"
+    ),
+    "CodeDeploy is not used": "names.application names.deployment_group",
+}
+"""Why some keys have no effect → these keys."""
+_UNUSED_IF_STATIC = {
+    "the members are never changed": "raft.voters raft.max_learners",
+    "the launcher and the bootstrap give each task a new id": "raft.launcher raft.bootstrap_port",
+}
 
 
 def _check(configuration: Configuration, origin: Origin) -> None:
-    deployment, services = configuration.deployment, configuration.cluster.services
-    with_engine = 'with deployment.engine = "rolling"'
-    if deployment.config != STRATEGY:
-        origin.refuse("deployment.config", f"has no effect {with_engine}; remove the key")
+    _refuse_unused(configuration, origin, _UNUSED, _WITH_ENGINE)
+    _check_deployment(configuration, origin)
+    _check_cluster(configuration, origin)
+
+
+def _refuse_unused(
+    configuration: Configuration, origin: Origin, unused: Mapping[str, str], when: str
+) -> None:
+    """Refuse the first of these keys that differs from its default."""
+    for why, patterns in unused.items():
+        for pattern in patterns.split():
+            table, wanted = pattern.split(".")
+            values = getattr(configuration, "given_names" if table == "names" else table)
+            for name, declared in keys_of(values).items():
+                dotted = f"{table}.{name}"
+                default = _DEFAULTS.get(dotted, declared.default)
+                if wanted in ("*", name) and getattr(values, name) != default:
+                    origin.refuse(dotted, f"has no effect {when}: {why}; remove the key")
+
+
+def _check_deployment(configuration: Configuration, origin: Origin) -> None:
+    deployment = configuration.deployment
     if deployment.deadline_minutes > LONGEST_DEADLINE:
         origin.refuse(
-            "deployment.deadline_minutes", f"must be at most {LONGEST_DEADLINE} {with_engine}"
+            "deployment.deadline_minutes", f"must be at most {LONGEST_DEADLINE} {_WITH_ENGINE}"
+        )
+    if deployment.node_minutes > deployment.deadline_minutes:
+        origin.refuse(
+            "deployment.node_minutes",
+            f"must be at most deployment.deadline_minutes ({deployment.deadline_minutes}), which "
+            "is for all nodes together",
         )
     if not configuration.raft.reconcile:
         why = "only the locks between deployments make ECS wait for us"
-        origin.refuse("raft.reconcile", f"must be true {with_engine}: {why}")
+        origin.refuse("raft.reconcile", f"must be true {_WITH_ENGINE}: {why}")
     for number, check in enumerate(configuration.checks, 1):
         if check.holds:
             why = "it compares two target groups; use an alarm in alarms.own"
-            origin.refuse(f"checks[{number}].holds", f"cannot be used {with_engine}: {why}")
+            origin.refuse(f"checks[{number}].holds", f"cannot be used {_WITH_ENGINE}: {why}")
+
+
+def _check_cluster(configuration: Configuration, origin: Origin) -> None:
+    services, named = configuration.cluster.services, configuration.given_names.service
     if services and not configuration.adopt.service:
         origin.refuse("cluster.services", "needs adopt.service: the stacks create one service")
     if services and len(services) != (count := configuration.service.desired_count):
@@ -40,9 +99,13 @@ def _check(configuration: Configuration, origin: Origin) -> None:
             f"must name one service for each node: it has {len(services)}, and "
             f"service.desired_count is {count}",
         )
-    if configuration.membership == STATIC and not services:
-        why = "the tasks of one service have no identity to come back under"
-        origin.refuse("cluster.membership", f'"static" needs cluster.services: {why}')
+    if services and named and named not in services:
+        origin.refuse("names.service", "must be one of cluster.services; or remove the key")
+    if configuration.membership == STATIC:
+        if not services:
+            why = "the tasks of one service have no identity to come back under"
+            origin.refuse("cluster.membership", f'"static" needs cluster.services: {why}')
+        _refuse_unused(configuration, origin, _UNUSED_IF_STATIC, "with static membership")
 
 
 KEYS = OwnKeys(
@@ -52,6 +115,6 @@ KEYS = OwnKeys(
         "deployment.node_minutes": "only it replaces one node at a time",
         "deployment.roll_back_others": "only it follows other people's deployments",
     },
-    defaults={"deployment.config": STRATEGY, "deployment.termination_wait_minutes": 0},
+    defaults=_DEFAULTS,
     check=_check,
 )

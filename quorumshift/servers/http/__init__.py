@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import OwnKeys
+from quorumshift.config.keys import STATIC, OwnKeys
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.base import NodeApi, ServerKind
@@ -49,7 +49,7 @@ class Http(ServerKind):
         from quorumshift.servers.http.config import AdminApi
         from quorumshift.servers.http.mapped import MappedRaft
 
-        api = AdminApi(settings.raft_http, settings.raft_without)
+        api = AdminApi(settings.raft_http, settings.raft_without, settings.membership == STATIC)
         return MappedRaft(api, settings.raft_port, access, dialect=capabilities)
 
     # Doctor, probe and adoption

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import quote
 
 from quorumshift.config.checks import MOST_CHARACTERS, length_of
-from quorumshift.config.keys import LEARNERS, TRANSFER, OwnKeys
+from quorumshift.config.keys import LEARNERS, STATIC, TRANSFER, OwnKeys
+from quorumshift.config.raft import STATIC_NEEDS
 from quorumshift.domain.text import and_list
 
 if TYPE_CHECKING:
@@ -63,6 +64,8 @@ class AdminApi:
     table: Mapping[str, str]
     without: tuple[str, ...] = ()
     """What the Raft lacks (``raft.without``): its call is not needed."""
+    static: bool = False
+    """The members are never changed (``cluster.membership``)."""
 
     def mistakes(self) -> Iterator[tuple[str, str]]:
         """Yield each key that is missing or malformed, and the rest of a sentence about it."""
@@ -84,7 +87,10 @@ class AdminApi:
                     yield name, "has a body that is not JSON"
 
     def gaps(self) -> tuple[str, ...]:
-        """Return the reasons why a handover through this API is unsafe; empty: it is safe."""
+        """Return the reasons why a handover through this API is unsafe; empty: it is safe. A
+        member list that never changes is committed, and is the same at any two moments."""
+        if self.static:
+            return ()
         covered = {*self.table, *(_CALL_OF[one] for one in self.without)}
         found = [f"no `{key}`: {why}" for key, why in _TO_HAND_OVER.items() if key not in covered]
         if apart := [
@@ -142,7 +148,7 @@ def _check(configuration: Configuration, origin: Origin) -> None:
     # Without a spare vote, every deployment would move all users to green and then roll back.
     count = configuration.service.desired_count
     voters, least = raft.policy.wanted_voters(count) or count, 2 * raft.tolerance + 2
-    if raft.without and voters < least:
+    if raft.without and voters < least and configuration.membership != STATIC:
         origin.refuse(
             "raft.without",
             f"needs at least {least} voters for a tolerance of {raft.tolerance}, not {voters}: "
@@ -152,11 +158,17 @@ def _check(configuration: Configuration, origin: Origin) -> None:
 
 def _check_admin_api(configuration: Configuration, origin: Origin) -> None:
     raft = configuration.raft
-    if gaps := AdminApi(raft.http, raft.without).gaps():
+    if gaps := AdminApi(raft.http, raft.without, configuration.membership == STATIC).gaps():
         origin.refuse(
             "raft.http",
-            f"is not enough for a safe handover: {'; '.join(gaps)}. Only `quorumshift raft check` "
-            f"can use it; {PAGE} says what to do",
+            f"is not enough for a safe handover: {'; '.join(gaps)}. {PAGE} says what to do. As it "
+            f"is, it needs {STATIC_NEEDS}",
+        )
+    if "transfer" not in raft.http and TRANSFER not in raft.without:
+        origin.refuse(
+            "raft.http.transfer",
+            f'is missing; if the server has no such call, add "{TRANSFER}" to raft.without: the '
+            "leader's restart then costs an election",
         )
     room = MOST_CHARACTERS - sum(map(length_of, configuration.checks))
     if (length := len(json.dumps(dict(raft.http)))) > room:

@@ -74,6 +74,8 @@ class MappedRaft(HttpRaft):
 
     def _change(self, kind: str, whom: str, via: Sequence[str]) -> None:
         what = _WHAT[kind].format(whom)
+        if self._api.static and kind != "transfer":
+            raise ChangeRefused(f"Cannot {what}: with static membership the members are only read")
         view = self.observe(via)
         if _shows(view, kind, whom):
             return
@@ -159,7 +161,8 @@ class MappedRaft(HttpRaft):
 def as_agreed(api: AdminApi, address: str, facts: Mapping[str, Any]) -> dict[str, Any]:
     """The status of the contract, from what the node at ``address`` told. Raises ``ValueError``.
 
-    What the API does not tell is made up, to be read only: the list then never counts as committed.
+    What the API does not tell is made up, to be read only: the list then never counts as committed,
+    unless the membership is static.
     """
     if not isinstance(facts["members"], list):
         raise ValueError("raft.http.members points at no list")
@@ -188,7 +191,8 @@ def as_agreed(api: AdminApi, address: str, facts: Mapping[str, Any]) -> dict[str
         "lastIndex": _number(facts["last_index"]),
         "appliedIndex": applied,
         "members": members,
-        "membersCommitted": not api.gaps() and _committed(_number(facts["committed"]), applied),
+        "membersCommitted": not api.gaps()
+        and _committed(_number(facts.get("committed", True)), applied),
     }
 
 

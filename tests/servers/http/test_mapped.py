@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import json
+import tomllib
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import pytest
@@ -19,6 +20,7 @@ from quorumshift.servers.http.control import HttpRaft
 from quorumshift.servers.http.mapped import MappedRaft
 from tests.config.files import ROOT
 from tests.report.matching import fitting
+from tests.sample import SETTINGS, wired
 from tests.servers.http.admin_api import COMPLETE, EXAMPLES
 from tests.servers.http.cluster import PATIENCE, PORT, Answer, serve
 
@@ -99,6 +101,24 @@ def test_known_apis_are_read_and_never_changed(
     assert "no `promote`: new nodes vote before anybody has tried them" in found["handover"]
     assert found["leadership"] == "skip because no change through this API is safe"
     assert nodes.sent == []
+
+
+@pytest.mark.parametrize("name", ["consul", "vault", "rqlite"])
+def test_static_members_are_confirmed_by_a_quorum_and_never_changed(
+    nodes: Nodes, name: str
+) -> None:
+    nodes.play(name)
+    table = tomllib.loads((EXAMPLES / f"{name}.toml").read_text())["raft"]["http"]
+    raft = wired(
+        replace(SETTINGS, dialect="http", raft_port=PORT, raft_http=table, membership="static")
+    )
+    view = raft.observe(nodes.at)
+    assert (view.membership, view.unknown) == (Membership.CONFIRMED, ())
+    with pytest.raises(ChangeRefused, match="only read"):
+        raft.remove(view.members[1].raft_id, nodes.at)
+    assert nodes.sent == []
+    del nodes.says[nodes.at[1]], nodes.says[nodes.at[2]]
+    assert raft.observe(nodes.at).membership is Membership.LOCAL
 
 
 @pytest.mark.parametrize("lost", [1, 4])

@@ -1,0 +1,98 @@
+"""The rules of a configuration with ``engine = "rolling"``."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift import registry
+from quorumshift.config import checked, load
+from tests.config.files import refusal
+from tests.servers.http.admin_api import EXAMPLES
+
+ONE_SERVICE = """\
+[service]
+name = "ledger"
+[deployment]
+engine = "rolling"
+[adopt]
+vpc = "vpc-aaaaaaaa"
+private_subnets = ["subnet-aaaaaaaa", "subnet-bbbbbbbb"]
+tasks_security_group = "sg-aaaaaaaa"
+cluster = true
+service = true
+"""
+PER_NODE = {"cluster.services": ["n1", "n2", "n3"]}
+GROUP = f"arn:aws:elasticloadbalancing:us-east-1:111122223333:targetgroup/a/{'a' * 16}"
+
+
+@pytest.fixture
+def file(tmp_path):
+    (path := tmp_path / "quorumshift.toml").write_text(ONE_SERVICE)
+    return path
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        {},
+        PER_NODE,
+        PER_NODE | {"names.service": "n1", "cluster.membership": "managed", "raft.voters": "odd"},
+        {"alarms.own": list("abcde"), "service.name": "internal-db"},
+    ],
+)
+def test_a_file_needs_nothing_about_a_load_balancer(file, keys, caplog):
+    assert checked(load(file, keys)) == load(file, keys)
+    assert not caplog.records
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "beside", "says"),
+    [
+        ("deployment.config", "all-at-once", {}, "shifts no traffic"),
+        ("deployment.termination_wait_minutes", 5, {}, "as soon as its lock is released"),
+        ("raft.bake_before_majority", True, {}, "before-handover"),
+        ("load_balancer.plain_http", True, {}, "no load balancer"),
+        ("adopt.blue_target_group", GROUP, {}, "no load balancer"),
+        ("trial.requests", 10, {}, "no test traffic"),
+        ("alarms.failed_percent", 1, {}, "only alarms.own"),
+        ("names.application", "shop", {}, "CodeDeploy"),
+        ("raft.voters", "odd", PER_NODE, "with static membership"),
+        ("raft.bootstrap_port", 7, PER_NODE | {"cluster.membership": "static"}, "a new id"),
+        ("deployment.deadline_minutes", 721, {}, "at most 720"),
+        ("deployment.node_minutes", 181, {}, "at most deployment.deadline_minutes (180)"),
+        ("raft.reconcile", False, {}, "must be true"),
+        ("cluster.membership", "static", {}, "needs cluster.services"),
+        ("cluster.services", ["n1", "n2"], {}, "it has 2"),
+        ("cluster.services", ["n1", "n2", "other/n3"], {}, "a service of names.cluster"),
+        ("cluster.services", ["n1", "n2", "n1"], {}, "n1"),
+        ("cluster.services", ["n1", "n2", "n3"], {"adopt.service": False}, "needs adopt.service"),
+        ("names.service", "n4", PER_NODE, "one of cluster.services"),
+    ],
+)
+def test_a_key_is_refused_with_its_reason(file, key, value, beside, says):
+    said = refusal(file, {key: value, **beside})
+    assert said.startswith(key)
+    assert says in said
+
+
+@pytest.mark.parametrize("name", ["consul", "rqlite", "vault"])
+def test_an_api_that_can_only_be_read_needs_static_membership(file, name):
+    file.write_text(ONE_SERVICE + (EXAMPLES / f"{name}.toml").read_text())
+    keys = PER_NODE | {"raft.without": ["transfer"]}
+    assert load(file, keys).membership == "static"
+    assert "needs static membership" in refusal(file, keys | {"cluster.membership": "managed"})
+    assert "needs static membership" in refusal(file)
+
+
+def test_a_missing_transfer_must_be_declared(file):
+    file.write_text(ONE_SERVICE + (EXAMPLES / "vault.toml").read_text())
+    assert 'add "transfer" to raft.without' in refusal(file, PER_NODE)
+
+
+def test_a_kind_that_can_only_be_read_needs_static_membership(file, monkeypatch):
+    kind = registry.server_kind("etcd")
+    monkeypatch.setattr(kind, "full_capabilities", replace(kind.full_capabilities, removal=False))
+    assert load(file, PER_NODE).membership == "static"
+    assert 'raft.dialect "etcd" can only be read' in refusal(file)
