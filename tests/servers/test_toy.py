@@ -20,10 +20,14 @@ from quorumshift.ports.tasks import Roster
 from quorumshift.report.forecast import preview_handover
 from quorumshift.wiring import Wiring
 from tests.doctor.accounts import expecting, fit
+from tests.engines.rolling.test_config import ONE_SERVICE
 from tests.sample import SETTINGS
 from tests.servers.etcd.strangers import PORT, answer, listening
 
-FILE = '[service]\nname = "orders"\n[raft]\ndialect = "toy"\ntoy.replicas = 2\n'
+FILE = (
+    ONE_SERVICE
+    + '[cluster]\nservices = ["a", "b", "c"]\n[raft]\ndialect = "toy"\ntoy.replicas = 2\n'
+)
 
 
 @pytest.fixture
