@@ -156,6 +156,12 @@ class Settings:
         }
         return cls(**copied, **resources)
 
+    @classmethod
+    def unprovisioned(cls, configuration: "Configuration") -> Self:
+        """Return the settings of a service without its resources."""
+        required = (one.name for one in fields(cls) if one.default is MISSING)
+        return cls.of(configuration, **{name: "" for name in required if name in RESOURCES})
+
     def environment(self) -> dict[str, str]:
         """Return the variables that :meth:`read` reads."""
         return {

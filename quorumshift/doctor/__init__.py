@@ -15,6 +15,9 @@ package. Both decorators register the function, so a new check is one edit there
     def check_tags(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
         if tags := checks.value(facts[read_tags], "tags", "there are none", "add some"): ...
 
+With one service for each node, every check runs once for each service, and so does a query that is
+``per_service``. Results that differ get the names of their services.
+
 ``queries`` and ``checks`` define the two decorators, ``expected`` derives from the configuration
 what must exist, and ``report`` prints the results.
 """

@@ -100,7 +100,8 @@ def check_account(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
     checks.ok("region", identity.region)
     fix = f"npx aws-cdk bootstrap aws://{identity.account}/{identity.region}"
     missing = "this account and region are not bootstrapped"
-    version = checks.value(facts[read_bootstrap], "CDK bootstrap", missing, fix)
+    optional = "" if expected.shifts_traffic else f"{missing}: cdk deploy needs it, Terraform not"
+    version = checks.value(facts[read_bootstrap], "CDK bootstrap", missing, fix, optional)
     if version is not None:
         enough = version.isdigit() and int(version) >= LEAST_BOOTSTRAP
         checks.require(enough, "CDK bootstrap", f"version {version}", fix)
@@ -141,9 +142,12 @@ def check_limits(checks: Checklist, expected: Expected, facts: Facts, _: Pending
     """Check that the quotas allow twice as many tasks, as a deployment needs. Other services of the
     account are not counted, so an OK does not promise that there is room for them too."""
     service = facts[read_service].value
-    desired = service.desired if service else expected.service.desired_count
+    desired = expected.service.desired_count
+    if service and not expected.per_node:
+        desired = service.desired
     need = 2 * desired * expected.service.cpu / UNITS
-    for provider, fact in facts[read_quota].items():
+    on_instances = expected.in_place and service and not service.providers.keys() & _QUOTAS.keys()
+    for provider, fact in () if on_instances else facts[read_quota].items():
         name = f"vCPUs of {provider}"
         if fact.value is None:
             checks.skip(fact.unknown or "Service Quotas does not know this quota here", name)
@@ -165,7 +169,7 @@ def _concurrency(checks: Checklist, expected: Expected, facts: Facts) -> None:
     elif unreserved.value is None:
         checks.skip(unreserved.unknown or "Lambda does not tell the limit here", name)
     else:
-        have = any(facts[read_functions][hook].value for hook in expected.hooks)
+        have = any(facts[read_functions][one].value for one in expected.hooks or expected.functions)
         left = unreserved.value - (0 if have else expected.reserved)
         checks.require(
             left >= LEAST_UNRESERVED,

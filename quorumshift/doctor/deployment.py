@@ -3,7 +3,7 @@ of the alarms, and of the active deployment."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -95,11 +95,10 @@ def read_active(aws: Aws) -> str | None:
 def read_alarms(aws: Aws) -> Mapping[str, str] | None:
     """Read the state of each alarm that watches deployments."""
     setup = aws[read_setup].value
-    if setup is None or not setup.alarms:
+    names = setup.alarms if setup else aws.expected.configuration.watched_alarms
+    if not names:
         return None
-    return {
-        one["AlarmName"]: one["StateValue"] for one in described(aws("cloudwatch"), setup.alarms)
-    }
+    return {one["AlarmName"]: one["StateValue"] for one in described(aws("cloudwatch"), names)}
 
 
 @query_each("lambda:GetFunction")
@@ -166,23 +165,30 @@ def check_alarms(checks: Checklist, facts: Facts, group: DeploymentSetup) -> Non
         off = "they are switched off for deployments, so they stop nothing"
         checks.fail("alarms", f"{off}: {listed(group.alarms)}", REDEPLOY)
         return
+    check_named_alarms(checks, facts, group.alarms, off=group.alarms_off)
+
+
+def check_named_alarms(
+    checks: Checklist, facts: Facts, names: Sequence[str], *, off: bool = False
+) -> None:
+    """Check that these alarms exist, and that none is in ALARM. ``off``: until we deploy."""
     states = facts[read_alarms].value
     if states is None:
         checks.skip(facts[read_alarms].unknown or because("they were not looked for"), "alarms")
         return
-    missing = set(group.alarms) - states.keys()
-    firing = [name for name in group.alarms if states.get(name) == "ALARM"]
+    missing = set(names) - states.keys()
+    firing = [name for name in names if states.get(name) == "ALARM"]
     if missing:
         own = "create it, or take it out of `[alarms] own`, if it is yours; then"
         checks.fail("alarms", f"there is no {listed(missing)}", f"{own} {REDEPLOY}")
         return
-    if group.alarms_off and not firing:
-        checks.ok("alarms", f"{listed(group.alarms)}: off until the next deployment of quorumshift")
+    if off and not firing:
+        checks.ok("alarms", f"{listed(names)}: off until the next deployment of quorumshift")
         return
     checks.require(
         not firing,
         "alarms",
-        f"{listed(firing)} in ALARM" if firing else f"{len(group.alarms)}, none in ALARM",
+        f"{listed(firing)} in ALARM" if firing else f"{len(names)}, none in ALARM",
         "repair what the alarm watches, or wait until it ends: a deployment would be rolled back "
         "at once",
     )
@@ -206,7 +212,8 @@ def check_functions(
     functions = facts[read_functions]
     hooks = {name: fact for name, fact in functions.items() if name in expected.hooks}
     others = {name: fact for name, fact in functions.items() if name not in hooks}
-    _of_kind(checks, "functions of the hooks", hooks, pending)
+    if hooks:
+        _of_kind(checks, "functions of the hooks", hooks, pending)
     _of_kind(checks, "functions of the states", others, pending)
 
 
@@ -237,7 +244,7 @@ def _of_kind(
 def check_machines(
     checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
 ) -> None:
-    """Check that both state machines are active."""
+    """Check that the state machines are active."""
     for name, fact in facts[read_machines].items():
         label = f"state machine {name}"
         status = checks.value(fact, label, "it does not exist", REDEPLOY, pending.deployment)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from types import ModuleType
 from typing import Any, TypeVar
 
@@ -22,6 +23,7 @@ from quorumshift.doctor import (
 )
 from quorumshift.doctor.checks import (
     NOT_YET,
+    Check,
     Checklist,
     Fact,
     Group,
@@ -50,14 +52,37 @@ def gather(account: Account, observe: ObserveFunction, expected: Expected) -> Fa
     aws = Aws(lambda name: account.client(name, READ_SECONDS), account.region, observe, expected)
     if aws[read_identity].value is not None:
         queries = _defined(Query, _modules(expected))
-        aws.each(Aws.__getitem__, queries, workers=len(queries))
-    return Facts(aws.answers)
+        asked = [(one, query) for one in aws.services for query in queries]
+        aws.each(lambda _, pair: pair[0][pair[1]], asked, workers=len(queries))
+    return aws.facts()
 
 
 def diagnose(expected: Expected, facts: Facts) -> tuple[Group, ...]:
     """Run all checks, and return the results by group. Never raises."""
     pending = pending_stacks(expected, facts)
-    return tuple(diagnose_group(name, expected, facts, pending) for name in GROUPS)
+    names = [name for name in GROUPS if name != "traffic" or expected.shifts_traffic]
+    if not facts.services:
+        return tuple(diagnose_group(name, expected, facts, pending) for name in names)
+    each = {
+        service: [diagnose_group(n, replace(expected, chosen=service), its, pending) for n in names]
+        for service, its in facts.services.items()
+    }
+    return tuple(
+        Group(name, tuple(_merged({service: each[service][at] for service in each})))
+        for at, name in enumerate(names)
+    )
+
+
+def _merged(groups: Mapping[str, Group]) -> Iterator[Check]:
+    """Yield each result of one group once, and name its services unless all have it."""
+    found: dict[str, dict[Check, list[str]]] = {}
+    for name, group in groups.items():
+        for one in dict.fromkeys(group.checks):
+            found.setdefault(one.name, {}).setdefault(one, []).append(name)
+    for results in found.values():
+        for one, services in results.items():
+            of_all = len(services) == len(groups)
+            yield one if of_all else replace(one, name=f"{one.name} ({', '.join(services)})")
 
 
 def diagnose_group(name: str, expected: Expected, facts: Facts, pending: PendingStacks) -> Group:
@@ -85,7 +110,7 @@ def pending_stacks(expected: Expected, facts: Facts) -> PendingStacks:
             facts[one] for one in (deployment.read_setup, *expected.engine.stack_resources)
         ]
     of_service: list[Fact[Any]] = [facts[service.read_service]]
-    if not expected.adopt.load_balancer:
+    if expected.shifts_traffic and not expected.adopt.load_balancer:
         of_service.append(facts[traffic.read_balancer])
     if not _all_absent(of_deployment):
         return PendingStacks("", "")
@@ -100,8 +125,9 @@ def all_queries() -> list[Query[Any]]:
 
 def _modules(expected: Expected) -> tuple[ModuleType | None, ...]:
     """Within a group, the engine's results come first, and the server kind's last."""
+    subjects = (one for one in SUBJECTS if one is not traffic or expected.shifts_traffic)
     engine = registry.engine(expected.configuration.deployment.engine)
-    return engine.checks(), *SUBJECTS, registry.server_kind(expected.raft.dialect).checks()
+    return engine.checks(), *subjects, registry.server_kind(expected.raft.dialect).checks()
 
 
 def _defined(kind: type[T], modules: Iterable[ModuleType | None]) -> list[T]:

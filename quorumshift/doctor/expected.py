@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from quorumshift import registry
 from quorumshift.config.adopt import Adopt
 from quorumshift.config.configuration import Configuration
+from quorumshift.config.keys import STATIC
 from quorumshift.config.load_balancer import LoadBalancer
 from quorumshift.config.raft import Raft
 from quorumshift.config.service import Service
@@ -69,12 +70,34 @@ class Expected:
     ``file``: where it was read from.
     ``dialect``: what the service's Raft can do.
     ``environment``: variables that the container needs for this dialect.
+    ``chosen``: the one of ``cluster.services`` that is checked; empty: the first.
     """
 
     configuration: Configuration
     file: str
     dialect: Capabilities
     environment: Mapping[str, str]
+    chosen: str = ""
+
+    @property
+    def ecs_service(self) -> str:
+        """The name of the ECS service that is checked."""
+        return self.chosen or self.configuration.ecs_services[0]
+
+    @property
+    def per_node(self) -> bool:
+        """Whether each node has a service of its own."""
+        return bool(self.configuration.cluster.services)
+
+    @property
+    def shifts_traffic(self) -> bool:
+        """Whether deployments need a load balancer and hooks."""
+        return self.configuration.shifts_traffic
+
+    @property
+    def in_place(self) -> bool:
+        """Whether the service is only guarded, and its owner goes on deploying it."""
+        return self.adopt.service and not self.shifts_traffic
 
     @property
     def names(self) -> Names:
@@ -110,7 +133,7 @@ class Expected:
     @property
     def cli_options(self) -> str:
         """The options with which `aws ecs` names the service."""
-        return f"--cluster {self.names.cluster} --service {self.names.service}"
+        return f"--cluster {self.names.cluster} --service {self.ecs_service}"
 
     @property
     def raft_ports(self) -> tuple[int, int]:
@@ -120,7 +143,7 @@ class Expected:
     @property
     def hooks(self) -> tuple[str, ...]:
         """The functions of the hooks."""
-        return tuple(self.names.function(hook) for hook in HOOKS)
+        return tuple(self.names.function(hook) for hook in HOOKS if self.shifts_traffic)
 
     @property
     def functions(self) -> tuple[str, ...]:
@@ -142,7 +165,8 @@ class Expected:
     @property
     def machines(self) -> tuple[str, ...]:
         """The state machines."""
-        return self.names.deploy, self.names.handover
+        static = self.configuration.membership == STATIC
+        return (self.names.deploy,) if static else (self.names.deploy, self.names.handover)
 
     @property
     def reserved(self) -> int:

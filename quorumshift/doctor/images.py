@@ -47,7 +47,7 @@ def read_first_image(aws: Aws) -> str | None:
     return _digest(aws, aws.expected.names.repository, aws.expected.service.image_tag)
 
 
-@query("ecr:DescribeImages", absent=["ImageNotFoundException", _NO_REPOSITORY])
+@query("ecr:DescribeImages", absent=["ImageNotFoundException", _NO_REPOSITORY], per_service=True)
 def read_live_image(aws: Aws) -> str | None:
     """Read the digest of the image that serves, from its own registry."""
     definition, container = aws[read_definition].value, aws.expected.service.container

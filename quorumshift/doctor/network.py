@@ -39,6 +39,7 @@ ENDPOINTS = frozenset(
 )
 """The VPC endpoints that tasks (image, secrets, log) and functions need without a route to the
 internet."""
+_FOR_TRAFFIC = frozenset({"codedeploy", "elasticloadbalancing"})
 _INTERNET_GATEWAY = "igw-"
 _TASKS, _FUNCTIONS, _BALANCER = "tasks", "functions", "load balancer"
 _CONNECTIONS = (
@@ -172,11 +173,10 @@ def read_endpoints(aws: Aws) -> frozenset[str]:
 
 def _placements(aws: Aws) -> list[Placement]:
     """Find where all task sets, the load balancer and the function Observe are."""
-    service, observe = (
-        aws[read_service].value,
-        aws[read_functions].get(aws.expected.observe, Fact()),
-    )
-    placed = (*(service.sets if service else ()), aws[read_balancer].value, observe.value)
+    services = [one[read_service].value for one in aws.services]
+    observe = aws[read_functions].get(aws.expected.observe, Fact())
+    balancer = aws[read_balancer].value if aws.expected.shifts_traffic else None
+    placed = (*(each for one in services if one for each in one.sets), balancer, observe.value)
     return [one.placement for one in placed if one and one.placement]
 
 
@@ -264,7 +264,7 @@ def check_network(
         wanted = used | {*expected.adopt.subnets}
         _exist(checks, "subnets", wanted, subnets)
         _addresses(checks, wanted, subnets)
-        _zones(checks, places, subnets)
+        _zones(checks, _peers(facts) or [places.get(_TASKS)], subnets)
         for name in (_TASKS, _FUNCTIONS):
             if name in places:
                 _route_to_aws(checks, expected, facts, name, places[name], subnets)
@@ -280,7 +280,7 @@ def check_network(
         _exist(checks, "security groups", used | {*expected.adopt.security_groups}, groups)
     if groups is None or subnets is None:
         why = because("subnets or security groups are not known")
-        checks.skip(why, *(name for name, *_ in _CONNECTIONS))
+        checks.skip(why, *(name for name, *_ in _needed_connections(expected)))
     else:
         _connections(checks, expected, facts, _Network(places, subnets, groups), pending)
 
@@ -303,6 +303,16 @@ def _places(expected: Expected, facts: Facts) -> dict[str, Placement]:
     if balancer := facts[read_balancer].value:
         places[_BALANCER] = balancer.placement
     return places
+
+
+def _peers(facts: Facts) -> list[Placement]:
+    """Where the tasks of each of ``cluster.services`` are."""
+    services = (its[read_service].value for its in facts.services.values())
+    return [one.primary.placement for one in services if one and one.primary]
+
+
+def _needed_connections(expected: Expected) -> list[tuple[str, str, str]]:
+    return [one for one in _CONNECTIONS if expected.shifts_traffic or _BALANCER not in one]
 
 
 def _vpc(checks: Checklist, expected: Expected, facts: Facts) -> None:
@@ -343,13 +353,12 @@ def _addresses(checks: Checklist, wanted: set[str], found: Mapping[str, Subnet])
 
 
 def _zones(
-    checks: Checklist, places: Mapping[str, Placement], subnets: Mapping[str, Subnet]
+    checks: Checklist, places: Sequence[Placement | None], subnets: Mapping[str, Subnet]
 ) -> None:
-    tasks = places.get(_TASKS)
-    if tasks is None:
+    if not any(places):
         checks.skip(because("nobody knows where the tasks run"), "zones")
         return
-    zones = {subnets[one].zone for one in tasks.subnets if one in subnets}
+    zones = {subnets[one].zone for at in places if at for one in at.subnets if one in subnets}
     checks.require(
         len(zones) >= LEAST_ZONES,
         "zones",
@@ -370,6 +379,8 @@ def _route_to_aws(
     """Tasks pull images and read secrets, and functions call AWS. A function has no public address,
     so an internet gateway is no use to it (AWS Lambda Developer Guide, "Enable internet access for
     VPC-connected Lambda functions")."""
+    if who == _TASKS and expected.in_place:  # they run, and nothing of ours is in them
+        return
     name = f"way out of {who}"
     mine = [subnets[one] for one in place.subnets if one in subnets]
     public = place.public_ip and who == _TASKS
@@ -387,7 +398,8 @@ def _route_to_aws(
         return
     of_checks = {"lambda"} if expected.configuration.functions_of_checks else set()
     of_bootstrap = {"dynamodb"} if expected.raft.bootstrap_port else set()
-    lacking = (ENDPOINTS | of_checks | of_bootstrap) - (endpoints.value or frozenset())
+    usual = ENDPOINTS if expected.shifts_traffic else ENDPOINTS - _FOR_TRAFFIC
+    lacking = (usual | of_checks | of_bootstrap) - (endpoints.value or frozenset())
     checks.require(
         not lacking,
         name,
@@ -403,13 +415,17 @@ def _connections(
     checks: Checklist, expected: Expected, facts: Facts, known: _Network, pending: PendingStacks
 ) -> None:
     ends = {name: side(place, known.subnets) for name, place in known.places.items()}
-    served = {expected.service.port, expected.service.health[0]}
+    raft, served = expected.raft, {expected.service.port, expected.service.health[0]}
+    if not expected.shifts_traffic:
+        requests = any(one.path for one in expected.configuration.checks)
+        served = {expected.service.port} if requests else set()
+    only_peers = expected.in_place and not raft.launcher
     ports = {
         "load balancer → tasks": served,
-        "functions → tasks": {*served, expected.raft.port, *expected.raft.control_ports},
-        "tasks ↔ tasks": {expected.raft.port, expected.raft.peer_port},
+        "functions → tasks": {*served, raft.port, *raft.control_ports},
+        "tasks ↔ tasks": {raft.peer_port} if only_peers else {raft.port, raft.peer_port},
     }
-    for name, source, target in _CONNECTIONS:
+    for name, source, target in _needed_connections(expected):
         if source not in ends or target not in ends:
             lacking = listed({source, target} - ends.keys())
             checks.skip(because(f"nobody knows the subnets of the {lacking}"), name)
@@ -417,7 +433,13 @@ def _connections(
         if not (ends[source].groups and ends[target].groups):
             checks.skip(because("one of their security groups does not exist yet"), name)
             continue
-        blocked = closed(ends[source], ends[target], ports[name], known.groups)
+        peers = [side(one, known.subnets) for one in _peers(facts) if source == _TASKS]
+        if ends[target] in peers:
+            peers.remove(ends[target])
+        each = (
+            closed(one, ends[target], ports[name], known.groups) for one in peers or [ends[source]]
+        )
+        blocked = list(dict.fromkeys(text for one in each for text in one))
         checks.require(
             not blocked,
             name,
@@ -425,7 +447,8 @@ def _connections(
             "add rules to these security groups (`aws ec2 authorize-security-group-ingress`, "
             "`-egress`) that allow the other side's group",
         )
-    _test_listener(checks, expected, facts, known, pending)
+    if expected.shifts_traffic:
+        _test_listener(checks, expected, facts, known, pending)
 
 
 def _test_listener(

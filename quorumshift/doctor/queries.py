@@ -3,11 +3,13 @@ on."""
 
 from __future__ import annotations
 
+import copy
 import functools
 import threading
+from collections import ChainMap
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from botocore.exceptions import BotoCoreError, ClientError
@@ -35,44 +37,51 @@ class Query(Generic[T]):
 
     ``actions``: the IAM actions that it needs. docs/permissions.md is generated from them.
     ``default``: its answer if it was not run.
+    ``per_service``: it reads ``expected.ecs_service``, so it runs for each service.
     """
 
     name: str
     read: Callable[[Aws], T]
     actions: tuple[str, ...]
     default: T
+    per_service: bool = False
 
 
 def query(
-    *actions: str, absent: Sequence[str] = ()
+    *actions: str, absent: Sequence[str] = (), per_service: bool = False
 ) -> Callable[[Callable[[Aws], T | None]], Query[Fact[T]]]:
     """Register a query of one resource. The resource does not exist if the function returns
     ``None``, or if AWS answers with one of the error codes in ``absent``."""
 
     def register(read: Any) -> Query[Fact[T]]:
-        return Query(
-            read.__name__, lambda aws: look_up(lambda: read(aws), *absent), actions, Fact()
-        )
+        def fact(aws: Aws) -> Fact[T]:
+            return look_up(lambda: read(aws), *absent)
+
+        return Query(read.__name__, fact, actions, Fact(), per_service)
 
     return register
 
 
 def query_each(
-    *actions: str,
+    *actions: str, per_service: bool = False
 ) -> Callable[[Callable[[Aws], Mapping[str, T]]], Query[Mapping[str, T]]]:
     """Register a query of several resources, which returns a fact for each: see ``Aws.each``."""
 
     def register(read: Any) -> Query[Mapping[str, T]]:
-        return Query(read.__name__, read, actions, {})
+        return Query(read.__name__, read, actions, {}, per_service)
 
     return register
 
 
 class Facts:
-    """The answers of all queries: ``facts[read_service]``."""
+    """The answers of all queries: ``facts[read_service]``. ``services``: the same for each of
+    ``cluster.services``, by name."""
 
-    def __init__(self, answers: Mapping[Query[Any], Any]) -> None:
+    def __init__(
+        self, answers: Mapping[Query[Any], Any], services: Mapping[str, Facts] | None = None
+    ) -> None:
         self._answers = answers
+        self.services: Mapping[str, Facts] = {} if services is None else services
 
     def __getitem__(self, query: Query[T]) -> T:
         return self._answers.get(query, query.default)
@@ -80,7 +89,11 @@ class Facts:
 
 class Aws:
     """The account as a query sees it: ``aws("ecs")`` is a client, and ``aws[read_service]`` the
-    answer of another query. Several threads may use it."""
+    answer of another query. Several threads may use it.
+
+    ``services``: a view for each ECS service, beginning with this one. They share the answers of
+    the queries that are not ``per_service``.
+    """
 
     def __init__(
         self,
@@ -96,6 +109,19 @@ class Aws:
         self._client = functools.cache(client)
         self._lock = threading.Lock()
         self._running: dict[Query[Any], threading.Lock] = {}
+        self.services = [self]
+        for name in expected.configuration.ecs_services[1:]:
+            view = copy.copy(self)
+            view.expected, view.answers, view._running = replace(expected, chosen=name), {}, {}
+            self.services.append(view)
+
+    def facts(self) -> Facts:
+        """Return the answers so far."""
+        each: dict[str, Facts] = {}
+        if self.expected.per_node:
+            for one in self.services:
+                each[one.expected.ecs_service] = Facts(ChainMap(one.answers, self.answers), each)
+        return Facts(self.answers, each)
 
     def __call__(self, service: str) -> Client:
         # A botocore session may not create two clients at the same time, but several threads may
@@ -104,6 +130,8 @@ class Aws:
             return self._client(service)
 
     def __getitem__(self, query: Query[T]) -> T:
+        if not query.per_service and self is not self.services[0]:
+            return self.services[0][query]
         with self._running.setdefault(query, threading.Lock()):
             if query not in self.answers:
                 self.answers[query] = query.read(self)

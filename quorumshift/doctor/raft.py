@@ -74,25 +74,22 @@ def read_snapshots(aws: Aws) -> bool | None:
     return all(found["PublicAccessBlockConfiguration"].values())
 
 
-@query("application-autoscaling:DescribeScalableTargets")
+@query("application-autoscaling:DescribeScalableTargets", per_service=True)
 def read_scaling(aws: Aws) -> int | None:
     """Read the fewest tasks that automatic scaling leaves; absent: the service does not scale."""
-    names = aws.expected.names
-    return ServiceScaling(
-        aws("application-autoscaling"), names.cluster, names.service
-    ).fewest_tasks()
+    cluster, service = aws.expected.names.cluster, aws.expected.ecs_service
+    return ServiceScaling(aws("application-autoscaling"), cluster, service).fewest_tasks()
 
 
-@query("application-autoscaling:DescribeScheduledActions")
+@query("application-autoscaling:DescribeScheduledActions", per_service=True)
 def read_scheduled(aws: Aws) -> Mapping[str, int]:
     """Read the lowest limit that each scheduled scaling action sets, if it may still run."""
-    names = aws.expected.names
     actions = every(
         aws("application-autoscaling").describe_scheduled_actions,
         "ScheduledActions",
         "NextToken",
         ServiceNamespace="ecs",
-        ResourceId=f"service/{names.cluster}/{names.service}",
+        ResourceId=f"service/{aws.expected.names.cluster}/{aws.expected.ecs_service}",
     )
     return {
         str(one["ScheduledActionName"]): min(one["ScalableTargetAction"].values())
@@ -115,6 +112,7 @@ def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: Pen
     if expected.raft.snapshot_days:
         _snapshots(checks, facts, pending)
     seen = facts[read_observation].value
+    judged = (_HEALTH, _HANDOVER) if expected.shifts_traffic else (_HEALTH,)
     if failure := facts[read_failure].value:
         checks.fail(
             "look",
@@ -126,21 +124,23 @@ def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: Pen
         missing = observe is None or observe.value is None
         why = pending.deployment or facts[read_observation].unknown
         why = why or because("the function Observe does not exist" if missing else "it failed")
-        checks.skip(why, _ANSWERS, _LIST, _HEALTH, _HANDOVER)
+        checks.skip(why, _ANSWERS, _LIST, *judged)
         return
     if not seen.cluster.nodes:
         checks.fail(
             _ANSWERS, "there are no nodes", "first repair what is wrong with the service above"
         )
-        checks.skip(because("there are no nodes"), _LIST, _HEALTH, _HANDOVER)
+        checks.skip(because("there are no nodes"), _LIST, *judged)
         return
     running = facts[read_active].value or seen.busy
     moving = because(f"deployment {running} is running: see `quorumshift plan`") if running else ""
     check_nodes(checks, seen.cluster, registry.server_kind(expected.raft.dialect).manual, moving)
     if moving:
-        checks.skip(moving, _HEALTH, _HANDOVER)
-    else:
+        checks.skip(moving, *judged)
+    elif expected.shifts_traffic:
         check_health(checks, seen.cluster, expected.dialect, expected.raft.policy)
+    else:
+        _healthy(checks, seen.cluster, expected.dialect, expected.raft.policy)
     _guard(checks, seen, expected.raft.policy)
 
 
@@ -186,6 +186,14 @@ def check_nodes(
     )
 
 
+def _healthy(
+    checks: Checklist, cluster: ClusterObservation, dialect: Capabilities, policy: Policy
+) -> None:
+    verdict = assess(cluster, policy, dialect.limited_contract)
+    fix = "do what the sentence says; if an election is running, `quorumshift verify` waits for it"
+    checks.require(verdict.decision is Decision.PROCEED, _HEALTH, verdict.sentence, fix)
+
+
 def check_health(
     checks: Checklist,
     cluster: ClusterObservation,
@@ -196,9 +204,7 @@ def check_health(
 ) -> None:
     """Check that a deployment would begin, and could hand over the votes. ``path``: name the
     steps."""
-    verdict = assess(cluster, policy, dialect.limited_contract)
-    fix = "do what the sentence says; if an election is running, `quorumshift verify` waits for it"
-    checks.require(verdict.decision is Decision.PROCEED, _HEALTH, verdict.sentence, fix)
+    _healthy(checks, cluster, dialect, policy)
     imagined, _ = imagine_green(cluster, Colour.GREEN)
     found = Objective(Colour.GREEN, dialect, policy).plan(imagined)
     least = min((row.tolerance for row in found.path), default=None)
@@ -225,9 +231,12 @@ def check_voters(
     if found is None:
         why = pending.service or facts[read_service].unknown or because("there is no service")
         checks.skip(why, _SPOT, _REBALANCING)
+    elif expected.per_node:
+        _spot_per_node(checks, facts)
     else:
         _spot(checks, expected, found)
-        _rebalancing(checks, expected, found)
+        if not expected.in_place:  # there the votes are always locked, and the owner chooses
+            _rebalancing(checks, expected, found)
     _fewest_tasks(checks, expected, facts)
     _scheduled(checks, expected, facts)
 
@@ -282,6 +291,24 @@ def _spot(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
     )
 
 
+def _spot_per_node(checks: Checklist, facts: Facts) -> None:
+    """The same with one service for each node."""
+    services = {name: its[read_service].value for name, its in facts.services.items()}
+    on_spot = [
+        name
+        for name, one in services.items()
+        if one and one.primary and one.primary.providers.get(SPOT)
+        if not one.primary.on_demand_base
+    ]
+    needed = quorum(len(services))
+    checks.require(
+        len(services) - len(on_spot) >= needed,
+        _SPOT,
+        f"{listed(on_spot)} may run on it" if on_spot else "no task runs on it",
+        f"AWS can take back all Spot capacity at once: run at least {needed} services on demand",
+    )
+
+
 def _rebalancing(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
     """Rebalancing is safe only while every vote is locked: then ECS moves only other tasks."""
     if not found.rebalancing:
@@ -303,9 +330,17 @@ def _rebalancing(checks: Checklist, expected: Expected, found: ServiceFacts) -> 
     )
 
 
+def _least_tasks(expected: Expected) -> tuple[int, str]:
+    """How many tasks the service must keep, and why."""
+    least = expected.raft.minimum_voters
+    return (
+        (1, "its node needs 1") if expected.per_node else (least, f"raft.minimum_voters is {least}")
+    )
+
+
 def _fewest_tasks(checks: Checklist, expected: Expected, facts: Facts) -> None:
     """Whether scaling in leaves as many tasks as there must be voters."""
-    least, scaling = expected.raft.minimum_voters, expected.configuration.scaling
+    (least, rule), scaling = _least_tasks(expected), expected.configuration.scaling
     fewest = facts[read_scaling].value
     if facts[read_scaling].unknown:
         checks.skip(facts[read_scaling].unknown, _FEWEST)
@@ -319,7 +354,7 @@ def _fewest_tasks(checks: Checklist, expected: Expected, facts: Facts) -> None:
     checks.require(
         fewest >= least,
         _FEWEST,
-        f"scaling leaves {fewest}, and raft.minimum_voters is {least}",
+        f"scaling leaves {fewest}, and {rule}",
         f"votes never go below the minimum, so ECS could not scale in: set at least {least} with "
         f"{fix}",
     )
@@ -327,7 +362,7 @@ def _fewest_tasks(checks: Checklist, expected: Expected, facts: Facts) -> None:
 
 def _scheduled(checks: Checklist, expected: Expected, facts: Facts) -> None:
     """A scheduled action sets new limits, which the present ones do not show."""
-    name, least = "scheduled scaling", expected.raft.minimum_voters
+    name, (least, rule) = "scheduled scaling", _least_tasks(expected)
     if facts[read_scheduled].unknown:
         checks.skip(facts[read_scheduled].unknown, name)
     elif actions := facts[read_scheduled].value:
@@ -335,7 +370,7 @@ def _scheduled(checks: Checklist, expected: Expected, facts: Facts) -> None:
         checks.require(
             not low,
             name,
-            f"{listed(low) or f'at least {min(actions.values())}'}; raft.minimum_voters is {least}",
+            f"{listed(low) or f'at least {min(actions.values())}'}; {rule}",
             f"give it at least {least} (`aws application-autoscaling put-scheduled-action`), or "
             "delete it: the Raft cluster's data is on its tasks",
         )

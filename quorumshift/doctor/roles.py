@@ -64,7 +64,7 @@ class Permission:
     resources: tuple[str, ...]
 
 
-@query_each("iam:GetRole")
+@query_each("iam:GetRole", per_service=True)
 def read_roles(aws: Aws) -> Mapping[str, Fact[Role]]:
     """Read the roles that are named: ``task``, ``execution``, ``deployment``, and the hooks'."""
     source, setup = aws[read_definition].value or aws.expected.adopt, aws[read_setup].value
@@ -77,7 +77,7 @@ def read_roles(aws: Aws) -> Mapping[str, Fact[Role]]:
     return aws.each(lambda _, kind: get_role(aws, arns[kind]), filter(arns.get, arns))
 
 
-@query_each("iam:SimulatePrincipalPolicy")
+@query_each("iam:SimulatePrincipalPolicy", per_service=True)
 def read_denied(aws: Aws) -> Mapping[str, Fact[tuple[str, ...]]]:
     """Simulate what a deployment needs of each role, and return what is denied."""
     expected, identity = aws.expected, aws[read_identity].required
@@ -236,6 +236,9 @@ def check_roles(
     adopted = {"task": expected.adopt.task_role, "execution": expected.adopt.execution_role}
     callers = hook_callers(expected, facts[read_setup].value)
     of_engine = dict.fromkeys(("deployment", *callers), expected.engine.principal)
+    simulated = dict(_SIMULATED)
+    if not expected.shifts_traffic:  # ECS then needs no role of ours
+        del of_engine["deployment"], simulated["deployment"]
     for kind, service in {"task": _TASKS, "execution": _TASKS, **of_engine}.items():
         name, not_yet = (
             f"{kind} role",
@@ -254,7 +257,7 @@ def check_roles(
                 f"let {service} assume it: `aws iam update-assume-role-policy`",
             )
     of_hooks = {kind: f"{kind} role may call the hooks" for kind in callers}
-    for kind, name in (_SIMULATED | of_hooks).items():
+    for kind, name in (simulated | of_hooks).items():
         _simulated(checks, name, facts[read_denied].get(kind), pending)
 
 

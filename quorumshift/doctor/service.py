@@ -92,6 +92,7 @@ class ServiceFacts:
     ``desired_later``: the desired count once `quorumshift replace` has ended; ``None``: it is not
     running.
     ``short_arn``: its ARN does not name its cluster.
+    ``described``: as DescribeServices returns it.
     """
 
     status: str
@@ -103,6 +104,7 @@ class ServiceFacts:
     rebalancing: str = ""
     desired_later: int | None = None
     short_arn: bool = False
+    described: Mapping[str, Any] = field(default_factory=dict, repr=False, compare=False)
 
     @property
     def primary(self) -> TaskSet | None:
@@ -139,13 +141,15 @@ class Container:
 
 @dataclass(frozen=True, slots=True)
 class Definition:
-    """A revision of the task definition. Each role is an ARN, or empty."""
+    """A revision of the task definition. Each role is an ARN, or empty. ``described``: as
+    DescribeTaskDefinition returns it."""
 
     arn: str
     containers: tuple[Container, ...]
     network_mode: str
     task_role: str
     execution_role: str
+    described: Mapping[str, Any] = field(default_factory=dict, repr=False, compare=False)
 
     @property
     def short(self) -> str:
@@ -167,15 +171,15 @@ def read_cluster(aws: Aws) -> ClusterFacts | None:
     return None
 
 
-@query("ecs:DescribeServices", absent=NO_SERVICE)
+@query("ecs:DescribeServices", absent=NO_SERVICE, per_service=True)
 def read_service(aws: Aws) -> ServiceFacts | None:
     """Read the service and its task sets, if it is active."""
-    names = aws.expected.names
-    found = active_service.find(aws("ecs"), names.cluster, names.service, include=["TAGS"])
+    cluster, name = aws.expected.names.cluster, aws.expected.ecs_service
+    found = active_service.find(aws("ecs"), cluster, name, include=["TAGS"])
     return _parse_service(found) if found else None
 
 
-@query("ecs:DescribeTaskDefinition", absent=["ClientException"])
+@query("ecs:DescribeTaskDefinition", absent=["ClientException"], per_service=True)
 def read_definition(aws: Aws) -> Definition | None:
     """Read the task definition of the primary task set, if it is active. ECS also describes one
     that was deregistered, and one that was deleted while tasks run it."""
@@ -201,6 +205,7 @@ def _parse_service(found: Mapping[str, Any]) -> ServiceFacts:
         rebalancing=str(found.get("availabilityZoneRebalancing") or ""),
         short_arn=str(found.get("serviceArn")).count("/") == 1,
         desired_later=replacement.tasks if (replacement := record_of_replacement(found)) else None,
+        described=found,
     )
 
 
@@ -243,6 +248,7 @@ def _parse_definition(found: Mapping[str, Any]) -> Definition:
         network_mode=str(found.get("networkMode") or "bridge"),
         task_role=str(found.get("taskRoleArn") or ""),
         execution_role=str(found.get("executionRoleArn") or ""),
+        described=found,
     )
 
 
@@ -282,14 +288,17 @@ def check_service(
     cluster = checks.value(facts[read_cluster], "cluster", missing, fix, not_yet)
     if cluster is not None:
         checks.ok("cluster", f"{names.cluster} is {cluster.status}")
-    missing = f"there is no active service {names.service} in {names.cluster}"
+    name = expected.ecs_service
+    missing = f"there is no active service {name} in {names.cluster}"
+    if expected.per_node:
+        fix = "correct cluster.services or names.cluster: all services must be in one ECS cluster"
     of_service = pending.deployment if expected.configuration.created_for_ecs else pending.service
     not_yet = "" if adopt.service else of_service
     found = checks.value(facts[read_service], "service", missing, fix, not_yet)
     if found is None:
-        checks.skip(because(f"the service {names.service} is not known"), *_IN_SERVICE)
+        checks.skip(because(f"the service {name} is not known"), *_IN_SERVICE)
     else:
-        checks.ok("service", f"{names.service} is {found.status}")
+        checks.ok("service", f"{name} is {found.status}")
         if found.short_arn:
             checks.fail("ARN of the service", "it does not name the cluster", _LONG_ARN)
         _service(checks, expected, found, cluster)
@@ -308,18 +317,8 @@ def _service(
         found.controller + (f"{next_step} gives the service to {controller}" if moves else ""),
         expected.engine.controller_fix(expected, found.controller),
     )
-    later = found.desired_later
-    tasks = found.desired if later is None else later
-    voters = expected.raft.policy.wanted_voters(tasks) or tasks
-    checks.require(
-        tasks >= 3 and (tasks % 2 == 1 or voters % 2 == 1),
-        "desired count",
-        f"{found.desired} tasks ({expected.service.desired_count} in the configuration)"
-        + ("" if later is None else f"; {later} again when a node has been replaced"),
-        f"set it to 3, 5, 7 or 9, with `aws ecs update-service {expected.cli_options} "
-        "--desired-count` or the limits of the scaling: fewer than 3 survive no failure, and an "
-        "even number survives no more failures than one task less",
-    )
+    if not expected.per_node:
+        _count(checks, expected, found)
     if not moves and found.controller != controller:
         checks.skip(because(f"its controller is not {controller}"), *_IN_SERVICE[2:])
         return
@@ -331,6 +330,21 @@ def _service(
         "platform version",
         platform or "LATEST",
         "use LATEST, or 1.4.0 or newer: older ones cannot read one key of a JSON secret",
+    )
+
+
+def _count(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
+    later = found.desired_later
+    tasks = found.desired if later is None else later
+    voters = expected.raft.policy.wanted_voters(tasks) or tasks
+    checks.require(
+        tasks >= 3 and (tasks % 2 == 1 or voters % 2 == 1),
+        "desired count",
+        f"{found.desired} tasks ({expected.service.desired_count} in the configuration)"
+        + ("" if later is None else f"; {later} again when a node has been replaced"),
+        f"set it to 3, 5, 7 or 9, with `aws ecs update-service {expected.cli_options} "
+        "--desired-count` or the limits of the scaling: fewer than 3 survive no failure, and an "
+        "even number survives no more failures than one task less",
     )
 
 
@@ -406,9 +420,11 @@ def _definition(checks: Checklist, expected: Expected, facts: Facts) -> None:
     if found is None:
         checks.skip(because("the task definition could not be read"), *_IN_DEFINITION)
         return
-    family = expected.names.family
+    has_family = found.short.partition(":")[0]
+    first = expected.ecs_service == expected.configuration.ecs_services[0]
+    family = expected.names.family if first else has_family
     checks.require(
-        found.network_mode == "awsvpc" and found.short.partition(":")[0] == family,
+        found.network_mode == "awsvpc" and has_family == family,
         name,
         f"{found.short}, network mode {found.network_mode}",
         f"it must be of the family {family}, in network mode awsvpc: correct names.family, or "
@@ -451,10 +467,11 @@ def _mapped(checks: Checklist, expected: Expected, facts: Facts, found: Definiti
     mapping, so another owner's service may lack the others."""
     service, primary = expected.service, facts[read_service].required.primary
     mapped = {port for one in found.containers for port in one.ports}
-    needed = {service.port, service.health[0], *expected.raft_ports}
+    served = () if expected.in_place else (service.port, service.health[0])
+    needed = {*served, *expected.raft_ports}
     lacking, shown = needed - mapped, mapped if len(mapped) <= _MOST_PORTS else mapped & needed
-    seen = f"maps {numbers(shown)}" + (f", not {numbers(lacking)}" if lacking else "")
-    targets = primary.target_ports if primary else ()
+    seen = f"maps {numbers(shown) or 'none'}" + (f", not {numbers(lacking)}" if lacking else "")
+    targets = primary.target_ports if primary and expected.shifts_traffic else ()
     if len(targets) > 1:
         checks.fail(
             "ports",
@@ -464,7 +481,7 @@ def _mapped(checks: Checklist, expected: Expected, facts: Facts, found: Definiti
     elif targets and service.port not in targets:
         seen = f"the load balancer talks to {targets[0]}, not to {service.port}"
         checks.fail("ports", seen, f"set service.port = {targets[0]}")
-    elif lacking and expected.adopt.service and service.port in mapped:
+    elif lacking and expected.adopt.service and (service.port in mapped or expected.in_place):
         checks.skip(f"{seen}; the group Raft shows whether the nodes answer there", "ports")
     else:
         fix = "correct the ports in [service] and [raft], or register a revision that maps them"

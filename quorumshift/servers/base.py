@@ -107,6 +107,9 @@ class ServerKind:
 
     manual = OWN_RAFT_PAGE
     """The page that says what the nodes must answer."""
+    rejoins_on_empty_disk: bool | None = None
+    """Whether a node may come back under its old id without its data, as with static membership
+    and no volume. ``None``: not known."""
     has_raft_check = False
     """Whether ``raft check --dialect`` offers it. Then it needs :meth:`raft_check`."""
 

@@ -41,7 +41,10 @@ Account = make_dataclass(
         for one in all_queries()
         if one.name.startswith("read_")
     ],
-    namespace={"__getitem__": lambda self, query: getattr(self, query.name.removeprefix("read_"))},
+    namespace={
+        "__getitem__": lambda self, query: getattr(self, query.name.removeprefix("read_")),
+        "services": {},
+    },
 )
 """The answers of all queries as a dataclass: ``service`` is the answer of ``read_service``."""
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from types import ModuleType
 from typing import TYPE_CHECKING, Any, cast
 
 from quorumshift.config.keys import OwnKeys
@@ -93,6 +94,11 @@ class Rolling(Engine):
         return functions.unused(configuration)
 
     # Doctor, probe and adoption
+
+    def checks(self) -> ModuleType:
+        from quorumshift.engines.rolling import doctor
+
+        return doctor
 
 
 ENGINE = Rolling()

@@ -189,6 +189,10 @@ class Fleet:
         """The digest that the first service runs with this revision; empty: none."""
         return self._first.digest(revision)
 
+    def definition(self, revision: str) -> Mapping[str, Any]:
+        """A task definition, as ECS describes it."""
+        return self._ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"]
+
     def deploy(self, service: str, revision: str) -> Target:
         """Start a deployment of one service, and change nothing else of it. Raises
         ``DeploymentRefused``."""

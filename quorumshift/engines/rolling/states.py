@@ -20,6 +20,7 @@ from quorumshift.domain.deployment.poll import DeploymentDecision, embedded, pol
 from quorumshift.domain.errors import (
     DeploymentActive,
     DeploymentHeld,
+    DeploymentRefused,
     InvalidRequest,
     MissingResource,
     RollbackFailed,
@@ -31,6 +32,7 @@ from quorumshift.domain.recovery.gaps import METRIC, cannot_observe
 from quorumshift.domain.recovery.rollback import RollbackDecision
 from quorumshift.domain.request.request import PREVIOUS, REPLACE
 from quorumshift.domain.text import and_list, as_json
+from quorumshift.engines.rolling.fitness import judge
 from quorumshift.engines.rolling.fleet import ServiceState
 from quorumshift.engines.rolling.following import FOLLOW, HOW_TO_END_A_HOLD, Follower, abandon
 from quorumshift.engines.rolling.records import Record, Status, deployments_of, id_for, unsettled
@@ -96,12 +98,33 @@ def make_room(w: Wiring, event: Json, usual: Usual) -> Json:
 
 
 def register_task_definition(w: Wiring, event: Json, usual: Usual) -> Json:
-    """The revisions are those of the first service."""
+    """The revisions are those of the first service. Raises ``DeploymentRefused`` if a service
+    cannot be deployed one node at a time."""
     if not event.get(FOLLOW):
-        return usual(event)
+        services = deployments_of(w).fleet.services()
+        _refuse_unfit(w, services, {})
+        found = usual(event)
+        revisions = {one.name: one.primary.revision for one in services}
+        _refuse_unfit(w, services, revisions | {services[0].name: found["to"]})
+        return found
     first = deployments_of(w).fleet.services()[0]
     to = first.primary.revision
     return {"from": first.serving, "to": to, "image": w.definitions.image(to), "registered": False}
+
+
+def _refuse_unfit(
+    w: Wiring, services: Sequence[ServiceState], revisions: Mapping[str, str]
+) -> None:
+    """``revisions``: service → ARN of what it would run, as far as that is known."""
+    fleet = deployments_of(w).fleet
+    for service in services:
+        definition = fleet.definition(revisions[service.name]) if revisions else None
+        for one in judge(w.settings, service.described, definition):
+            if one.refuses:
+                raise DeploymentRefused(
+                    f"the service {service.name} cannot be deployed one node at a time "
+                    f"({one.name}: {one.seen}): {one.fix}. Nothing was deployed"
+                )
 
 
 def verify_raft(w: Wiring, event: Json, usual: Usual) -> Json:

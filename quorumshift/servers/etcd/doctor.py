@@ -25,7 +25,7 @@ def check_health_path(
     """Check the path that ECS and the load balancer request, if it is on etcd's port."""
     port, path = expected.service.health
     also = ", and the path of both target groups," if expected.adopt.blue_target_group else ""
-    if expected.raft.port == port:
+    if expected.raft.port == port and not expected.in_place:  # there nobody requests this key
         checks.require(
             any(each in path for each in _LOCAL),
             "health check",

@@ -1,0 +1,92 @@
+"""Checks that each service can be deployed one node at a time, and that its tasks are the
+cluster."""
+
+from __future__ import annotations
+
+from quorumshift.config.settings import Settings
+from quorumshift.doctor.checks import Checklist, PendingStacks, because, check, listed, numbers
+from quorumshift.doctor.deployment import check_active, check_named_alarms, read_active
+from quorumshift.doctor.expected import EngineNeeds, Expected
+from quorumshift.doctor.queries import Facts
+from quorumshift.doctor.raft import read_observation
+from quorumshift.doctor.service import read_definition, read_service
+from quorumshift.engines.rolling.fitness import CONTROLLER, NETWORK_MODE, controller_fix, judge
+
+
+class RollingNeeds(EngineNeeds):
+    def controller_fix(self, expected: Expected, controller: str) -> str:
+        return controller_fix(controller)
+
+
+NEEDS = RollingNeeds()
+
+
+@check("deployment")
+def check_fitness(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
+    """Check the service's percentages, strategy, scheduling and disk."""
+    service, definition = facts[read_service].value, facts[read_definition].value
+    if service is None:
+        checks.skip(because("the service is not known"), "percentages")
+        return
+    settings = Settings.unprovisioned(expected.configuration)
+    for one in judge(settings, service.described, definition.described if definition else None):
+        if one.name in (CONTROLLER, NETWORK_MODE):  # the group "service" has these
+            checks.skip(because(f"its {one.name} is {one.seen}"), "percentages")
+        elif one.unsure:
+            checks.skip(f"WARNING: {one.seen}; {one.fix}", one.name)
+        else:
+            checks.require(not one.fix, one.name, one.seen, one.fix)
+
+
+@check("deployment")
+def check_gates(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
+    """Check the alarms that hold between two nodes, and report the active deployment."""
+    if names := expected.configuration.alarms.own:
+        check_named_alarms(checks, facts, names)
+    check_active(checks, facts)
+
+
+@check("Raft")
+def check_server(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
+    """Check that the tasks run a server that we can read. Before the function Observe exists, only
+    the ports tell."""
+    seen, definition = facts[read_observation].value, facts[read_definition].value
+    kind, port = expected.raft.dialect, expected.raft.port
+    fix = (
+        "correct raft.dialect, raft.port and the security groups, or map the server's admin API "
+        "(docs/your-own-raft.md); `quorumshift raft check` tries a node"
+    )
+    if seen is not None:
+        cluster = seen.cluster
+        if not any(node.raft_id for node in cluster.nodes) and any(n.ready for n in cluster.nodes):
+            checks.fail("server", f"no task answers as {kind} on port {port}", fix)
+    elif definition is not None:
+        mapped = {each for one in definition.containers for each in one.ports}
+        if mapped and not mapped & {*expected.raft_ports}:
+            images = listed(one.image for one in definition.containers if one.ports)
+            seen_there = f"{images} maps {numbers(sorted(mapped)[:10])}, and not {kind}'s {port}"
+            checks.fail("server", seen_there, fix)
+
+
+@check("Raft")
+def check_members(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
+    """Check that every voter is a task of the services. One that is unreachable may be a task that
+    has just stopped, unless there are more voters than the services want tasks."""
+    seen = facts[read_observation].value
+    if seen is None or not seen.cluster.voters or facts[read_active].value or seen.busy:
+        return
+    surplus = len(seen.cluster.voters) > seen.cluster.desired
+    strangers = [
+        node.address
+        for node in seen.cluster.voters
+        if not (node.task or node.stopping) and (node.report or surplus)
+    ]
+    services = listed(expected.configuration.ecs_services)
+    checks.require(
+        not strangers,
+        "members",
+        f"{listed(strangers)} votes, and is no task of {services}"
+        if strangers
+        else f"no voter runs outside {services}",
+        "add its service to cluster.services, or remove the member: no lock can protect it",
+    )

@@ -1,0 +1,169 @@
+"""Judges whether a service, as ECS describes it, can be deployed one node at a time.
+
+``doctor`` shows the findings, and a deployment of ours is refused for them before it starts.
+Percentages are rounded as ECS rounds them (Amazon ECS API Reference, DeploymentConfiguration).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from quorumshift import registry
+from quorumshift.config.keys import STATIC
+from quorumshift.domain.request.revisions import lacking
+
+if TYPE_CHECKING:
+    from quorumshift.config.settings import Settings
+
+Json = Mapping[str, Any]
+CONTROLLER, NETWORK_MODE = "controller", "network mode"
+_SECOND_SERVICE = "create a second service beside it, and move to that (docs/adopting.md)"
+_ONE_MORE = 134
+"""The smallest ``maximumPercent`` with room for one more task beside three or more."""
+_SHARED_STORAGE = {
+    "efsVolumeConfiguration",
+    "s3filesVolumeConfiguration",
+    "fsxWindowsFileServerVolumeConfiguration",
+}
+"""The volumes that outlive both task and instance. ECS deletes the EBS volume of a service's task
+with the task (Amazon ECS Developer Guide, "Use Amazon EBS volumes with Amazon ECS")."""
+
+
+class Finding(NamedTuple):
+    """What was seen of one subject. ``fix``: what to do; empty: nothing is wrong. ``unsure``: it
+    may be wrong, and nobody can tell."""
+
+    name: str
+    seen: str
+    fix: str = ""
+    unsure: bool = False
+
+    @property
+    def refuses(self) -> bool:
+        """Whether no deployment may start."""
+        return bool(self.fix) and not self.unsure
+
+
+def judge(settings: Settings, service: Json, definition: Json | None) -> tuple[Finding, ...]:
+    """Judge one service and a revision for it. ``definition``: ``None`` if it is not known."""
+    if obstacles := tuple(_obstacles(service, definition)):
+        return obstacles
+    desired, node = int(service["desiredCount"]), _node(settings, definition or {})
+    if settings.services and desired != 1:
+        fix = "set its desired count to 1: each service of cluster.services runs one node"
+        return (Finding("tasks", f"it wants {desired}", fix),)
+    kind = registry.server_kind(settings.dialect)
+    variables = {one["name"]: one.get("value", "") for one in node.get("environment") or ()}
+    votes_by_itself = kind.full_capabilities.automatic_promotion or bool(
+        node and lacking(kind.environment(settings.raft_waits_with), variables)
+    )
+    found = [_percentages(settings, service, votes_by_itself)] if desired else []
+    if definition and settings.membership == STATIC:
+        found.append(_disk(kind.name, kind.rejoins_on_empty_disk, definition, node))
+    return tuple(found)
+
+
+def _obstacles(service: Json, definition: Json | None) -> Iterator[Finding]:
+    controller = (service.get("deploymentController") or {}).get("type") or "ECS"
+    strategy = (service.get("deploymentConfiguration") or {}).get("strategy") or "ROLLING"
+    if controller != "ECS":
+        yield Finding(CONTROLLER, controller, controller_fix(controller))
+    elif strategy != "ROLLING":
+        fix = 'it shifts traffic, so it needs deployment.engine = "ecs" (docs/adopting.md)'
+        yield Finding("strategy", strategy, fix)
+    if service.get("schedulingStrategy") == "DAEMON":
+        why = "its tasks come and go with the instances, whatever their protection"
+        yield Finding("scheduling", "it is a daemon service", f"{why}; {_SECOND_SERVICE}")
+    if definition and (mode := definition.get("networkMode") or "bridge") != "awsvpc":
+        why = "only awsvpc gives each node an address of its own"
+        yield Finding(NETWORK_MODE, mode, f"{why}; {_SECOND_SERVICE}")
+
+
+def controller_fix(controller: str) -> str:
+    """Say what to do about a service that ECS itself does not deploy."""
+    engines = map(registry.engine, registry.ENGINES)
+    fitting = next((one.name for one in engines if one.controller == controller), "")
+    then = f'set deployment.engine = "{fitting}"' if fitting else _SECOND_SERVICE
+    return f"rolling deployments need the controller ECS; {then}"
+
+
+def _node(settings: Settings, definition: Json) -> Json:
+    """The container that maps a port of the Raft, or else the one that is deployed."""
+    containers = definition.get("containerDefinitions") or ()
+    serving = (
+        one
+        for port in (settings.raft_peer_port, settings.raft_port)
+        for one in containers
+        if any(each.get("containerPort") == port for each in one.get("portMappings") or ())
+    )
+    return next(serving, next((one for one in containers if one["name"] == settings.container), {}))
+
+
+def _percentages(settings: Settings, service: Json, votes_by_itself: bool) -> Finding:
+    has, desired = service.get("deploymentConfiguration") or {}, int(service["desiredCount"])
+    low, high = int(has.get("minimumHealthyPercent", 100)), int(has.get("maximumPercent", 200))
+    fewest, most = -(-desired * low // 100), desired * high // 100
+    voters = settings.policy.wanted_voters(desired) or desired
+    surplus = min(most - desired, desired)
+    static = settings.membership == STATIC
+    if surplus <= 0 and fewest >= desired:
+        why = "ECS can neither start a task nor stop one, so a deployment never ends"
+    elif surplus > 0 and static:
+        why = "the new task would run beside the old one, under the same id"
+    elif surplus >= voters and votes_by_itself:
+        # N locked voters are a quorum of N + s only while s < N.
+        why = (
+            "new tasks vote by themselves, and are as many as the locked voters; a rollback that "
+            "stops them would cost the quorum"
+        )
+    else:
+        why = ""
+    seen = f"minimumHealthyPercent {low} and maximumPercent {high}: {fewest} to {most} tasks"
+    if not why:
+        return Finding("percentages", seen)
+    if static or (votes_by_itself and voters == 1):
+        low, high = 100 * (desired - 1) // desired, 100
+    else:
+        exact = -(-100 * (desired + 1) // desired)
+        low, high = 100, _ONE_MORE if 0 < desired * _ONE_MORE // 100 - desired < voters else exact
+    fix = f"set minimumHealthyPercent to {low} and maximumPercent to {high}"
+    if high == 100 and service.get("availabilityZoneRebalancing") == "ENABLED":
+        # Amazon ECS Developer Guide, "Balancing an Amazon ECS service across Availability Zones"
+        fix += ", and availabilityZoneRebalancing to DISABLED, as ECS then requires"
+    return Finding("percentages", f"{seen}; {why}", f"{fix}; that restarts no task")
+
+
+def _disk(server: str, rejoins: bool | None, definition: Json, node: Json) -> Finding:
+    """Whether a node finds its data again, or can do without."""
+    mounts = node.get("mountPoints") or ()
+    written = {one.get("sourceVolume") for one in mounts if not one.get("readOnly")}
+    volumes = [one for one in definition.get("volumes") or () if one["name"] in written]
+    if kept := [one["name"] for one in volumes if _outlives(one) == "instance"]:
+        return Finding("disk", f"the volume {kept[0]} outlives the task; the data must be on it")
+    if rejoins:
+        return Finding("disk", f"a node of {server} may come back on an empty one")
+    if local := [one["name"] for one in volumes if _outlives(one) == "task"]:
+        fix = "make sure that a placement constraint keeps the task on that instance"
+        return Finding("disk", f"the volume {local[0]} is on one instance", fix, unsure=True)
+    seen = "no volume outlives the task, so a node comes back under its old id on an empty disk"
+    if rejoins is None:
+        fix = (
+            "make sure that your server allows that: a node that has forgotten its log and its "
+            "vote can lose committed writes"
+        )
+        return Finding("disk", seen, fix, unsure=True)
+    fix = (
+        'keep its data on a volume such as EFS, or set cluster.membership = "managed" if a new '
+        "task waits to be admitted under a new id"
+    )
+    return Finding("disk", f"{seen}, which {server} does not survive", fix)
+
+
+def _outlives(volume: Json) -> str:
+    """``instance``, ``task`` or empty."""
+    docker = volume.get("dockerVolumeConfiguration") or {}
+    shared = docker.get("scope") == "shared"
+    if volume.keys() & _SHARED_STORAGE or (shared and docker.get("driver", "local") != "local"):
+        return "instance"
+    return "task" if shared or (volume.get("host") or {}).get("sourcePath") else ""
