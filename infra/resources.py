@@ -133,7 +133,7 @@ class ServiceResources:
     def adopted(cls, configuration: Configuration) -> ServiceResources:
         """From the configuration. The tasks need not have a role."""
         adopt = configuration.adopt
-        roles = (adopt.task_role, adopt.execution_role)
+        roles = (adopt.task_role, adopt.execution_role, *adopt.other_roles)
         return cls(
             task_roles=tuple(role for role in roles if role), name=configuration.names.service
         )

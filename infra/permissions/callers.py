@@ -75,7 +75,7 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "so grant it to few.",
     ),
     ("init",): Needs(
-        "ecs:DescribeServices DescribeTaskDefinition "
+        "ecs:DescribeServices DescribeTaskDefinition ListServices ec2:DescribeSubnets "
         "elasticloadbalancing:DescribeTargetGroups DescribeLoadBalancers DescribeListeners "
         "DescribeRules codedeploy:ListApplications ListDeploymentGroups GetDeploymentGroup "
         "GetDeploymentConfig GetApplicationRevision cloudformation:DescribeStacks",

@@ -32,10 +32,13 @@ def draft(name: str) -> str:
 
 def draft_of(seen: RunningService) -> str:
     """A description of a running service."""
+    alarms = seen.own_alarms if seen.rolls else seen.own_alarms[:OWN_ALARMS]
+    services = tuple(one.service for one in seen.services)
     sections = [
         (None, _opening(seen)),
         ("service", _service(seen)),
         ("service.environment", _environment(seen)),
+        ("cluster", [_key("services", services)] if seen.siblings else []),
         ("adopt", _adopt(seen)),
         ("adopt.secrets", _secrets(seen)),
         ("names", _names(seen)),
@@ -43,7 +46,7 @@ def draft_of(seen: RunningService) -> str:
         ("load_balancer", _balancer(seen)),
         ("images", _images(seen)),
         ("deployment", _deployment(seen)),
-        ("alarms", [_key("own", seen.own_alarms[:OWN_ALARMS])] if seen.own_alarms else []),
+        ("alarms", [_key("own", alarms)] if alarms else []),
     ]
     return (
         "\n\n".join(
@@ -56,7 +59,8 @@ def draft_of(seen: RunningService) -> str:
 
 
 def _opening(seen: RunningService) -> Iterator[str]:
-    yield f"# Drafted by `quorumshift init --from-service {seen.cluster}/{seen.service}`."
+    services = ",".join(one.service for one in seen.services)
+    yield f"# Drafted by `quorumshift init --from-service {seen.cluster}/{services}`."
     yield "# docs/configuration.md explains every key. `quorumshift doctor` says what is missing."
     for sentence in to_do(seen):
         yield f"# TO DO: {' '.join(sentence.split())}"
@@ -67,15 +71,15 @@ def _service(seen: RunningService) -> Iterator[str]:
     yield _key("name", seen.name)
     if seen.app is not None:
         yield _key("container", seen.app.name)
-    if seen.container is not None:
-        yield _key("port", seen.container.port)
+    if port := _port(seen):
+        yield _key("port", port)
     if seen.health_path and not seen.grpc:
         yield _key("health_path", seen.health_path)
     if seen.health_elsewhere:
         yield _key("health_port", seen.health_port)
         yield '# trial_path = "/"'
-    yield _key("desired_count", seen.desired)
-    if seen.cpu and seen.memory:
+    yield _key("desired_count", seen.nodes)
+    if seen.cpu and seen.memory and not (seen.rolls and seen.foreign_capacity):
         yield _key("cpu", seen.cpu)
         yield _key("memory", seen.memory)
     if seen.app is not None and seen.app.stop_seconds:
@@ -89,6 +93,18 @@ def _service(seen: RunningService) -> Iterator[str]:
             yield _key("on_demand_base", min(seen.on_demand_base, 9))
 
 
+def _port(seen: RunningService) -> int:
+    """The port that users reach; 0: not known. Without a load balancer it is most likely the
+    server's own, or else the first that the container maps."""
+    behind_balancer = (seen.container.port,) if seen.container else ()
+    if not seen.rolls:
+        return next(iter(behind_balancer), 0)
+    usual = registry.server_kind(seen.server_kind or Raft().dialect).own_keys.defaults
+    of_server = (usual["raft.port"],) if seen.server_kind else ()
+    ports = (*behind_balancer, *of_server, *(seen.app.ports if seen.app else ()))
+    return next((one for one in ports if one != usual.get("raft.peer_port")), 0)
+
+
 def _environment(seen: RunningService) -> Iterator[str]:
     """An adopted service has its variables in its live revision."""
     if seen.app is None or seen.is_ours_to_deploy:
@@ -99,7 +115,8 @@ def _environment(seen: RunningService) -> Iterator[str]:
 
 
 def _adopt(seen: RunningService) -> Iterator[str]:
-    for name, value in (("vpc", seen.vpc), ("private_subnets", seen.subnets)):
+    subnets = tuple(dict.fromkeys(each for one in seen.services for each in one.subnets))
+    for name, value in (("vpc", seen.vpc), ("private_subnets", subnets)):
         if value:
             yield _key(name, value)
     if seen.security_groups:
@@ -125,6 +142,9 @@ def _adopt(seen: RunningService) -> Iterator[str]:
             yield _key("task_role", seen.task_role)
         if seen.execution_role:
             yield _key("execution_role", seen.execution_role)
+        used = {role for one in seen.siblings for role in (one.task_role, one.execution_role)}
+        if others := used - {"", seen.task_role, seen.execution_role}:
+            yield _key("other_roles", tuple(sorted(others)))
         if roles := {role for _, role in seen.safeguards.hook_roles}:
             yield _key("hook_roles", tuple(sorted(roles)))
 
@@ -192,6 +212,9 @@ def _balancer(seen: RunningService) -> Iterator[str]:
 
 
 def _deployment(seen: RunningService) -> Iterator[str]:
+    if seen.rolls:
+        yield _key("engine", "rolling")
+        return
     has, usual = seen.safeguards, Deployment()
     by_ecs = seen.controller == "ECS" and len(seen.groups) == 2
     if by_ecs:

@@ -16,6 +16,7 @@ from quorumshift.config.service import looks_secret
 from quorumshift.domain.deployment.appspec import TOO_MANY_ALARMS
 from quorumshift.domain.deployment.existing_service import LEFT_BEHIND, SHARED_LISTENER
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.text import and_list
 
 COUNTS = (3, 5, 7, 9)
 """How many tasks a Raft service may have. An even number survives no more failures."""
@@ -25,26 +26,33 @@ SECRETS_MANAGER = ":secretsmanager:"
 
 def refuse_unsupported(seen: RunningService) -> None:
     """Raise ``InvalidRequest`` with all reasons why no file can describe this service."""
-    if reasons := [*_unsupported(seen)]:
-        raise InvalidRequest(
-            f"{seen.service} cannot be adopted: {'; '.join(reasons)}. Nothing was written. "
-            "Describe a new service with `quorumshift init --name NAME`, and move to it "
-            "(docs/adopting.md)"
-        )
+    for one in seen.services:
+        if reasons := [*_unsupported(one)]:
+            raise InvalidRequest(
+                f"{one.service} cannot be adopted: {'; '.join(reasons)}. Nothing was written. "
+                "Describe a new service with `quorumshift init --name NAME`, and move to it "
+                "(docs/adopting.md)"
+            )
+        if seen.siblings and (not one.rolls or one.desired != 1):
+            why = f"it wants {one.desired} tasks" if one.rolls else "it has no rolling deployments"
+            raise InvalidRequest(
+                f"{one.service} cannot be adopted as one of several services: {why}. Nothing was "
+                "written. Name one rolling service with one task for each node, or a single service"
+            )
 
 
 def _unsupported(seen: RunningService) -> Iterator[str]:
     if seen.express:
         yield "ECS Express Mode owns its load balancer and its deployments"
-    elif not seen.targets:
-        yield "it has no load balancer, but a deployment needs one to move the traffic"
+    elif not (seen.targets or seen.rolls):
+        yield "it has no load balancer, but a blue/green deployment needs one to move the traffic"
     if seen.balancer_kind not in ("", "application"):
         yield (
-            f"it is behind a {seen.balancer_kind.title()} Load Balancer, and deployments need an "
-            "Application Load Balancer"
+            f"it is behind a {seen.balancer_kind.title()} Load Balancer, and blue/green "
+            "deployments need an Application Load Balancer"
         )
     if seen.daemon:
-        yield "it is a daemon service, which has no blue/green deployments"
+        yield "it is a daemon service, whose tasks come and go with the instances"
     if seen.network_mode not in ("", "awsvpc"):
         yield (
             f"its network mode is {seen.network_mode}, and only awsvpc gives each node an address "
@@ -56,7 +64,7 @@ def _unsupported(seen: RunningService) -> Iterator[str]:
 
 def to_do(seen: RunningService) -> tuple[str, ...]:
     """What the operator must add or decide, one sentence each, the gravest first."""
-    parts = (_service, _routes, _safeguards, _health, _containers, _variables, _network)
+    parts = (_service, _siblings, _routes, _safeguards, _health, _containers, _variables, _network)
     first, *rest = (tuple(part(seen)) for part in parts)
     return (*first, *seen.unseen, *(sentence for part in rest for sentence in part))
 
@@ -75,14 +83,40 @@ def _service(seen: RunningService) -> Iterator[str]:
             "that its stacks came from, and deploy no stack from this one"
             + (whose if seen.our_stack else "")
         )
-    if seen.deploying:
+    if any(one.deploying for one in seen.services):
         yield "a deployment is running; draft this file again when it has ended"
     if seen.namesake:
         yield f"service.name: it is {seen.name}, because {seen.namesake} exists and is not ours"
-    elif seen.name != seen.service:
-        yield f"service.name: {seen.service} is too long or has other characters, so it was changed"
-    if seen.desired not in COUNTS:
-        yield f"service.desired_count: it is {seen.desired} now, but must be 3, 5, 7 or 9"
+    elif seen.name != seen.stem:
+        yield f"service.name: {seen.stem} is too long or has other characters, so it was changed"
+    if seen.nodes not in COUNTS:
+        others = (
+            "; if each node has a service, name them all"
+            if seen.rolls and seen.desired == 1
+            else ""
+        )
+        yield f"service.desired_count: it is {seen.nodes} now, but must be 3, 5, 7 or 9{others}"
+
+
+def _siblings(seen: RunningService) -> Iterator[str]:
+    if seen.noticed:
+        included = seen.noticed[0] in (one.service for one in seen.services)
+        then = "remove any that is no node" if included else "add any that is a node"
+        yield (
+            "cluster.services: one task with the same image also runs in "
+            f"{and_list(seen.noticed)}; {then} of this Raft cluster"
+        )
+    for one in seen.siblings:
+        if seen.app and one.containers and seen.app.name not in (c.name for c in one.containers):
+            yield (
+                f"service.container: {one.service} has no container {seen.app.name}; it must have "
+                "the same name in all services"
+            )
+        if seen.security_groups and seen.security_groups[0] not in one.security_groups:
+            yield (
+                f"adopt.tasks_security_group: {one.service} is not in it; allow the functions' "
+                "security group on raft.port in one of its own"
+            )
 
 
 def _routes(seen: RunningService) -> Iterator[str]:
@@ -123,7 +157,7 @@ def _routes(seen: RunningService) -> Iterator[str]:
 
 def _safeguards(seen: RunningService) -> Iterator[str]:
     has = seen.safeguards
-    if beyond := seen.own_alarms[OWN_ALARMS:]:
+    if not seen.rolls and (beyond := seen.own_alarms[OWN_ALARMS:]):
         yield (
             f"alarms.own: there is room for {OWN_ALARMS} alarms, and not for {', '.join(beyond)}; "
             f"here and in the {'deployment group' if seen.has_group else 'service'}, "
@@ -196,7 +230,7 @@ def _containers(seen: RunningService) -> Iterator[str]:
             f"images.allow: {seen.repository} is not in ECR of this account and region, so its "
             "tags cannot be looked up; deploy its images as NAME@sha256:…"
         )
-    if seen.is_ours_to_deploy and seen.family and not seen.execution_role:
+    if seen.is_ours_to_deploy and seen.family and not (seen.execution_role or seen.rolls):
         yield "adopt.execution_role: the tasks have none; deploy a revision with one, and name it"
 
 

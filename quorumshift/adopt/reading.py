@@ -1,16 +1,16 @@
-"""Reads a running service part by part. A part that cannot be read is reported, and the rest is
-used."""
+"""Reads a running service, or one for each node, part by part. A part that cannot be read is
+reported, and the rest is used."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, TypeVar
 
 from botocore.exceptions import BotoCoreError, ClientError
 
 from quorumshift import registry
-from quorumshift.adapters.aws.client import code, every
+from quorumshift.adapters.aws.client import chunks, code, every
 from quorumshift.adapters.aws.ecs.service import capacity_of, on_demand_base
 from quorumshift.adapters.aws.listeners import weights
 from quorumshift.adopt.running_service import (
@@ -35,26 +35,42 @@ Ask = Callable[[str], Any]
 _KINDS = {"app": "application", "net": "network", "gwy": "gateway"}
 """In the ARN of a load balancer → its type."""
 _STACKS = ("deployment", "network", "service")
+_AT_ONCE = 10
+"""The most services that one call of DescribeServices takes."""
 
 
-def read_running_service(ask: Ask, cluster: str, service: str) -> RunningService:
-    """Read one service. Raises ``InvalidRequest`` if it does not exist."""
-    return ServiceReader(ask, cluster, service).result()
+def read_running_service(ask: Ask, cluster: str, services: Sequence[str]) -> RunningService:
+    """Read the first service, with the others as its siblings. A single one with one task gets the
+    siblings that its cluster has. Raises ``InvalidRequest`` if a service does not exist."""
+    reader = ServiceReader(ask, cluster)
+    seen, *siblings = map(reader.read, services)
+    if seen.rolls and seen.desired == 1:
+        alike = reader.attempt("the other services of its cluster", lambda: reader.alike(seen), [])
+        noticed = tuple(name for name in alike if name not in services)
+        if not siblings:
+            seen, *siblings = map(reader.read, sorted((seen.service, *noticed)))
+        seen = replace(seen, noticed=noticed)
+    seen = replace(seen, siblings=tuple(siblings))
+    seen = reader.attempt("the names of the stacks", lambda: reader.with_namesakes(seen), seen)
+    return replace(seen, unseen=tuple(dict.fromkeys(reader.unseen)))
 
 
 class ServiceReader:
-    """Reads one service. ``unseen``: what could not be read, one sentence each."""
+    """Reads services of one cluster. ``unseen``: what could not be read, one sentence each."""
 
-    def __init__(self, ask: Ask, cluster: str, service: str) -> None:
-        self.ask, self._cluster, self._name = ask, cluster, service
+    def __init__(self, ask: Ask, cluster: str) -> None:
+        self.ask, self._cluster = ask, cluster
         self.unseen: list[str] = []
 
-    def result(self) -> RunningService:
-        service = self._described()
+    def read(self, name: str) -> RunningService:
+        """Read one service. Raises ``InvalidRequest`` if it does not exist."""
+        service = self._described(name)
         sets = service.get("taskSets") or []
         live = next((one for one in sets if one.get("status") == "PRIMARY"), service)
         targets = live.get("loadBalancers") or service.get("loadBalancers") or []
-        seen = _service(service, live, self._cluster, self._name, len(targets))
+        seen = _service(service, live, self._cluster, name, len(targets))
+        if seen.rolls:
+            return self._in_place(seen, service, targets[0] if targets else {})
         if seen.express or not targets:
             return seen
         target = targets[0]
@@ -64,15 +80,42 @@ class ServiceReader:
         seen = self._with_balancer(seen, str(target["targetGroupArn"]))
         engines = map(registry.engine, registry.ENGINES)
         if own := next((one for one in engines if one.controller == seen.controller), None):
-            seen = own.read_deployments(self, seen)
-        else:
-            seen = self._of_ecs(seen, service, target.get("advancedConfiguration") or {})
-        seen = self.attempt("the names of the stacks", lambda: self._with_namesakes(seen), seen)
-        return replace(seen, unseen=tuple(self.unseen))
+            return own.read_deployments(self, seen)
+        return self._of_ecs(seen, service, target.get("advancedConfiguration") or {})
 
-    def _described(self) -> Json:
+    def _in_place(self, seen: RunningService, service: Json, target: Json) -> RunningService:
+        """A load balancer of any kind stays as it is, so it only tells the VPC."""
+
+        def vpc() -> str:
+            if arn := target.get("targetGroupArn"):
+                groups = self.ask("elbv2").describe_target_groups(TargetGroupArns=[arn])
+                return str(groups["TargetGroups"][0]["VpcId"])
+            found = self.ask("ec2").describe_subnets(SubnetIds=[seen.subnets[0]])
+            return str(found["Subnets"][0]["VpcId"])
+
+        has = _safeguards(service.get("deploymentConfiguration") or {})
+        return replace(
+            self._with_definition(seen, service, target),
+            vpc=self.attempt("adopt.vpc: the VPC of its tasks", vpc, ""),
+            safeguards=Safeguards(alarms=has.alarms, alarms_off=has.alarms_off),
+        )
+
+    def alike(self, seen: RunningService) -> list[str]:
+        """Name the rolling services of the cluster that run one task with the same image."""
+        ecs, found = self.ask("ecs"), []
+        arns = [*every(ecs.list_services, "serviceArns", cluster=self._cluster, maxResults=100)]
+        for some in chunks(arns, _AT_ONCE):
+            for one in ecs.describe_services(cluster=self._cluster, services=some)["services"]:
+                if one.get("status") == "ACTIVE" and one.get("desiredCount") == 1 and _rolls(one):
+                    revision = ecs.describe_task_definition(taskDefinition=one["taskDefinition"])
+                    containers = revision["taskDefinition"]["containerDefinitions"]
+                    if seen.app and any(seen.app.image == each.get("image") for each in containers):
+                        found.append(str(one["serviceName"]))
+        return sorted(found)
+
+    def _described(self, name: str) -> Json:
         try:
-            found = self.ask("ecs").describe_services(cluster=self._cluster, services=[self._name])
+            found = self.ask("ecs").describe_services(cluster=self._cluster, services=[name])
         except ClientError as error:
             if code(error) != "ClusterNotFoundException":
                 raise
@@ -81,7 +124,7 @@ class ServiceReader:
             ) from error
         if not found["services"] or found["services"][0].get("status", "ACTIVE") != "ACTIVE":
             raise InvalidRequest(
-                f"there is no service {self._name} in the cluster {self._cluster}; check the name, "
+                f"there is no service {name} in the cluster {self._cluster}; check the name, "
                 "the account and the region"
             )
         return dict(found["services"][0])
@@ -198,9 +241,9 @@ class ServiceReader:
         asked = self.ask("elbv2").describe_rules
         return list(every(asked, "Rules", "NextMarker", "Marker", ListenerArn=listener))
 
-    def _with_namesakes(self, seen: RunningService) -> RunningService:
+    def with_namesakes(self, seen: RunningService) -> RunningService:
         """``cdk deploy`` would replace the resources of a stack that is named like one of ours."""
-        name = short_name(self._name)
+        name = short_name(seen.stem)
         for stack in (f"{name}-{part}" for part in _STACKS):
             try:
                 (found,) = self.ask("cloudformation").describe_stacks(StackName=stack)["Stacks"]
@@ -244,6 +287,7 @@ def _service(service: Json, live: Json, cluster: str, name: str, targets: int) -
         registry=EcrRegistry(account, region),
         express=service.get("resourceManagementType") == "ECS",
         daemon=service.get("schedulingStrategy") == "DAEMON",
+        rolls=_rolls(service),
         deploying=any(one.get("status") == "ACTIVE" for one in parts) and len(parts) > 1,
         launch_type=str(live.get("launchType") or ""),
         capacity={one.provider: one.weight for one in capacity_of(live) if one.weight},
@@ -253,6 +297,17 @@ def _service(service: Json, live: Json, cluster: str, name: str, targets: int) -
         public_ip=network.get("assignPublicIp") == "ENABLED",
         security_groups=tuple(network.get("securityGroups") or ()),
         targets=targets,
+    )
+
+
+def _rolls(service: Json) -> bool:
+    """A service with a second target group is prepared for blue/green, whatever its strategy."""
+    targets = service.get("loadBalancers") or ()
+    return (
+        (service.get("deploymentController") or {}).get("type", "ECS") == "ECS"
+        and (service.get("deploymentConfiguration") or {}).get("strategy", "ROLLING") == "ROLLING"
+        and service.get("resourceManagementType") != "ECS"
+        and not any(one.get("advancedConfiguration") for one in targets)
     )
 
 

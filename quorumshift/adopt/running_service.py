@@ -118,6 +118,9 @@ class RunningService:
     ``registry``: the one of its account and region.
     ``express``: ECS Express Mode manages it.
     ``daemon``: it runs one task on each instance.
+    ``rolls``: it has rolling deployments, and is guarded in place.
+    ``siblings``: the services of the other nodes, if each node has its own.
+    ``noticed``: the names of services that were not named, and look like further nodes.
     ``deploying``: a deployment is running.
     ``family``: of its task definitions.
     ``network_mode``: of its task definition.
@@ -167,6 +170,9 @@ class RunningService:
     registry: EcrRegistry | None = None
     express: bool = False
     daemon: bool = False
+    rolls: bool = False
+    siblings: tuple[RunningService, ...] = ()
+    noticed: tuple[str, ...] = ()
     deploying: bool = False
     family: str = ""
     network_mode: str = ""
@@ -208,23 +214,50 @@ class RunningService:
     unseen: tuple[str, ...] = ()
 
     @property
+    def services(self) -> tuple[RunningService, ...]:
+        """This one and its siblings."""
+        return (self, *self.siblings)
+
+    @property
+    def stem(self) -> str:
+        """The name of the service, or what those of all services begin with: ``zk`` of ``zk-1``."""
+        if not self.siblings:
+            return self.service
+        common = self.service
+        while not all(one.service.startswith(common) for one in self.siblings):
+            common = common[:-1]
+        return common.rstrip("-_0123456789") or self.cluster
+
+    @property
+    def nodes(self) -> int:
+        """How many tasks all services want."""
+        return sum(one.desired for one in self.services)
+
+    @property
+    def foreign_capacity(self) -> set[str]:
+        """The launch type and capacity providers that are not Fargate's."""
+        return {self.launch_type, *self.capacity} - {"", ON_DEMAND, SPOT}
+
+    @property
     def name(self) -> str:
         """For ``service.name``."""
-        name = short_name(self.service)
+        name = short_name(self.stem)
         return f"{name[: _LONGEST_NAME - 3].rstrip('-')}-qs" if self.namesake else name
 
     @property
     def obstacle(self) -> str:
         """Why a second service must be created beside this one (docs/adopting.md); empty: this one
         can be deployed."""
-        if foreign := {self.launch_type, *self.capacity} - {"", ON_DEMAND, SPOT}:
+        if self.rolls:
+            return ""
+        if foreign := self.foreign_capacity:
             return f"its tasks run on {', '.join(sorted(foreign))}, not on Fargate"
         if self.targets > 1:
             return f"its tasks are in {self.targets} target groups, and a deployment moves one"
         if self.controller not in ("ECS", OF_CODEDEPLOY):
             return f"it has the controller {self.controller}"
         if self.controller == "ECS" and len(self.groups) < 2:
-            return "it has rolling deployments"
+            return "it names no second target group"
         if self.test is not None and self.production and self.test.arn == self.production.arn:
             return "its test rule is on the users' listener"
         return ""
@@ -250,7 +283,8 @@ class RunningService:
     def own_alarms(self) -> tuple[str, ...]:
         """The team's alarms, without those that a stack of ours has made."""
         ours = Names(self.name).alarms if self.our_stack else ()
-        return tuple(name for name in dict.fromkeys(self.safeguards.alarms) if name not in ours)
+        names = (name for one in self.services for name in one.safeguards.alarms)
+        return tuple(name for name in dict.fromkeys(names) if name not in ours)
 
     @property
     def containers(self) -> tuple[RunningContainer, ...]:

@@ -133,6 +133,8 @@ class Adopt:
     """The role of the service's tasks."""
     execution_role: str = _role()
     """The role that ECS starts the tasks with."""
+    other_roles: tuple[str, ...] = keyword((), pattern=_ROLE, allowed="the ARN of a role")
+    """The task and execution roles of the other services in ``cluster.services``."""
     hook_roles: tuple[str, ...] = key((), pattern=_ROLE, allowed="the ARN of a role")
     """With the engine ``ecs``: the roles with which ECS calls your own lifecycle hooks."""
     secrets: Mapping[str, str] = key(

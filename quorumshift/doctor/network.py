@@ -175,7 +175,7 @@ def _placements(aws: Aws) -> list[Placement]:
     """Find where all task sets, the load balancer and the function Observe are."""
     services = [one[read_service].value for one in aws.services]
     observe = aws[read_functions].get(aws.expected.observe, Fact())
-    balancer = aws[read_balancer].value if aws.expected.shifts_traffic else None
+    balancer = aws[read_balancer].value
     placed = (*(each for one in services if one for each in one.sets), balancer, observe.value)
     return [one.placement for one in placed if one and one.placement]
 
@@ -264,7 +264,7 @@ def check_network(
         wanted = used | {*expected.adopt.subnets}
         _exist(checks, "subnets", wanted, subnets)
         _addresses(checks, wanted, subnets)
-        _zones(checks, _peers(facts) or [places.get(_TASKS)], subnets)
+        _zones(checks, _peers(facts) if facts.services else [places.get(_TASKS)], subnets)
         for name in (_TASKS, _FUNCTIONS):
             if name in places:
                 _route_to_aws(checks, expected, facts, name, places[name], subnets)
@@ -306,9 +306,10 @@ def _places(expected: Expected, facts: Facts) -> dict[str, Placement]:
 
 
 def _peers(facts: Facts) -> list[Placement]:
-    """Where the tasks of each of ``cluster.services`` are."""
-    services = (its[read_service].value for its in facts.services.values())
-    return [one.primary.placement for one in services if one and one.primary]
+    """Where the tasks of each of ``cluster.services`` are; empty unless all are known."""
+    services = [its[read_service].value for its in facts.services.values()]
+    found = [one.primary.placement for one in services if one and one.primary]
+    return found if len(found) == len(services) else []
 
 
 def _needed_connections(expected: Expected) -> list[tuple[str, str, str]]:

@@ -96,6 +96,8 @@ class TargetGroup:
 @query("elasticloadbalancing:DescribeLoadBalancers", absent=_NO_BALANCER)
 def read_balancer(aws: Aws) -> Balancer | None:
     """Read the load balancer in ``[adopt]``, or the one with the expected name."""
+    if not aws.expected.shifts_traffic:
+        return None
     arn = aws.expected.adopt.load_balancer
     which = {"LoadBalancerArns": [arn]} if arn else {"Names": [aws.expected.names.balancer]}
     found = aws("elbv2").describe_load_balancers(**which)["LoadBalancers"]

@@ -69,6 +69,7 @@ class Account:
         }
         self.health = {"Port": 8080, "HealthCheckPort": "traffic-port", "HealthCheckPath": "/ok"}
         self.balancer = BALANCER
+        self.cluster = {"status": "ACTIVE", "capacityProviders": ["FARGATE"]}
         self.listeners, self.rules = {}, defaultdict(list)
         self.stacks, self.scheduled, self.repositories = {}, [], {"ledger"}
         self.deploys = {"strategy": "BLUE_GREEN"}
@@ -139,10 +140,9 @@ class Account:
             {"Target": {"Id": f"10.0.0.{n}"}, "TargetHealth": {"State": "healthy"}} for n in "123"
         ]
         linear = {"timeBasedLinear": {"linearPercentage": 2, "linearInterval": 10}}
-        cluster = {"status": "ACTIVE", "capacityProviders": ["FARGATE"]}
         return {
             "get_caller_identity": {"Account": ACCOUNT, "Arn": f"arn:aws:iam::{ACCOUNT}:user/a"},
-            "describe_clusters": {"clusters": [cluster]},
+            "describe_clusters": {"clusters": [self.cluster]},
             "describe_services": {"services": [{**self.service, **self.live, **parts}]},
             "describe_task_definition": {"taskDefinition": self.definition},
             "describe_load_balancers": {"LoadBalancers": [balancer]},
@@ -321,7 +321,7 @@ TRAITS: dict[str, dict[str, Trait]] = {
         "a daemon": Trait(lambda a: a.service.update(schedulingStrategy="DAEMON"), says="daemon", ends="refused"),
         "on EC2": Trait(lambda a: a.live.update(launchType="EC2"), says="run on EC2", ends="beside"),
         "two target groups": Trait(lambda a: a.targets.append({**a.target, "targetGroupArn": OTHER}), says="in 2 target groups", ends="beside"),
-        "rolling": Trait(lambda a: a.target.pop("advancedConfiguration"), says="rolling", ends="beside", only=ECS),
+        "one target group": Trait(lambda a: a.target.pop("advancedConfiguration"), says="no second target group", ends="beside", only=ECS),
         "external": Trait(lambda a: a.service.update(deploymentController={"type": "EXTERNAL"}), says="EXTERNAL", ends="beside"),
     },
 }

@@ -42,8 +42,10 @@ def add_to(verb: Any) -> None:
     what.add_argument("--name", help="the service's name (default: the name of the current folder)")
     what.add_argument(
         "--from-service",
+        action="append",
         metavar="CLUSTER/SERVICE",
-        help="read this service in ECS, also by its ARN, and fill in what it has",
+        help="read this service in ECS, also by its ARN, and fill in what it has; with one service "
+        "for each node, repeat the option or write CLUSTER/A,B,C",
     )
     verb.add_argument(
         "--server",
@@ -105,20 +107,32 @@ def _unreadable(file: Path, left: tuple[str, ...]) -> tuple[str, ...]:
     return ()
 
 
+def _named_services(given: list[str]) -> tuple[str | None, str, list[str]]:
+    """Return region, cluster and services. A bare name is in the cluster of the one before it."""
+    region, cluster, services = None, "", []
+    for word in re.findall(r"[^,\s]+", ",".join(given)) or given:
+        found = _SERVICE.fullmatch(word if "/" in word else f"{cluster}/{word}")
+        if not found:
+            raise InvalidRequest(f"{word!r} is not CLUSTER/SERVICE, as in my-cluster/my-service")
+        if services and (found[2] != cluster or len({region, found[1]} - {None}) > 1):
+            raise InvalidRequest(
+                f"{word} is not in the cluster of {cluster}/{services[0]}; all nodes must run in "
+                "one ECS cluster. Nothing was written"
+            )
+        region, cluster = region or found[1], found[2]
+        services.append(found[3])
+    return region, cluster, list(dict.fromkeys(services))
+
+
 def _from_service(options: argparse.Namespace) -> tuple[str, tuple[str, ...]]:
     from quorumshift.adapters.aws.account import Account, readable_errors
     from quorumshift.adopt.reading import read_running_service
     from quorumshift.names import Names
 
-    found = _SERVICE.fullmatch(options.from_service.strip())
-    if not found:
-        raise InvalidRequest(
-            f"{options.from_service!r} is not CLUSTER/SERVICE, as in my-cluster/my-service"
-        )
-    region, cluster, service = found.groups()
-    names = Names(short_name(service))
+    region, cluster, services = _named_services(options.from_service)
+    names = Names(short_name(services[0]))
     account = Account(names, options.region or region, options.profile)
     with readable_errors(names):
-        seen = read_running_service(account.client, cluster, service)
+        seen = read_running_service(account.client, cluster, services)
     refuse_unsupported(seen)
     return draft_of(seen), to_do(seen)

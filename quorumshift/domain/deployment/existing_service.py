@@ -16,10 +16,7 @@ from quorumshift.domain.errors import DeploymentRefused
 from quorumshift.names import kebab
 
 OF_CODEDEPLOY = "CODE_DEPLOY"
-ROLLS = (
-    "AWS wants a rolling deployment before it can change to blue/green, and that would end its "
-    "voters: create a second service beside it (docs/adopting.md)"
-)
+ROLLS = 'It has rolling deployments: set deployment.engine = "rolling" (docs/adopting.md)'
 """What to do about a service of ECS that names no second target group."""
 LEFT_BEHIND = (
     "a deployment does not move it, so its users would get 503; let it redirect to the production "

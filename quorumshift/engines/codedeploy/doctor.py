@@ -77,7 +77,7 @@ class CodeDeployNeeds(EngineNeeds):
 
     def controller_fix(self, expected: Expected, controller: str) -> str:
         if expected.adopt.service and controller == "ECS":
-            return 'set deployment.engine = "ecs" (docs/engines.md)'
+            return 'set deployment.engine = "ecs", or "rolling" if that is its strategy'
         return f"{SECOND_SERVICE}: a controller cannot be changed to CODE_DEPLOY"
 
 

@@ -65,7 +65,7 @@ def check_server(checks: Checklist, expected: Expected, facts: Facts, _: Pending
         if mapped and not mapped & {*expected.raft_ports}:
             images = listed(one.image for one in definition.containers if one.ports)
             seen_there = f"{images} maps {numbers(sorted(mapped)[:10])}, and not {kind}'s {port}"
-            checks.fail("server", seen_there, fix)
+            checks.fail("server", seen_there, f"{fix}. If it answers, create the stacks")
 
 
 @check("Raft")

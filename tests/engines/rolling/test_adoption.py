@@ -1,0 +1,156 @@
+"""``init --from-service`` adopts rolling services in place, and ``doctor`` checks each of them."""
+# ruff: noqa: E501 # a case is one line
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from quorumshift.config import load
+from tests.cli.accounts import ACCOUNT, BALANCER, BLUE, ECR, NIGHTLY, OTHER, schedule
+from tests.engines.rolling.accounts import RollingAccount
+
+NODES = ("db-1", "db-2", "db-3")
+TARGET = {"targetGroupArn": BLUE, "containerName": "app", "containerPort": 8080}
+SPOT = [{"capacityProvider": "FARGATE_SPOT", "weight": 1}]
+
+
+@pytest.fixture
+def file(tmp_path):
+    return tmp_path / "quorumshift.toml"
+
+
+def failed(checks):
+    return {
+        name: f"{one['seen']} {one['fix']}" for name, one in checks.items() if one["state"] == "ng"
+    }
+
+
+def behind(kind, *targets):
+    def change(account):
+        account.balancer = BALANCER.replace("/app/", f"/{kind}/")
+        account.services["ledger"]["loadBalancers"] = [*targets]
+
+    return change
+
+
+def on_ec2(account):
+    account.services["ledger"]["launchType"] = "EC2"
+    account.definitions["ledger"] |= {"cpu": "300", "memory": "700"}
+    del account.definitions["ledger"]["executionRoleArn"]
+
+
+@pytest.mark.parametrize(
+    ("change", "port"),
+    [
+        (behind("none"), 2379),
+        (behind("app", TARGET), 8080),
+        (behind("net", TARGET | {"containerPort": 2379}), 2379),
+        (behind("net", TARGET | {"containerPort": 2380}, TARGET | {"targetGroupArn": OTHER}), 2379),
+        (on_ec2, 2379),
+    ],
+)
+def test_one_service_is_adopted_as_it_is(file, change, port):
+    change(account := RollingAccount("ledger"))
+    assert account.init(file, "main/ledger") == (0, "")
+    drafted, checks = load(file), account.doctor(file)
+    assert (drafted.deployment.engine, drafted.adopt.service) == ("rolling", True)
+    assert (drafted.ecs_services, drafted.service.port) == (("ledger",), port)
+    assert (failed(checks), checks["deployment/percentages"]["state"]) == ({}, "ok")
+    assert not re.findall(r"(?i)balancer|listener|target group|hook|codedeploy", str(checks))
+
+
+@pytest.mark.parametrize(
+    ("which", "said"),
+    [
+        (["main/db-1,db-2, db-3"], ""),
+        (["main/db-1", "main/db-2,main/db-3", "db-2"], ""),
+        (["main/db-2"], "also runs in db-1 and db-3; remove any that is no node"),
+    ],
+)
+def test_one_service_for_each_node_is_named_or_noticed(file, which, said):
+    account = RollingAccount(*NODES)
+    account.add("web", desiredCount=1)
+    account.app_of("web")["image"] = f"{ECR}/ledger:web"
+    account.add("staging")
+    account.definitions["db-3"]["taskRoleArn"] = role = f"arn:aws:iam::{ACCOUNT}:role/third"
+    code, printed = account.init(file, *which)
+    assert (code, printed.count("to do"), said in printed) == (0, bool(said), True)
+    drafted, checks = load(file), account.doctor(file)
+    assert (drafted.service.name, drafted.ecs_services) == ("db", NODES)
+    assert (len(drafted.adopt.private_subnets), drafted.adopt.other_roles) == (3, (role,))
+    assert failed(checks) == {}
+    assert {checks[f"service/service ({one})"]["state"] for one in NODES} == {"ok"}
+    assert {checks[one]["state"] for one in ("network/zones", "network/tasks ↔ tasks")} == {"ok"}
+
+
+def test_a_sibling_that_was_left_out_is_mentioned(file):
+    said = RollingAccount(*NODES, "db-4").init(file, "main/db-1,db-2,db-3")[1]
+    assert "also runs in db-4; add any that is a node" in said
+    assert load(file).ecs_services == NODES
+
+
+def second(**changed):
+    return lambda a: a.services["db-2"].update(changed)
+
+
+def own_group(account):
+    account.groups["sg-" + "c" * 8] = []
+    account.network_of("db-2")["securityGroups"] = ["sg-" + "c" * 8]
+
+
+# fmt: off
+SPOILT = {
+    # change, what init says and its exit code, the check that fails and its words
+    "two tasks": (second(desiredCount=2), "db-2 cannot be adopted as one of several services: it wants 2", 2, "deployment/tasks (db-2)", "desired count to 1"),
+    "a daemon": (second(schedulingStrategy="DAEMON"), "db-2 cannot be adopted: it is a daemon", 2, "deployment/scheduling (db-2)", "daemon"),
+    "host networking": (lambda a: a.definitions["db-2"].update(networkMode="host"), "db-2 cannot be adopted: its network mode is host", 2, "service/task definition (db-2)", "host"),
+    "CodeDeploy": (second(deploymentController={"type": "CODE_DEPLOY"}), "db-2 cannot be adopted", 2, "service/controller (db-2)", 'engine = "codedeploy"'),
+    "blue/green": (second(deploymentConfiguration={"strategy": "CANARY"}), "db-2 cannot be adopted", 2, "deployment/strategy (db-2)", 'engine = "ecs"'),
+    "in another cluster": (lambda a: a.services.pop("db-2"), "no service db-2 in the cluster main", 2, "service/service (db-2)", "one ECS cluster"),
+    "the usual percentages": (second(deploymentConfiguration={}), "", 0, "deployment/percentages (db-2)", "to 0 and maximumPercent to 100"),
+    "no volume": (lambda a: a.definitions["db-2"].pop("volumes"), "", 0, "deployment/disk (db-2)", "etcd does not survive"),
+    "another container": (lambda a: a.app_of("db-2").update(name="db"), "db-2 has no container app", 0, "service/container (db-2)", "it has db"),
+    "another server": (lambda a: a.app_of("db-2").update(portMappings=[{"containerPort": 2181}]), "", 0, "Raft/server (db-2)", "maps 2181, and not etcd's 2379"),
+    "a closed group": (own_group, "db-2 is not in it", 0, "network/tasks ↔ tasks (db-2)", "2380 not into sg-cccccccc"),
+    "two on Spot": (lambda a: [a.services[one].update(capacityProviderStrategy=SPOT) for one in NODES[1:]], "", 0, "voters/Spot", "db-2, db-3"),
+    "scaled to zero": (lambda a: schedule(a, NIGHTLY, MaxCapacity=0), "", 0, "voters/scheduled scaling", "its node needs 1"),
+}
+# fmt: on
+
+
+@pytest.mark.parametrize("what", SPOILT)
+def test_what_is_in_the_way_is_named_with_its_service(file, what):
+    change, says, code, check, words = SPOILT[what]
+    account, other = RollingAccount(*NODES), file.with_name("other.toml")
+    account.cluster["capacityProviders"].append("FARGATE_SPOT")
+    account.init(file, "main/db-1,db-2,db-3")
+    change(account)
+    ended, said = account.init(other, "main/db-1,db-2,db-3")
+    assert (ended, other.exists(), says in said) == (code, not code, True), said
+    found = failed(account.doctor(file))
+    assert found.keys() == {check}
+    assert words in found[check]
+
+
+@pytest.mark.parametrize(
+    ("which", "says"),
+    [
+        ("main/db-1,other/db-2", "other/db-2 is not in the cluster of main/db-1"),
+        ("db-1,main/db-2", "'db-1' is not CLUSTER/SERVICE"),
+        (",", "',' is not CLUSTER/SERVICE"),
+    ],
+)
+def test_the_services_must_be_of_one_cluster(file, which, says):
+    code, said = RollingAccount(*NODES).init(file, which)
+    assert (code, says in said, file.exists()) == (2, True, False)
+
+
+def test_all_alarms_of_the_services_hold_between_nodes(file):
+    account = RollingAccount(*NODES)
+    for name, alarms in zip(NODES, ("abc", "cd", "e"), strict=True):
+        watching = {"alarmNames": [*alarms], "enable": True, "rollback": True}
+        account.services[name]["deploymentConfiguration"]["alarms"] = watching
+    assert account.init(file, "main/db-1,db-2,db-3") == (0, "")
+    assert "there is no a, b, c, d, e" in failed(account.doctor(file))["deployment/alarms"]

@@ -1,0 +1,151 @@
+"""Which services can be deployed one node at a time, and who is told if not."""
+
+from __future__ import annotations
+
+import itertools
+import re
+from dataclasses import replace
+
+import pytest
+
+from quorumshift import registry
+from quorumshift.adapters.aws.client import Client
+from quorumshift.config.deployment import Deployment
+from quorumshift.doctor.checks import CheckState, Fact
+from quorumshift.domain.cluster.observation import Membership, RaftRole, quorum
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.state import ClusterState
+from quorumshift.domain.errors import DeploymentRefused
+from quorumshift.engines.rolling.fitness import judge
+from quorumshift.engines.rolling.states import register_task_definition
+from quorumshift.wiring import Wiring
+from tests.doctor.accounts import expecting, fit
+from tests.doctor.pages import judged
+from tests.domain.cluster_builder import cluster
+from tests.engines.rolling.accounts import EFS, RollingAccount, mount
+from tests.sample import SETTINGS
+
+NODES = ("a", "b", "c")
+MANAGED = replace(SETTINGS, engine="rolling", dialect="etcd", container="app", cluster="main")
+STATIC = replace(MANAGED, services=NODES, membership="static")
+SELF_VOTING = replace(MANAGED, raft_waits_with="JOIN=off")  # which the revision lacks
+DEFINITION = RollingAccount().definition
+
+
+def percentages(settings, tasks, low, high, **more):
+    limits = {"minimumHealthyPercent": low, "maximumPercent": high}
+    service = {"desiredCount": tasks, "deploymentConfiguration": limits, **more}
+    return judge(settings, service, DEFINITION)[0]
+
+
+@pytest.mark.parametrize(
+    ("settings", "tasks", "low", "high", "says"),
+    [
+        (MANAGED, 3, 100, 200, ""),
+        (MANAGED, 3, 100, 134, ""),
+        (MANAGED, 3, 100, 133, "never ends .* to 100 and maximumPercent to 134"),
+        (MANAGED, 3, 66, 100, ""),
+        (MANAGED, 3, 67, 100, "3 to 3 tasks; ECS can neither"),
+        (SELF_VOTING, 3, 100, 199, ""),
+        (SELF_VOTING, 3, 100, 200, "vote by themselves.* to 100 and maximumPercent to 134"),
+        (replace(MANAGED, services=NODES), 1, 100, 200, ""),
+        (replace(SELF_VOTING, services=NODES), 1, 100, 200, "to 0 and maximumPercent to 100"),
+        (STATIC, 1, 0, 199, ""),
+        (STATIC, 1, 0, 200, "under the same id .* to 0 and maximumPercent to 100;"),
+        (STATIC, 1, 1, 100, "never ends .* to 0 and maximumPercent to 100;"),
+    ],
+)
+def test_percentages_are_rounded_as_ecs_does(settings, tasks, low, high, says):
+    found = percentages(settings, tasks, low, high)
+    assert found.refuses == bool(says)
+    assert re.search(says, f"{found.seen} {found.fix}")
+
+
+def test_what_passes_keeps_the_locked_voters_a_quorum_and_every_fix_passes():
+    limits = itertools.product(range(1, 10), ("all", "3"), (0, 50, 100), range(100, 310, 7))
+    for tasks, voters, low, high in limits:
+        settings = replace(SELF_VOTING, policy=Policy(voters=voters))
+        if fix := percentages(settings, tasks, low, high).fix:
+            low, high = map(int, re.findall(r"\d+", fix))  # the fix is judged
+            assert not percentages(settings, tasks, low, high).fix
+        locked, new = settings.policy.wanted_voters(tasks) or tasks, tasks * high // 100 - tasks
+        assert locked >= quorum(locked + min(new, tasks))
+
+
+def test_a_kind_may_always_vote_by_itself(monkeypatch):
+    kind = registry.server_kind("etcd")
+    able = replace(kind.full_capabilities, automatic_promotion=True)
+    monkeypatch.setattr(kind, "full_capabilities", able)
+    assert percentages(MANAGED, 3, 100, 200).refuses
+
+
+def test_stopping_first_needs_the_rebalancing_off():
+    found = percentages(STATIC, 1, 100, 200, availabilityZoneRebalancing="ENABLED")
+    assert "availabilityZoneRebalancing to DISABLED" in found.fix
+
+
+@pytest.mark.parametrize(
+    ("dialect", "volume", "how", "result"),
+    [
+        ("etcd", EFS, {}, "passes"),
+        ("etcd", {"dockerVolumeConfiguration": {"scope": "shared", "driver": "ebs"}}, {}, "passes"),
+        ("etcd", {"dockerVolumeConfiguration": {"scope": "shared"}}, {}, "warns"),
+        ("etcd", {"host": {"sourcePath": "/data"}}, {}, "warns"),
+        ("etcd", {"host": {}}, {}, "refuses"),
+        ("etcd", {"configuredAtLaunch": True}, {}, "refuses"),
+        ("etcd", EFS, {"readOnly": True}, "refuses"),
+        ("etcd", EFS, {"sourceVolume": "other"}, "refuses"),
+        ("http", {}, {}, "warns"),
+        ("snaketron", {}, {}, "passes"),
+    ],
+)
+def test_a_static_member_needs_its_disk_if_its_kind_says_so(
+    dialect, volume, how, result, monkeypatch
+):
+    monkeypatch.setattr(registry.server_kind("snaketron"), "rejoins_on_empty_disk", True)
+    account = RollingAccount(*NODES)
+    mount(definition := account.definitions["a"], volume, **how)
+    _, disk = judge(replace(STATIC, dialect=dialect), account.services["a"], definition)
+    assert ("refuses" if disk.refuses else "warns" if disk.unsure else "passes") == result
+
+
+def test_our_deployment_is_refused_for_a_service_and_for_the_new_revision():
+    account, registered = RollingAccount(*NODES), []
+    account.add("new")
+    w = Wiring(STATIC, lambda name: Client(lambda: account.api(name)))
+
+    def register(name):
+        found = {"to": account.definitions[name]["taskDefinitionArn"]}
+        return register_task_definition(w, {}, lambda _: registered.append(name) or found)
+
+    assert register("a")["to"].endswith("/a:7")
+    with pytest.raises(DeploymentRefused, match=r"service a .* etcd does not survive"):
+        register("new")
+    account.percentages("c", 100, 100)
+    with pytest.raises(DeploymentRefused, match=r"service c .* maximumPercent to 100"):
+        register("b")
+    assert registered == ["a", "new"]
+
+
+def raft_fails(seen):
+    expected = expecting(deployment=Deployment(engine="rolling"))
+    group = judged("Raft", expected, fit(observation=Fact(ClusterState(seen, stopped=False))))
+    return {one.name: one.seen for one in group.checks if one.state is CheckState.FAIL}
+
+
+def test_doctor_names_a_voter_of_no_service():
+    seen = cluster()
+    first, *rest = seen.nodes
+    assert raft_fails(seen) == {}
+    outside = replace(seen, nodes=(replace(first, task=None), *rest))
+    assert raft_fails(outside)["members"] == f"{first.address} votes, and is no task of app"
+    stopped = replace(seen, nodes=(replace(first, task=None, report=None), *rest))
+    assert "members" not in raft_fails(stopped)
+    assert "members" in raft_fails(replace(stopped, desired=2))
+
+
+def test_doctor_names_a_server_that_cannot_be_read():
+    seen = cluster()
+    mute = (replace(one, raft_id=None, report=None, role=RaftRole.NON_MEMBER) for one in seen.nodes)
+    found = raft_fails(replace(seen, nodes=tuple(mute), membership=Membership.UNKNOWN))
+    assert found["server"] == "no task answers as etcd on port 2379"
