@@ -163,7 +163,9 @@ def check_limits(checks: Checklist, expected: Expected, facts: Facts, _: Pending
 
 def _concurrency(checks: Checklist, expected: Expected, facts: Facts) -> None:
     name, unreserved = "concurrent executions", facts[read_unreserved]
-    if not expected.reserved:
+    if not expected.reserved and expected.configuration.functions.reserve:
+        checks.skip("no function reserves any", name)
+    elif not expected.reserved:
         shared = "all functions share the account's limit, and two recoveries can run at once"
         checks.skip(f"functions.reserve is false: {shared}", name)
     elif unreserved.value is None:

@@ -14,6 +14,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 NOT_YET = "not provisioned yet: run cdk deploy (docs/getting-started.md)"
+WARNING = "WARNING: "
+"""Begins a SKIP that the operator must check instead."""
 REDEPLOY = "deploy the stack again (cdk deploy)"
 
 
@@ -120,6 +122,10 @@ class Checklist:
     def skip(self, why: str, *names: str) -> None:
         """Add a SKIP for each of these names."""
         self._checks += [Check(name, CheckState.SKIP, why) for name in names]
+
+    def warn(self, name: str, seen: str, fix: str) -> None:
+        """Add a SKIP for what may be wrong, though no check can tell."""
+        self.skip(f"{WARNING}{seen}; {fix}", name)
 
     def require(self, holds: bool, name: str, seen: str, fix: str) -> None:
         """Add an OK if ``holds``, else a FAIL."""

@@ -14,8 +14,8 @@ from quorumshift.config.load_balancer import LoadBalancer
 from quorumshift.config.raft import Raft
 from quorumshift.config.service import Service
 from quorumshift.domain.cluster.policy import Capabilities
-from quorumshift.function_specs import FUNCTIONS, SPECS
-from quorumshift.names import HOOKS, SLACK, Names
+from quorumshift.function_specs import specs_of
+from quorumshift.names import HOOKS, Names
 from quorumshift.states import OBSERVE, REGISTER_TASK_DEFINITION
 
 if TYPE_CHECKING:
@@ -148,9 +148,7 @@ class Expected:
     @property
     def functions(self) -> tuple[str, ...]:
         """All functions."""
-        has_slack = bool(self.configuration.notifications.slack_secret)
-        states = (*FUNCTIONS, SLACK) if has_slack else FUNCTIONS
-        return tuple(self.names.function(state) for state in states)
+        return tuple(map(self.names.function, specs_of(self.configuration)))
 
     @property
     def observe(self) -> str:
@@ -171,8 +169,8 @@ class Expected:
     @property
     def reserved(self) -> int:
         """The concurrent executions that functions have to themselves."""
-        reserves = self.configuration.functions.reserve
-        return sum(spec.reserved for spec in SPECS) if reserves else 0
+        specs = specs_of(self.configuration).values()
+        return sum(one.reserved for one in specs) if self.configuration.functions.reserve else 0
 
     @property
     def generated_secrets(self) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.doctor.checks import Check, CheckState, Group
+from quorumshift.doctor.checks import WARNING, Check, CheckState, Group
 from quorumshift.domain.data import to_json
 from quorumshift.report.wrapping import folded
 
@@ -32,12 +32,13 @@ def as_json(groups: Sequence[Group]) -> dict[str, Any]:
 
 def as_text(groups: Sequence[Group], colour: bool = False, *, brief: bool = False) -> str:
     """A line for each group and each check. A check that failed has its fix below. Neighbours with
-    the same checks share their lines. ``brief``: only groups that failed list their checks."""
+    the same checks share their lines. ``brief``: only groups that failed or warn list their checks."""
     lines = []
     for same, alike in itertools.groupby(groups, lambda group: (group.state, group.checks)):
         state, checks = same
         names = ", ".join(group.name for group in alike)
-        if brief and state is not CheckState.FAIL:
+        warns = any(one.seen.startswith(WARNING) for one in checks)
+        if brief and state is not CheckState.FAIL and not warns:
             lines.append(f"{_word(state, colour)} {names}: {_summary(checks)}")
             continue
         head = f"{_word(state, colour=False)} "

@@ -33,7 +33,7 @@ def check_fitness(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
         if one.name in (CONTROLLER, NETWORK_MODE):  # the group "service" has these
             checks.skip(because(f"its {one.name} is {one.seen}"), "percentages")
         elif one.unsure:
-            checks.skip(f"WARNING: {one.seen}; {one.fix}", one.name)
+            checks.warn(one.name, one.seen, one.fix)
         else:
             checks.require(not one.fix, one.name, one.seen, one.fix)
 

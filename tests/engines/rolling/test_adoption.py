@@ -9,6 +9,7 @@ import pytest
 
 from quorumshift.config import load
 from tests.cli.accounts import ACCOUNT, BALANCER, BLUE, ECR, NIGHTLY, OTHER, schedule
+from tests.cli.test_adoption import run
 from tests.engines.rolling.accounts import RollingAccount
 
 NODES = ("db-1", "db-2", "db-3")
@@ -145,6 +146,16 @@ def test_what_is_in_the_way_is_named_with_its_service(file, what):
 def test_the_services_must_be_of_one_cluster(file, which, says):
     code, said = RollingAccount(*NODES).init(file, which)
     assert (code, says in said, file.exists()) == (2, True, False)
+
+
+def test_an_unknown_server_without_a_volume_is_a_warning_in_the_brief_report(file):
+    account = RollingAccount(*NODES)
+    del account.definitions["db-3"]["volumes"]
+    account.init(file, "main/db-1")
+    file.write_text(file.read_text().replace('"etcd"', '"http"'))
+    code, page, _ = run(account, file, "doctor")
+    assert (code, "SKIP disk (db-3): WARNING: no volume outlives" in page) == (0, True)
+    assert "db-handover" not in page
 
 
 def test_all_alarms_of_the_services_hold_between_nodes(file):
