@@ -92,7 +92,8 @@ class Adopt:
         pattern=rf"{_ADDRESS}/(?:[89]|[12]\d|3[0-2])",
         allowed="an IPv4 range such as 10.0.0.0/16",
     )
-    """With ``load_balancer.internal``: the VPC's address ranges, from which users may connect."""
+    """With ``load_balancer.internal``, or no load balancer: the VPC's address ranges, from which
+    users may connect."""
     private_subnets: tuple[str, ...] = key((), **_id("subnet"))
     """For tasks and functions, with a way out through NAT. Two or more; use three zones."""
     public_subnets: tuple[str, ...] = key((), **_id("subnet"))
@@ -197,6 +198,11 @@ def check(configuration: Configuration, origin: Origin) -> None:
 
 def _check_internal(configuration: Configuration, origin: Origin) -> None:
     adopt = configuration.adopt
+    if not configuration.shifts_traffic:
+        if adopt.vpc_ranges and adopt.tasks_security_group:
+            why = "the owner of adopt.tasks_security_group chooses who reaches the tasks"
+            origin.refuse("adopt.vpc_ranges", f"has no effect: {why}; remove the key")
+        return
     if not configuration.load_balancer.internal:
         if adopt.vpc_ranges:
             origin.refuse("adopt.vpc_ranges", "needs load_balancer.internal; remove the key")

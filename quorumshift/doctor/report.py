@@ -32,7 +32,8 @@ def as_json(groups: Sequence[Group]) -> dict[str, Any]:
 
 def as_text(groups: Sequence[Group], colour: bool = False, *, brief: bool = False) -> str:
     """A line for each group and each check. A check that failed has its fix below. Neighbours with
-    the same checks share their lines. ``brief``: only groups that failed or warn list their checks."""
+    the same checks share their lines. ``brief``: only groups that fail or warn list their
+    checks."""
     lines = []
     for same, alike in itertools.groupby(groups, lambda group: (group.state, group.checks)):
         state, checks = same

@@ -24,6 +24,7 @@ cluster = true
 service = true
 """
 PER_NODE = {"cluster.services": ["n1", "n2", "n3"]}
+RANGES = ["10.0.0.0/16"]
 GROUP = f"arn:aws:elasticloadbalancing:us-east-1:111122223333:targetgroup/a/{'a' * 16}"
 
 
@@ -39,6 +40,7 @@ def file(tmp_path):
         {},
         PER_NODE,
         PER_NODE | {"names.service": "n1", "cluster.membership": "managed", "raft.voters": "odd"},
+        {"adopt.service": False, "adopt.tasks_security_group": "", "adopt.vpc_ranges": RANGES},
         {"alarms.own": list("abcde"), "service.name": "internal-db"},
     ],
 )
@@ -55,6 +57,8 @@ def test_a_file_needs_nothing_about_a_load_balancer(file, keys, caplog):
         ("raft.bake_before_majority", True, {}, "before-handover"),
         ("load_balancer.plain_http", True, {}, "no load balancer"),
         ("adopt.blue_target_group", GROUP, {}, "no load balancer"),
+        ("adopt.vpc_ranges", RANGES, {}, "chooses who reaches the tasks"),
+        ("adopt.other_roles", ["arn:aws:iam::111122223333:role/a"], {}, "needs cluster.services"),
         ("trial.requests", 10, {}, "no test traffic"),
         ("alarms.failed_percent", 1, {}, "only alarms.own"),
         ("names.application", "shop", {}, "CodeDeploy"),
