@@ -65,7 +65,11 @@ class AccountProbes:
         """Find out the answer to one of :data:`QUESTIONS`. Raises ``ObservationFailed`` if the
         account does not get as far as the question."""
         self._began, self._evidence, self._looks = self._clock.now(), [], []
-        answer = {
+        answer = self._probes()[name]()
+        return Finding(name, answer, QUESTIONS[name].means(answer), tuple(self._evidence))
+
+    def _probes(self) -> dict[str, Callable[[], str]]:
+        return {
             CODEDEPLOY_PROTECTS.name: self._codedeploy_protects,
             GUARDS.name: self._guards,
             PROTECTS.name: self._protects,
@@ -77,8 +81,7 @@ class AccountProbes:
             LATE_STOP.name: self._late_stop,
             DETAILS.name: self._details,
             ORDER.name: self._order,
-        }[name]()
-        return Finding(name, answer, QUESTIONS[name].means(answer), tuple(self._evidence))
+        }
 
     def _codedeploy_protects(self) -> str:
         deployment = self._sandbox.deploy()

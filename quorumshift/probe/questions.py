@@ -195,6 +195,69 @@ ORDER = Question(
         Meaning("false", "Users come first. Put your own checks at PRE_PRODUCTION_TRAFFIC_SHIFT."),
     ),
 )
+SUPERSEDED = Question(
+    "superseded",
+    "A second rolling deployment begins during a first one, of which a task is protected. Does the "
+    "second leave that task running, wait for it, or stop it?",
+    "The task may have got a vote already, and only its lock keeps it.",
+    (
+        Meaning("leave", "Locks hold. ECS may report success before the last node is replaced."),
+        Meaning("wait", "Locks hold. The second deployment ends when they are released."),
+        Meaning(
+            "end",
+            "Locks do not hold, against ECS's guide. A second deployment or a rollback can stop "
+            'every new voter at once: do not use engine = "rolling" for a cluster that you need.',
+        ),
+    ),
+)
+STOPS_RELEASED = Question(
+    "stops_released",
+    "A rolling deployment waits for a protected task. Does ECS stop it within a minute of its "
+    "release?",
+    "Each node of a rolling deployment waits for that.",
+    (
+        Meaning("at-once", "ECS adds less than a minute to each node."),
+        Meaning(
+            "late",
+            "No vote is at risk. Add the time that is shown below to deployment.node_minutes, and "
+            "for each node to deadline_minutes.",
+        ),
+    ),
+)
+COUNTS_STOPPING = Question(
+    "counts_stopping",
+    "A protected task is stopping. Does it still count towards the tasks that may be protected?",
+    "ECS protects no more tasks than the service wants, and the successor of a lost voter needs a "
+    "lock.",
+    (
+        Meaning("true", "The successor's vote may have no lock until the old task has stopped."),
+        Meaning("false", "The successor's vote can be locked at once."),
+    ),
+)
+KEEPS_TASKS = Question(
+    "rollback_keeps_tasks",
+    "ECS rolls a rolling deployment back. Do the old tasks that still run stay?",
+    "Tasks that ECS replaces in a rollback must give up their votes one at a time, too.",
+    (
+        Meaning("false", "A rollback replaces every node, and takes as long as a deployment."),
+        Meaning("true", "A rollback replaces only the new nodes."),
+    ),
+)
+ROLLING_HOOKS = Question(
+    "rolling_hooks",
+    "A service with rolling deployments has lifecycle hooks. At which stages does ECS invoke them?",
+    "We use none there. It matters for hooks of your own.",
+    (
+        Meaning("none", "Make a check of each hook (docs/checks.md)."),
+        Meaning("pre-scale-up", "Only a hook at PRE_SCALE_UP runs, before the first new task."),
+        Meaning("all", "Hooks of later stages run too, but not between two nodes."),
+    ),
+)
+ROLLING = {
+    each.name: each
+    for each in (SUPERSEDED, STOPS_RELEASED, COUNTS_STOPPING, KEEPS_TASKS, ROLLING_HOOKS)
+}
+"""The questions about rolling deployments."""
 QUESTIONS = {
     each.name: each
     for each in (
@@ -210,8 +273,8 @@ QUESTIONS = {
         DETAILS,
         ORDER,
     )
-}
-"""Those that matter most to the votes come first."""
+} | ROLLING
+"""For each kind of deployment, those that matter most to the votes come first."""
 
 
 # What an account answered, and what was seen of it.
@@ -229,7 +292,7 @@ class Seen:
 
     ``status``, ``stage``: in ECS's words; ``stage`` may be empty.
     ``old``, ``new``: how many tasks of before, and of this deployment, should run.
-    ``share``: percent of the production traffic that the new tasks get.
+    ``share``: percent of the production traffic that the new tasks get; ``None``: none shifts.
     ``reason``: why it does not go forward, as ECS says it; may be empty.
     """
 
@@ -237,7 +300,7 @@ class Seen:
     stage: str
     old: int
     new: int
-    share: int
+    share: int | None
     reason: str = ""
 
     @property
@@ -253,10 +316,8 @@ class Seen:
     def __str__(self) -> str:
         stage = f" at {self.stage}" if self.stage else ""
         reason = f" ({self.reason})" if self.reason else ""
-        return (
-            f"{self.status}{stage}: old tasks {self.old}, new tasks {self.new}, "
-            f"{self.share} % of the traffic to the new ones{reason}"
-        )
+        share = "" if self.share is None else f", {self.share} % of the traffic to the new ones"
+        return f"{self.status}{stage}: old tasks {self.old}, new tasks {self.new}{share}{reason}"
 
 
 @dataclass(frozen=True, slots=True)

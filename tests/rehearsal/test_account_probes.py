@@ -21,7 +21,9 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.cli.commands.probe import PREFIX
 from quorumshift.cli.main import main
 from quorumshift.probe.account import AccountProbes
-from quorumshift.probe.questions import QUESTIONS
+from quorumshift.probe.questions import QUESTIONS, ROLLING
+from quorumshift.probe.rolling import RollingProbes
+from quorumshift.probe.sandbox.rolling import RollingSandbox
 from quorumshift.probe.sandbox.service import EcsSandbox
 from quorumshift.probe.sandbox.surroundings import PORT, Builder, Removals
 from quorumshift_rehearsal.samples import ETCD
@@ -37,6 +39,7 @@ LIMITS = (
     "quorumshift.probe.sandbox.codedeploy.WAIT_MINUTES",
     "quorumshift.probe.sandbox.service.HOOK_MINUTES",
     "quorumshift.probe.sandbox.service.PROTECTED_MINUTES",
+    "quorumshift.probe.sandbox.rolling.PROTECTED_MINUTES",
     "quorumshift.probe.account.BAKE_MINUTES",
 )
 """Minutes after which AWS goes on by itself. They must outlast a probe, and at this speed half an
@@ -132,7 +135,7 @@ do at the same time."""
 
 
 def test_each_probe_reports_the_setting_that_is_switched_on(account: Account) -> None:
-    assert sorted(itertools.chain(*SIDE_BY_SIDE, [OF_CODEDEPLOY])) == sorted(QUESTIONS)
+    assert sorted(itertools.chain(*SIDE_BY_SIDE, [OF_CODEDEPLOY], ROLLING)) == sorted(QUESTIONS)
     with ThreadPoolExecutor() as pool:
         each = pool.map(lambda number: reported(account, number), range(len(SIDE_BY_SIDE)))
         found = dict(itertools.chain(*each))
@@ -178,6 +181,35 @@ def test_the_probes_of_the_guard_see_what_the_other_settings_do_to_it(account: A
         assert removals.carry_out() == ()
 
 
+@pytest.mark.parametrize("name", ROLLING)
+def test_each_probe_of_rolling_deployments_reports_its_setting(
+    account: Account, monkeypatch: pytest.MonkeyPatch, name: str
+) -> None:
+    """Five minutes are half a second here. So a late stop waits until the probe has seen it."""
+    monkeypatch.setattr("awsstage.ecs.rolling.passes.LATE_SECONDS", 86_400)
+    monkeypatch.setattr("quorumshift.probe.rolling.DRAIN_SECONDS", 600)
+    if name == "counts_stopping":  # the longest drain must outlast three calls
+        monkeypatch.setattr(account.world, "speed", 60)
+
+    def tell(text: str) -> None:
+        print(text)
+        if text.endswith("the released task still runs"):
+            account.uncertain.stops_released = "at-once"
+
+    clock, values = Hurried(), [answer.value for answer in ROLLING[name].answers]
+    removals = Removals(clock, print)
+    sandbox = RollingSandbox(account.ask, account.cluster, f"{PREFIX}-rolls", removals, clock)
+    found = []
+    try:
+        sandbox.build(account.subnets)
+        for value in values:
+            setattr(account.uncertain, name, {"true": True, "false": False}.get(value, value))
+            found.append(RollingProbes(sandbox, clock, tell).ask(name).answer)
+    finally:
+        assert removals.carry_out() == ()
+    assert (found, account.left()) == (values, [])
+
+
 def command(
     account: Account, monkeypatch: pytest.MonkeyPatch, clock: Hurried, name: str = "protected"
 ) -> int:
@@ -200,6 +232,13 @@ def test_the_command_answers_and_removes_what_it_made(
     assert (found["question"], found["answer"], found["left"]) == ("protected", "leave", [])
     assert "cost less than 0.10 US dollars" in " ".join(said.err.split())
     assert account.left() == []
+
+
+def test_the_command_asks_about_rolling_deployments(
+    account: Account, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert command(account, monkeypatch, Hurried(), "rolling_hooks") == 0
+    assert fitting("probe", capsys.readouterr().out)["answer"] == "none"
 
 
 @pytest.mark.parametrize("spared", [True, False])

@@ -14,7 +14,7 @@ import pytest
 from quorumshift.domain.deployment.strategy import SHIFT
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.probe.account import AccountProbes
-from quorumshift.probe.questions import QUESTIONS, Evidence, Finding, Seen
+from quorumshift.probe.questions import QUESTIONS, ROLLING, Evidence, Finding, Seen
 from quorumshift.probe.sandbox.port import BACK, GUARD, HANDOVER
 from tests.domain.cases import TESTDATA
 
@@ -179,7 +179,7 @@ COURSES = {
 """Question → course → answer."""
 
 
-@pytest.mark.parametrize("question", QUESTIONS)
+@pytest.mark.parametrize("question", [one for one in QUESTIONS if one not in ROLLING])
 def test_a_probe_answers_by_what_it_sees_and_leaves_the_service_at_rest(question: str) -> None:
     """``QUORUMSHIFT_REGENERATE=1`` writes again what it does and tells: read the difference."""
     lines = []

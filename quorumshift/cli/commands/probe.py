@@ -18,8 +18,8 @@ VERB = "probe"
 ANSWERED = 0
 PREFIX = "quorumshift-probe"
 _COSTS = (
-    "It makes a service of one small task in the cluster {cluster}, with a load balancer, a "
-    "function and a role of its own, and removes all of it afterwards. That takes up to half "
+    "It makes a service of one or two small tasks in the cluster {cluster}, with a load balancer, "
+    "a function and a role of its own, and removes all of it afterwards. That takes up to half "
     "an hour and should cost less than 0.10 US dollars. Your service is not touched. "
     "Everything that is made is called {name}."
 )
@@ -103,9 +103,11 @@ def _ask(
 
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.probe.account import AccountProbes
-    from quorumshift.probe.questions import CODEDEPLOY_PROTECTS
+    from quorumshift.probe.questions import CODEDEPLOY_PROTECTS, ROLLING
     from quorumshift.probe.report import left_as_text
+    from quorumshift.probe.rolling import RollingProbes
     from quorumshift.probe.sandbox.codedeploy import CodeDeploySandbox
+    from quorumshift.probe.sandbox.rolling import RollingSandbox
     from quorumshift.probe.sandbox.service import EcsSandbox
     from quorumshift.probe.sandbox.surroundings import Removals
 
@@ -115,12 +117,18 @@ def _ask(
     try:
         ask = functools.cache(service.account.client)
         kind = CodeDeploySandbox if options.question == CODEDEPLOY_PROTECTS.name else EcsSandbox
+        kind, probes = (
+            (RollingSandbox, RollingProbes)
+            if options.question in ROLLING
+            else (kind, AccountProbes)
+        )
         sandbox = kind(ask, cluster, name, removals, clock)
         named = options.subnets.split(",") if options.subnets else None
-        subnets = named or sandbox.subnets_of(service.names.cluster, service.names.service)
+        first = service.configuration.ecs_services[0]
+        subnets = named or sandbox.subnets_of(service.names.cluster, first)
         tell("making the service, which takes some minutes")
         sandbox.build(subnets)
-        found = AccountProbes(sandbox, clock, tell).ask(options.question)
+        found = probes(sandbox, clock, tell).ask(options.question)
     finally:
         left = removals.carry_out()
         if left:

@@ -115,9 +115,8 @@ class EcsSandbox:
             healthCheckGracePeriodSeconds=GRACE_SECONDS,
             networkConfiguration={"awsvpcConfiguration": around.network},
             loadBalancers=[balancer],
-            **of_engine,
         )
-        self._make_service(lambda: builder.once_known(create))
+        self._make_service(lambda: builder.once_known(functools.partial(create, **of_engine)))
 
     def deploy(self, *held: str, bake_minutes: int = 0, alarmed: bool = False) -> str:
         """See ``ports.Sandbox``."""
