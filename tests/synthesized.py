@@ -26,6 +26,7 @@ ETCD = ROOT / "tests" / "testdata" / "own_supervisor.toml"
 SNAKETRON = ROOT / "quorumshift.toml"
 ADOPT = ROOT / "examples" / "adopt" / "quorumshift.toml"
 SMALLEST = ROOT / "tests" / "testdata" / "smallest.toml"
+ROLLING = ROOT / "tests" / "testdata" / "rolling.toml"
 SHIPPED = sorted((SNAKETRON, *ROOT.glob("examples/*/quorumshift.toml")))
 SLACK_SECRET = {"notifications.slack_secret": "snaketron-prod/slack"}
 ADOPTS_EVERYTHING = {f"adopt.{name}": value for name, value in ALL.items()}
@@ -123,6 +124,39 @@ AT_THE_LIMITS = {
     },
 }
 """The longest names that load, and one that the CDK uses itself."""
+GUARDS_NINE = {
+    "service.name": "nine",
+    "names.cluster": "c" * 40,
+    "service.desired_count": 9,
+    "cluster.services": [f"{'s' * 70}-{number}" for number in range(9)],
+    "cluster.membership": "managed",
+    "raft.snapshot_days": 30,
+    "raft.bootstrap_port": 2382,
+    "raft.recovery_port": 2381,
+    "raft.secret": "nine/etcd",
+    "build.repository": "https://github.com/owner/name",
+    "notifications.email": "someone@example.com",
+    "schedule.enabled": True,
+    "alarms.own": OWN["alarms.own"],
+    "checks": OWN["checks"][:3],
+    **GITHUB_REGISTERS,
+    **SLACK_SECRET,
+}
+"""The largest guard: everything that a rolling cluster can use, with long names."""
+GUARDS_ONE = {
+    "service.name": "one",
+    "names.family": "one",
+    "cluster.services": [],
+    "adopt.execution_role": "",
+    "adopt.functions_security_group": "sg-0123456789abcdef1",
+}
+"""One service with all nodes, whose tasks have no role. Its owner lets the functions in."""
+CREATED_ROLLING = {
+    "service.name": "created",
+    "deployment.engine": "rolling",
+    "discovery.cloud_map": "shop.internal",
+    **BOOTSTRAPPED,
+}
 AS_IT_IS: Mapping[str, Any] = MappingProxyType({})
 
 
@@ -161,6 +195,8 @@ def _described() -> list[Described]:
         (ETCD, OF_AN_ACCOUNT),
         *((HTTP, BOOTSTRAPPED | more) for more in ({}, BY_ECS, BY_ECS | WITHOUT_RECONCILE)),
         *((SMALLEST, changed) for changed in (STOCK, STOCK_BY_ECS, AT_THE_LIMITS)),
+        *((ROLLING, changed) for changed in ({}, GUARDS_NINE, GUARDS_ONE)),
+        (SMALLEST, CREATED_ROLLING),
     ]
 
 

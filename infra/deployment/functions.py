@@ -18,7 +18,14 @@ from constructs import Construct
 from infra import resources as imported_resources
 from infra.deployment.engine import EngineResources
 from infra.packaging.packages import Artifacts
-from infra.permissions.grants import NETWORK_INTERFACES, TRACING, Grants, allow, not_by_its_code
+from infra.permissions.grants import (
+    NETWORK_INTERFACES,
+    TRACING,
+    Grants,
+    allow,
+    joined,
+    not_by_its_code,
+)
 from infra.permissions.roles import accept, exact_role
 from quorumshift import registry
 from quorumshift.config import Configuration
@@ -225,9 +232,8 @@ class Functions(Construct):
         if in_vpc:
             functions = [arns.function(spec.name) for spec in users]
             statements.append(not_by_its_code(NETWORK_INTERFACES, *functions))
-        for spec in users:
-            statements += [one for one in self._own_statements(spec) if one not in statements]
-        return statements
+        statements += [one for spec in users for one in self._own_statements(spec)]
+        return joined(statements) if users[0].role else statements
 
     def _own_statements(self, spec: FunctionSpec) -> list[dict[str, Any]]:
         """The statements that no list of actions can express."""

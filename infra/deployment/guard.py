@@ -99,7 +99,13 @@ class GuardStack(Stack):
         self._release_on_deletion(functions, service)
         Dashboard(self, names, arns, None)
         OperatingAlarms(
-            self, names, arns, undelivered, notifications.topic, has_handover=has_handover
+            self,
+            names,
+            arns,
+            undelivered,
+            notifications.topic,
+            has_handover=has_handover,
+            cleans_up=names.function(RECONCILE),
         )
         outputs = {
             "Deploy": settings.deploy,

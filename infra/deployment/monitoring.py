@@ -227,7 +227,7 @@ class DeploymentAlarms(Construct):
 class OperatingAlarms(Construct):
     """The alarms for the operator: an execution has failed, an event was lost, or the guard has
     a gap. They work even if our functions cannot run, and always publish to the topic. None of
-    them stops a deployment."""
+    them stops a deployment. ``cleans_up``: the function that acts after a failed execution."""
 
     def __init__(
         self,
@@ -238,6 +238,7 @@ class OperatingAlarms(Construct):
         topic: sns.ITopic,
         *,
         has_handover: bool = True,
+        cleans_up: str = "the watchdog",
     ) -> None:
         super().__init__(scope, "OperatingAlarms")
         self._topic = topic
@@ -263,7 +264,7 @@ class OperatingAlarms(Construct):
             names.undelivered,
             f"An event or a message could not be delivered. It is kept for 14 days. To read it: "
             f"aws sqs receive-message --queue-url $(aws sqs get-queue-url --queue-name "
-            f"{names.undelivered} --query QueueUrl --output text). If the watchdog failed, "
+            f"{names.undelivered} --query QueueUrl --output text). If {cleans_up} failed, "
             "locks or votes may be left: see `quorumshift status`.",
             queue.metric_approximate_number_of_messages_visible(
                 statistic="Maximum", period=Duration.minutes(1)

@@ -116,5 +116,14 @@ BY_ECS = Needs(
 )
 """Takes the place of CodeDeploy's actions if ECS deploys the service."""
 
+ROLLING = Needs(
+    "ecs:DescribeServices DescribeTaskDefinition ListTaskDefinitions RegisterTaskDefinition "
+    "TagResource UpdateService ListServiceDeployments StopServiceDeployment iam:PassRole "
+    "logs:GetLogEvents",
+    note="On all services, their roles and the evidence log group. Only `stop`, which starts the "
+    "rollback itself, needs those that change something.",
+)
+"""Takes the place of CodeDeploy's and the load balancer's actions for rolling deployments."""
+
 WITHOUT_AWS = ("raft", "synth", "package", "schema", "complete", "rehearse")
 """Commands that need no account."""

@@ -266,7 +266,8 @@ class Grants:
 
     def statements(self, actions: Iterable[str]) -> list[dict[str, Any]]:
         """One statement for each action, and what AWS checks beside them."""
-        wanted = sorted(set(actions))
+        # Tasks on EC2 need no role, and IAM refuses a statement without a resource.
+        wanted = sorted({action for action in actions if self._resources.get(action) != []})
         scales = "application-autoscaling:RegisterScalableTarget" in wanted
         return [*map(self._statement, wanted), *([self._of_scaling] if scales else [])]
 
@@ -304,7 +305,7 @@ def _resources(arns: Arns) -> dict[str, list[str]]:
         "ecs:TagResource": [arns.task_definitions()],
         TAG_A_TASK: [arns.tasks()],
         "ecs:StopTask": [arns.tasks()],
-        "ecs:UntagResource": [arns.tasks(), *arns.services()],
+        "ecs:UntagResource": [arns.tasks(), *([] if arns.per_node else [arns.service()])],
         "ecs:UpdateService": arns.services(),
         "ecs:UpdateTaskProtection": [arns.tasks()],
         "logs:CreateLogStream": [arns.log_streams(evidence)],
@@ -354,6 +355,18 @@ def _conditions(arns: Arns) -> dict[str, dict[str, Any]]:
 def allow(action: str, *resources: str) -> dict[str, Any]:
     """A statement that allows one action."""
     return {"Effect": "Allow", "Action": action, "Resource": _one_or_all(resources)}
+
+
+def joined(statements: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Join the statements that differ only in their actions. A role's inline policies may have
+    10,240 characters (IAM User Guide, "IAM and AWS STS character limits")."""
+    found: dict[str, dict[str, Any]] = {}
+    for statement in statements:
+        rest = {key: value for key, value in statement.items() if key != "Action"}
+        actions = found.setdefault(repr(rest), {**rest, "Action": []})["Action"]
+        given = statement["Action"]
+        actions += [given] if isinstance(given, str) else given
+    return [{**one, "Action": sorted({*one["Action"]})} for one in found.values()]
 
 
 def _one_or_all(values: Sequence[str]) -> str | list[str]:

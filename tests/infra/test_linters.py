@@ -15,8 +15,11 @@ from tests.synthesized import (
     ADOPT,
     BOOTSTRAPPED,
     BY_ECS,
+    CREATED_ROLLING,
     ETCD,
+    GUARDS_NINE,
     OTHER_IMAGES,
+    ROLLING,
     ROOT,
     SCALING,
     SECURED,
@@ -50,6 +53,8 @@ def test_cdk_nag_finds_nothing(tmp_path: Path) -> None:
         (SMALLEST, STOCK),
         (SMALLEST, STOCK_BY_ECS),
     ]
+    guards = [(ROLLING, {}), (ROLLING, GUARDS_NINE)]
+    described += [*guards, (SMALLEST, CREATED_ROLLING)]
     services = json.dumps([(str(file), overrides) for file, overrides in described])
     done = subprocess.run(
         [sys.executable, "-m", "tests.infra.nagged", str(tmp_path), services],
@@ -62,14 +67,15 @@ def test_cdk_nag_finds_nothing(tmp_path: Path) -> None:
     answer = json.loads(done.stdout.splitlines()[-1])
     assert answer["found"] == []
     assert answer["awake"], "cdk-nag overlooked an open bucket: it did not run"
-    assert len(answer["looked at"]) == 3 * len(described) + 1
+    assert len(answer["looked at"]) == 3 * len(described) - 2 * len(guards) + 1
 
 
 def test_cfn_lint_finds_nothing(snaketron_assembly: Path, adopting_assembly: Path) -> None:
     """What the plain sample has, SnakeTron has too. A template takes up to half a minute."""
     scaling = synthesized(ETCD, {**BY_ECS, **SCALING})
     stock = (synthesized(SMALLEST, keys) for keys in (STOCK, STOCK_BY_ECS))
-    assemblies = (snaketron_assembly, adopting_assembly, scaling, *stock)
+    rolling = (synthesized(ROLLING, GUARDS_NINE), synthesized(SMALLEST, CREATED_ROLLING))
+    assemblies = (snaketron_assembly, adopting_assembly, scaling, *stock, *rolling)
     templates = [file for one in assemblies for file in sorted(one.glob("*.template.json"))]
     assert len(templates) >= len(assemblies)
     done = subprocess.run(

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from quorumshift import starter
 from quorumshift.cli.main import main
-from quorumshift.config import load
+from quorumshift.config import LoadBalancer, load
 from quorumshift.servers.etcd.launcher.proxy import HEALTH_PATH
 
 FILES = ["Dockerfile", "launcher.pyz", "quorumshift.toml"]
@@ -34,6 +35,29 @@ def test_it_writes_a_configuration_for_the_launcher_beside_it(folder):
     assert written.service.health_path == HEALTH_PATH
     text = (folder / "quorumshift.toml").read_text()
     assert f"--endpoints {written.peers_name}:{written.service.port}" in text
+
+
+def test_the_rolling_cluster_differs_only_in_its_engine_and_has_no_load_balancer(folder):
+    assert main(["init", "--server", "etcd", "--engine", "rolling", "--name", "orders"]) == 0
+    assert listed(folder) == FILES
+    (folder / "usual.toml").write_bytes(starter.files("etcd", "orders")[starter.CONFIGURATION])
+    written, usual = load(folder / "quorumshift.toml"), load(folder / "usual.toml")
+    assert (written.deployment.engine, written.load_balancer) == ("rolling", LoadBalancer())
+    assert written.service == replace(usual.service, trial_path="")
+    assert (written.raft, written.discovery) == (usual.raft, usual.discovery)
+
+
+@pytest.mark.parametrize(
+    ("options", "said"),
+    [
+        ("--engine rolling", "--engine needs --server"),
+        ("--server etcd --engine ecs", "no file for --engine ecs, only for codedeploy and rolling"),
+    ],
+)
+def test_an_engine_without_a_file_is_refused(folder, options, said, capsys):
+    assert main(["init", *options.split()]) == 2
+    assert said in capsys.readouterr().err
+    assert listed(folder) == []
 
 
 @pytest.mark.parametrize("name", ["a1", "internal-store", "x" * 25, "My Store_2"])

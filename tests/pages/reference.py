@@ -237,6 +237,8 @@ def permissions() -> str:
         "## Commands",
         "\n".join(f"- {_codes(names)}: {_needs(one)}" for names, one in _commands().items()),
         f"With the engine `ecs`, grant instead of CodeDeploy's actions: {_needs(callers.BY_ECS)}",
+        "With the engine `rolling`, grant instead of CodeDeploy's and the load balancer's: "
+        f"{_needs(callers.ROLLING)}",
         f"{_codes(callers.WITHOUT_AWS)} need no account.",
         "## Functions",
         "The stacks give each function a role with exactly its own actions, on the service's own "

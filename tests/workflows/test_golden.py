@@ -13,6 +13,7 @@ from statelint.config import Config
 from statelint.linter import Linter
 
 from quorumshift.domain.request.request import KEYS, parse_request
+from tests.sample import FUNCTIONS_OF
 from tests.workflows.event_costs import following
 from tests.workflows.interpreter import type_of
 from workflows.rendered import GOLDEN, NAMES, machine
@@ -248,7 +249,22 @@ def test_a_handover_always_answers_before_codedeploy_stops_waiting() -> None:
             assert state["Catch"][-1]["Next"] == "Conclude"
 
 
-@pytest.mark.parametrize("name", NAMES)
+def test_the_polling_variant_differs_only_in_its_waits_and_the_time_of_its_polls() -> None:
+    from workflows.__main__ import VARIANTS
+
+    assert machine("deploy-polling") == VARIANTS["deploy-polling"](), "run `make golden`"
+    usual, polling = (
+        {name: {**one, "Comment": ""} for name, one in states(of).items()}
+        for of in ("deploy", "deploy-polling")
+    )
+    for loop in ("Deployment", "Rollback"):
+        poll = f"Poll{loop}"
+        usual[f"WaitFor{loop}"] = {"Type": "Wait", "Seconds": 1, "Next": poll, "Comment": ""}
+        usual[poll]["TimeoutSeconds"] = FUNCTIONS_OF["rolling"][poll].timeout_seconds + 10
+    assert polling == usual
+
+
+@pytest.mark.parametrize("name", [*NAMES, "deploy-polling"])
 def test_statelint_and_an_interpreter_of_states_language_accept_it(name: str) -> None:
     def findings(text: str) -> str:
         return "\n".join(map(str, Linter.validate(text, Config(None, False, False))))

@@ -47,6 +47,14 @@ def update(world: World, logical_id: str, physical_id: str, before: Json, after:
     return str(answer["PhysicalResourceId"])
 
 
+def delete(world: World, stack: str, logical_id: str, physical_id: str, properties: Json) -> None:
+    """``stack``: its id. Raises :class:`CustomFailed`."""
+    which = {"StackId": stack, "PhysicalResourceId": physical_id}
+    answer = _ask(world, logical_id, "Delete", ResourceProperties=properties, **which)
+    if answer["Status"] != "SUCCESS":
+        raise CustomFailed(str(answer.get("Reason")))
+
+
 def _fail(answer: Json, rollback: Json) -> None:
     stuck = "" if rollback["Status"] == "SUCCESS" else "UPDATE_ROLLBACK_FAILED after: "
     raise CustomFailed(f"{stuck}{answer.get('Reason')}")

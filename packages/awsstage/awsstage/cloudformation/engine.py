@@ -3,8 +3,7 @@
 moto skips resource types it does not know and drops properties it does not read. Here a resource is
 made by the API call it stands for (:mod:`cloudformation_kinds`), or by moto where it is known to
 honour what the template says; everything else ends the creation with the logical id and the reason.
-What an update can do, :mod:`awsstage.cloudformation.update` says. Stacks are not deleted: a stage
-starts anew instead.
+What an update or a deletion can do, :mod:`awsstage.cloudformation.update` says.
 """
 
 from __future__ import annotations

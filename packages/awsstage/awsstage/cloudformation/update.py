@@ -1,5 +1,5 @@
 """An update of a stack: each resource is made or changed after those that it depends on, and what
-is gone is removed last.
+is gone is removed last. A deletion removes each resource before those that it depends on.
 
 Only some types can be changed or removed here; for all others the update is refused, and the
 message names the resource. Nobody waits for the deployment that a changed ECS service begins, as
@@ -17,6 +17,7 @@ from typing import Any
 
 from awsstage.cloudformation import custom, prepare
 from awsstage.cloudformation.blame import blame
+from awsstage.cloudformation.removal import remove
 from awsstage.cloudformation.shapes import parameters
 from awsstage.core.loud import NotStaged, Refused
 from awsstage.core.patching import replace
@@ -32,9 +33,9 @@ class UpdateRefused(Refused):
 
 
 def install(world: World) -> None:
-    """Let moto update stacks like this."""
+    """Let moto update and delete stacks like this."""
     from moto.cloudformation import parsing
-    from moto.cloudformation.models import Stack
+    from moto.cloudformation.models import CloudFormationBackend, Stack
 
     def make(self: Any, changed: dict[str, list[str]], before: Properties) -> None:
         replaced = [name for name in changed["Modify"] if before[name]["Type"] in _REPLACED]
@@ -76,23 +77,37 @@ def install(world: World) -> None:
             self._template, self._resource_json_map = was, before
             raise
         gone = [name for name in self._parsed_resources if name in changed["Remove"]]
-        described = {name: parsing.parse_resource(before[name], self) for name in gone}
-        for name in reversed(gone):  # it was made after what it needs
-            _, resource, kind = described[name]
-            there = self._parsed_resources.pop(name)
-            if before[name].get("DeletionPolicy") != "Retain" and kind != _UNHEEDED:
-                _remove(world, name, kind, there.physical_resource_id, resource["Properties"])
+        stack = next(one for one in _stacks() if one.resource_map is self)
+        stack.status = "UPDATE_COMPLETE_CLEANUP_IN_PROGRESS"
+        remove(world, self, before, reversed(gone))  # each was made after what it needs
+
+    def delete_stack(self: Any, name_or_stack_id: str) -> None:
+        for stack in [one for one in _stacks() if name_or_stack_id in (one.name, one.stack_id)]:
+            _keep_exports(_exported(stack.template_dict))
+            exports, resources = stack.exports, stack.resource_map
+            left = [
+                name
+                for name in reversed(_in_order(resources._resource_json_map))
+                if name in resources._parsed_resources
+            ]
+            stack.status = "DELETE_IN_PROGRESS"
+            try:
+                remove(world, resources, resources._resource_json_map, left)
+            except Exception as error:
+                stack.status = "DELETE_FAILED"
+                stack._add_stack_event(stack.status, resource_status_reason=str(error))
+                raise
+            stack.status = "DELETE_COMPLETE"
+            stack.output_map = {}  # they name resources that are gone
+            self.deleted_stacks[stack.stack_id] = self.stacks.pop(stack.stack_id)
+            for export in exports:
+                del self.exports[export.name]
 
     def checked(
         self: Any, template: str, role_arn: Any = None, parameters: Any = None, tags: Any = None
     ) -> None:
         new = self.parse_template(template)
-        for name in _exported(self.template_dict) - _exported(new):
-            for other in _stacks():
-                if {"Fn::ImportValue": name} in _parts(other.template_dict):
-                    raise UpdateRefused(
-                        f"Export {name} cannot be deleted as it is in use by {other.name}"
-                    )
+        _keep_exports(_exported(self.template_dict) - _exported(new))
         self.resource_map.retagged = tags is not None and tags != self.tags
         was = self.template
         try:
@@ -103,6 +118,7 @@ def install(world: World) -> None:
             raise
 
     replace(parsing.ResourceMap, "update", update, "self template parameters")
+    replace(CloudFormationBackend, "delete_stack", delete_stack, "self name_or_stack_id")
     names = "self template role_arn parameters tags"
     change = replace(Stack, "update", checked, names)
 
@@ -111,6 +127,16 @@ def _stacks() -> list[Any]:
     from moto.cloudformation.models import cloudformation_backends
 
     return list(cloudformation_backends[ACCOUNT][REGION].stacks.values())
+
+
+def _keep_exports(names: set[str]) -> None:
+    """Raise :class:`UpdateRefused` if a stack imports one of these."""
+    for name in names:
+        for other in _stacks():
+            if {"Fn::ImportValue": name} in _parts(other.template_dict):
+                raise UpdateRefused(
+                    f"Export {name} cannot be deleted as it is in use by {other.name}"
+                )
 
 
 def _exported(template: Properties) -> set[str]:
@@ -162,13 +188,6 @@ def _change(
         sent = after.keys() if kind in _SENT_WHOLE else differs
         with blame(name, kind):
             act(world, physical_id, {key: after.get(key) for key in sent})
-
-
-def _remove(world: World, name: str, kind: str, physical_id: str, given: Properties) -> None:
-    if kind not in _REMOVALS:
-        raise NotStaged(f"{name} ({kind}): its removal; see {__name__}")
-    with blame(name, kind):
-        _REMOVALS[kind](world, physical_id, given)
 
 
 def _change_function(world: World, name: str, changed: Properties) -> None:
@@ -251,21 +270,6 @@ def _change_dashboard(world: World, name: str, changed: Properties) -> None:
     _send(world, "cloudwatch", "PutDashboard", {**changed, "DashboardName": name})
 
 
-def _remove_rule(world: World, name: str, given: Properties) -> None:
-    client = world.client("events")
-    client.remove_targets(Rule=name, Ids=[target["Id"] for target in given["Targets"]])
-    client.delete_rule(Name=name)
-
-
-def _remove_role(world: World, name: str, _: Properties) -> None:
-    client = world.client("iam")
-    for policy in client.list_role_policies(RoleName=name)["PolicyNames"]:
-        client.delete_role_policy(RoleName=name, PolicyName=policy)
-    client.delete_role(RoleName=name)
-
-
-_UNHEEDED = "AWS::Lambda::Permission"
-"""Nothing here asks a function's own policy, so there is nothing to remove."""
 _REPLACED = frozenset({"AWS::ECS::TaskDefinition"})
 """Types of which another one is made, whatever differs."""
 _RESERVED = "ReservedConcurrentExecutions"
@@ -319,17 +323,3 @@ _CHANGES: dict[str, tuple[frozenset[str], Callable[[World, str, Properties], Non
     ),
 }
 """Type → the properties that can be changed, and how."""
-_REMOVALS: dict[str, Callable[[World, str, Properties], None]] = {
-    "AWS::CodeDeploy::Application": lambda world, name, _: world.client(
-        "codedeploy"
-    ).delete_application(applicationName=name),
-    "AWS::CodeDeploy::DeploymentGroup": lambda world, name, given: world.client(
-        "codedeploy"
-    ).delete_deployment_group(applicationName=given["ApplicationName"], deploymentGroupName=name),
-    "AWS::Events::Rule": _remove_rule,
-    "AWS::IAM::Role": _remove_role,
-    "AWS::Lambda::EventInvokeConfig": lambda world, _, given: world.client(
-        "lambda"
-    ).delete_function_event_invoke_config(FunctionName=given["FunctionName"]),
-}
-"""Type → how a resource of it is removed."""

@@ -1,0 +1,150 @@
+"""Removing the guard releases every lock: the real template and function, in the embedded AWS."""
+
+from __future__ import annotations
+
+import json
+import shutil
+
+import pytest
+from botocore.exceptions import ClientError
+
+from awsstage.cloudformation.provision import provision
+from awsstage.testing.service import engine, stage, until
+from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
+from quorumshift.adapters.clock import SystemClock
+from quorumshift_rehearsal.synthesis import assembly
+from tests.synthesized import ROLLING
+
+pytestmark = pytest.mark.slow
+
+__all__ = ["engine"]
+
+SERVICES = ("zk-1", "zk-2", "zk-3")
+
+
+class Guarded:
+    """Three services and their guard. We lock two tasks, and the owner protects the third."""
+
+    def __init__(self, aws, engine, folder):
+        self.world, self.stage = aws.world, stage(aws.world, engine)
+        self.name, self.ecs = self.stage.name, self.stage.ecs
+        self.stacks, self.stack = self.world.client("cloudformation"), f"{self.name}-deployment"
+        self.group = self.stage.network["awsvpcConfiguration"]["securityGroups"][0]
+        definition = self.stage.definition()
+        for service in SERVICES:
+            self.ecs.create_service(
+                cluster=self.name,
+                serviceName=service,
+                taskDefinition=definition,
+                desiredCount=1,
+                launchType="FARGATE",
+                networkConfiguration=self.stage.network,
+            )
+        until(lambda: all(self._is_steady(one) for one in self.services()))
+        self.tasks = self.ecs.list_tasks(cluster=self.name)["taskArns"]
+        aws.schedules.hold(f"{self.name}-keeper")
+        self.assembly = shutil.copytree(assembly(ROLLING, {}, print), folder / "assembly")
+        self._adapt()
+        provision(self.world, self.assembly)
+        EcsTaskProtection(self.ecs, self.name, SystemClock()).lock(self.tasks[:2], 2880)
+        self.stage.protect(self.tasks[2:])
+
+    def _is_steady(self, service):
+        return any("steady state" in one["message"] for one in service["events"])
+
+    def _adapt(self):
+        """Put in the names and ids that the stage has chosen."""
+        first, second = self.stage.subnets()
+        theirs = {
+            "keeper-keeper": f"{self.name}-KEEPER",
+            "keeper": self.name,
+            "KEEPER": "keeper",
+            "shared": self.name,
+            "vpc-0123456789abcdef0": first["VpcId"],
+            "subnet-0123456789abcdef0": first["SubnetId"],
+            "subnet-0123456789abcdef1": second["SubnetId"],
+            "sg-0123456789abcdef0": self.group,
+        }
+        for file in list(self.assembly.glob("*.json")):
+            text = file.read_text()
+            for ours, its in theirs.items():
+                text = text.replace(ours, its)
+            file.with_name(file.name.replace("keeper", self.name)).write_text(text)
+
+    def services(self):
+        return self.ecs.describe_services(cluster=self.name, services=SERVICES)["services"]
+
+    def protected(self):
+        found = self.ecs.get_task_protection(cluster=self.name, tasks=self.tasks)["protectedTasks"]
+        return [one["protectionEnabled"] for one in found]
+
+    def update(self, change):
+        file = self.assembly / f"{self.stack}.template.json"
+        template = json.loads(file.read_text())
+        change(template["Resources"])
+        file.write_text(json.dumps(template))
+        provision(self.world, self.assembly)
+
+    def delete_services(self, names):
+        for name in names:
+            self.ecs.delete_service(cluster=self.name, service=name, force=True)
+
+
+@pytest.fixture
+def guarded(aws, engine, tmp_path):
+    made = Guarded(aws, engine, tmp_path)
+    yield made
+    made.delete_services(one["serviceName"] for one in made.services() if one["status"] == "ACTIVE")
+
+
+def test_deleting_the_stack_releases_our_locks_and_leaves_the_services_as_they_were(guarded):
+    before = [one["deployments"] for one in guarded.services()]
+    assert guarded.protected() == [True, True, True]
+    guarded.stacks.delete_stack(StackName=guarded.stack)
+    assert guarded.protected() == [False, False, True]
+    tasks = guarded.ecs.describe_tasks(cluster=guarded.name, tasks=guarded.tasks, include=["TAGS"])
+    assert [(one["lastStatus"], one.get("tags", [])) for one in tasks["tasks"]] == [
+        ("RUNNING", [])
+    ] * 3
+    assert [one["deployments"] for one in guarded.services()] == before
+    groups = guarded.world.client("ec2").describe_security_groups(GroupIds=[guarded.group])
+    assert groups["SecurityGroups"][0]["IpPermissions"] == []
+
+
+def test_no_update_releases_a_lock_even_if_it_removes_the_resource(guarded):
+    def change(resources):
+        resources["VoteLocks"]["Properties"]["Service"] = "another"
+
+    def remove(resources):
+        del resources["VoteLocks"]
+        for one in resources.values():
+            one["DependsOn"] = [name for name in one.get("DependsOn", ()) if name != "VoteLocks"]
+
+    for update in (change, remove):
+        guarded.update(update)
+        assert guarded.protected() == [True, True, True]
+    group = f"/aws/lambda/{guarded.name}-release-locks"
+    said = guarded.world.client("logs").filter_log_events(logGroupName=group)["events"]
+    assert sum("released 0 locks" in one["message"] for one in said) == 3
+
+
+def test_a_refused_release_fails_the_deletion_which_can_be_repeated(guarded):
+    iam, lambdas = guarded.world.client("iam"), guarded.world.client("lambda")
+    role = lambdas.get_function_configuration(FunctionName=f"{guarded.name}-release-locks")["Role"]
+    policy = {"RoleName": role.rpartition("/")[2], "PolicyName": "denied"}
+    denied = {"Effect": "Deny", "Action": "ecs:UpdateTaskProtection", "Resource": "*"}
+    document = json.dumps({"Version": "2012-10-17", "Statement": [denied]})
+    iam.put_role_policy(**policy, PolicyDocument=document)
+    with pytest.raises(ClientError, match=r"locks were not released: .* Delete the stack again"):
+        guarded.stacks.delete_stack(StackName=guarded.stack)
+    assert guarded.protected() == [True, True, True]
+    iam.delete_role_policy(**policy)
+    guarded.stacks.delete_stack(StackName=guarded.stack)
+    assert guarded.protected() == [False, False, True]
+
+
+def test_the_stack_can_be_deleted_after_the_services(guarded):
+    guarded.delete_services(SERVICES)
+    guarded.stacks.delete_stack(StackName=guarded.stack)
+    listed = guarded.stacks.describe_stacks()["Stacks"]
+    assert guarded.stack not in [one["StackName"] for one in listed]

@@ -1,0 +1,215 @@
+"""The stacks of the engine ``rolling``: the guard, and the cluster that they can create."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+
+import pytest
+
+from quorumshift.config.settings import Settings
+from tests.infra.template import Template, as_list, merged, stacks
+from tests.synthesized import (
+    CREATED_ROLLING,
+    GUARDS_NINE,
+    GUARDS_ONE,
+    ROLLING,
+    SMALLEST,
+    synthesized,
+)
+
+FUNCTION, ROLE = "AWS::Lambda::Function", "AWS::IAM::Role"
+MACHINE, CUSTOM = "AWS::StepFunctions::StateMachine", "AWS::CloudFormation::CustomResource"
+ECS = "arn:aws:ecs:us-east-1:123456789012"
+SERVICES = [f"{ECS}:service/shared/zk-{number}" for number in (1, 2, 3)]
+HANDOVER = {"plan", "act", "answer-succeeded", "conclude", "recover"}
+ADOPTED = pytest.mark.parametrize("keys", [{}, GUARDS_ONE, GUARDS_NINE], ids=["3", "1", "9"])
+
+
+def guard(keys=None):
+    return Template(merged(synthesized(ROLLING, keys or {})))
+
+
+def functions(template):
+    """By their names without the service's."""
+    return {one["FunctionName"].partition("-")[2]: one for one in template.of(FUNCTION).values()}
+
+
+def granted(template, function):
+    return template.granted(template.target(functions(template)[function]["Role"]))
+
+
+def as_text(template, value):
+    """JSON without spaces, as AWS counts it, with every reference replaced."""
+
+    def plain(one):
+        if isinstance(one, list):
+            return [plain(each) for each in one]
+        if not isinstance(one, dict):
+            return one
+        if any(key == "Ref" or key.startswith("Fn::") for key in one):
+            return template.text(one)
+        return {key: plain(each) for key, each in one.items()}
+
+    return json.dumps(plain(value), separators=(",", ":"))
+
+
+def needed_by(template, name):
+    """The logical ids of all that CloudFormation creates before this one, and deletes after it."""
+    found, todo = set(), [name]
+    while todo:
+        text = json.dumps(template.resources[todo.pop()])
+        new = {other for other in template.resources if f'"{other}"' in text} - found
+        found |= new
+        todo += new
+    return found
+
+
+@ADOPTED
+def test_an_adopted_cluster_gets_one_small_stack_that_defines_nothing_of_the_services(keys):
+    (stack,) = stacks(synthesized(ROLLING, keys)).values()
+    kinds = Counter(one["Type"] for one in stack["Resources"].values())
+    assert kinds.total() <= 100
+    assert kinds[ROLE] <= 15
+    foreign = ("ECS", "ElasticLoadBalancingV2", "CodeDeploy", "ApplicationAutoScaling")
+    assert [kind for kind in kinds if kind.split("::")[1] in foreign] == []
+    assert not kinds["AWS::IAM::Policy"]
+
+
+def test_the_longest_policies_and_event_patterns_are_within_the_quotas():
+    template = guard(GUARDS_NINE)
+    roles, rules = template.of(ROLE).values(), template.of("AWS::Events::Rule").values()
+    assert max(len(as_text(template, one["Policies"])) for one in roles) <= 10_240
+    assert max(len(as_text(template, one["EventPattern"])) for one in rules) <= 2_048
+
+
+def test_only_what_the_configuration_uses_is_created():
+    static, managed, largest = guard(), guard(GUARDS_ONE), guard(GUARDS_NINE)
+    assert {"observe", "reconcile", "keep"} <= functions(static).keys()
+    assert functions(managed).keys() - functions(static).keys() == HANDOVER
+    more = functions(largest).keys() - functions(managed).keys()
+    assert more == {"start-build", "poll-build", "save-snapshot", "slack"}
+    assert not {"before-install", "watchdog", "wake"} & functions(largest).keys()
+    assert "keeper-handover" not in json.dumps([static.of(MACHINE), static.of(ROLE)])
+    assert "one-handover" in {one["StateMachineName"] for one in managed.of(MACHINE).values()}
+    schedules = [len(one.of("AWS::Scheduler::Schedule")) for one in (static, largest)]
+    assert schedules == [2, 3]
+
+
+def test_the_teams_group_only_admits_the_functions_and_not_even_that_if_they_have_a_group():
+    template = guard()
+    rule = template.one("AWS::EC2::SecurityGroupIngress")
+    assert (rule["GroupId"], rule["FromPort"]) == ("sg-0123456789abcdef0", 2379)
+    own = template.target(functions(template)["observe"]["VpcConfig"]["SecurityGroupIds"][0])
+    assert template.target(rule["SourceSecurityGroupId"]) == own
+    assert not [one for one in guard(GUARDS_ONE).resources.values() if "::EC2::" in one["Type"]]
+
+
+def test_the_events_of_every_service_reach_the_reconciler():
+    template = guard()
+    rules = {one["Name"]: one for one in template.of("AWS::Events::Rule").values()}
+    assert rules.keys() == {"keeper-tasks", "keeper-service", "keeper-deploy-ended"}
+    groups = rules["keeper-tasks"]["EventPattern"]["detail"]["group"]
+    assert groups == ["service:zk-1", "service:zk-2", "service:zk-3"]
+    of_services = rules["keeper-service"]["EventPattern"]
+    assert "ECS Deployment State Change" in of_services["detail-type"]
+    assert [template.text(one) for one in of_services["resources"]] == SERVICES
+    targets = {template.target(one["Targets"][0]["Arn"]) for one in rules.values()}
+    assert [template.of(FUNCTION)[one]["FunctionName"] for one in targets] == ["keeper-reconcile"]
+
+
+@pytest.mark.parametrize(
+    ("action", "holders"),
+    [
+        (
+            "ecs:UpdateService",
+            "make-room create-deployment stop-deployment notify-failed reconcile keep",
+        ),
+        ("ecs:UpdateTaskProtection", "poll-deployment poll-rollback reconcile keep release-locks"),
+        ("states:StartExecution", "reconcile keep"),
+        ("ecs:StopTask", ""),
+        ("application-autoscaling:RegisterScalableTarget", ""),
+    ],
+)
+def test_with_static_membership_few_functions_change_something(action, holders):
+    template = guard()
+    found = {name for name in functions(template) if action in granted(template, name)}
+    assert found == set(holders.split())
+
+
+def test_the_grants_cover_all_services_and_the_evidence():
+    template = guard()
+    for name, function in functions(template).items():
+        settings = Settings.read(
+            {key: template.text(one) for key, one in function["Environment"]["Variables"].items()}
+        )
+        assert settings.ecs_services == ("zk-1", "zk-2", "zk-3")
+        if name != "release-locks":
+            assert granted(template, name)["ecs:DescribeServices"] == SERVICES
+            assert settings.evidence_group in granted(template, name)["logs:GetLogEvents"][0]
+    deploys = granted(template, "create-deployment")
+    assert deploys["ecs:UpdateService"] == SERVICES
+    assert deploys["ecs:TagResource"] == [f"{ECS}:task-definition/*:*"]
+    assert deploys["iam:PassRole"] == ["arn:aws:iam::123456789012:role/zk-execution"]
+
+
+@ADOPTED
+def test_every_function_may_write_to_its_log_and_no_statement_lacks_a_resource(keys):
+    template = guard(keys)
+    groups = template.of("AWS::Logs::LogGroup")
+    for name, function in functions(template).items():
+        group = groups[template.target(function["LoggingConfig"]["LogGroup"])]["LogGroupName"]
+        assert any(f":{group}:*" in one for one in granted(template, name)["logs:PutLogEvents"])
+    assert all(as_list(one["Resource"]) for _, one in template.statements())
+
+
+def test_one_execution_pings_every_function_that_may_be_idle():
+    template = guard(GUARDS_NINE)
+    machines = {one["StateMachineName"]: one for one in template.of(MACHINE).values()}
+    pinged = {
+        template.target(one) for one in machines["nine-pings"]["DefinitionSubstitutions"].values()
+    }
+    left = [
+        one["FunctionName"] for name, one in template.of(FUNCTION).items() if name not in pinged
+    ]
+    assert left == ["nine-keep"]
+
+
+@ADOPTED
+def test_whatever_can_lock_is_deleted_before_the_locks_are_released(keys):
+    template = guard(keys)
+    (locks,) = template.of(CUSTOM)
+    releases = template.target(template.one(CUSTOM)["ServiceToken"])
+    kept = {releases, template.target(template.of(FUNCTION)[releases]["Role"])}
+    assert "VpcConfig" not in template.of(FUNCTION)[releases]
+    kinds = (FUNCTION, MACHINE, "AWS::Events::Rule", "AWS::Scheduler::Schedule")
+    roles = {template.target(one["Role"]) for one in template.of(FUNCTION).values()}
+    for name in {name for kind in kinds for name in template.of(kind)}.union(roles) - kept:
+        assert locks in needed_by(template, name), name
+
+
+def test_a_created_cluster_is_one_rolling_service_in_cloud_map_without_a_load_balancer():
+    assembly = synthesized(SMALLEST, CREATED_ROLLING)
+    template = Template(merged(assembly))
+    assert not [one for one in template.resources.values() if "LoadBalancing" in one["Type"]]
+    service, definition = (
+        template.one("AWS::ECS::Service"),
+        template.one("AWS::ECS::TaskDefinition"),
+    )
+    how = service["DeploymentConfiguration"]
+    assert (how["Strategy"], how["MinimumHealthyPercent"], how["MaximumPercent"]) == (
+        "ROLLING",
+        100,
+        200,
+    )
+    assert service.get("DeploymentController", {"Type": "ECS"}) == {"Type": "ECS"}
+    assert service["TaskDefinition"] == definition["Family"]  # an update keeps the newest revision
+    assert service["ServiceRegistries"]
+    assert definition["ContainerDefinitions"][0]["HealthCheck"]
+    groups = template.of("AWS::EC2::SecurityGroup").values()
+    opened = [rule for one in groups for rule in one.get("SecurityGroupIngress", ())]
+    assert [(one["CidrIp"], one["FromPort"]) for one in opened] == [("10.0.0.0/16", 8080)]
+    # With another engine the export would go, which CloudFormation refuses while it is imported.
+    assert "created-service:RollingServiceName" in json.dumps(
+        stacks(assembly)["created-deployment"]
+    )
