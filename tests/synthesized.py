@@ -128,8 +128,9 @@ GUARDS_NINE = {
     "service.name": "nine",
     "names.cluster": "c" * 40,
     "service.desired_count": 9,
-    "cluster.services": [f"{'s' * 70}-{number}" for number in range(9)],
+    "cluster.services": [f"{'s' * 91}-{number}" for number in range(9)],
     "cluster.membership": "managed",
+    "adopt.other_roles": [f"{HOOK_ROLE}-{'r' * 50}-{number}" for number in range(16)],
     "raft.snapshot_days": 30,
     "raft.bootstrap_port": 2382,
     "raft.recovery_port": 2381,
@@ -142,7 +143,7 @@ GUARDS_NINE = {
     **GITHUB_REGISTERS,
     **SLACK_SECRET,
 }
-"""The largest guard: everything that a rolling cluster can use, with long names."""
+"""The largest guard: everything that a rolling cluster can use, with the longest names."""
 GUARDS_ONE = {
     "service.name": "one",
     "names.family": "one",
@@ -153,6 +154,7 @@ GUARDS_ONE = {
 """One service with all nodes, whose tasks have no role. Its owner lets the functions in."""
 CREATED_ROLLING = {
     "service.name": "created",
+    "load_balancer.plain_http": False,
     "deployment.engine": "rolling",
     "discovery.cloud_map": "shop.internal",
     **BOOTSTRAPPED,

@@ -188,6 +188,12 @@ def test_a_script_confirms_with_the_name_of_the_service(
     assert restart.asked == [B1]
 
 
+def test_static_membership_has_no_recovery(capsys: pytest.CaptureFixture[str]) -> None:
+    file = Path(__file__).parents[1] / "testdata" / "rolling.toml"
+    assert main(["recover", "--config", str(file)]) == 2
+    assert "cluster.membership is static" in capsys.readouterr().err
+
+
 def test_while_a_quorum_may_come_back_nobody_is_asked(
     world, restart: MemoryRestart, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Any
 from quorumshift.cli.commands.deploy import confirmed
 from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import Service, add_options, explained, put, tell
-from quorumshift.domain.errors import ObservationFailed
+from quorumshift.config.keys import STATIC
+from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.functions import RecoverFunction
@@ -58,6 +59,11 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.adapters.aws.functions import RecoverFunction
     from quorumshift.domain.recovery.lone_restart import RecoveryDecision
 
+    if service.configuration.membership == STATIC:
+        raise InvalidRequest(
+            "cluster.membership is static, so quorumshift changes no members; start the lost nodes "
+            "again under their ids, or follow the server's own guide to recovery"
+        )
     lambdas = service.account.client("lambda", _LONGEST_SECONDS)
     function = RecoverFunction(lambdas, service.names, tell)
     found = function.plan()

@@ -15,6 +15,9 @@ STRATEGY = "rolling"
 """The only ``deploymentConfig``."""
 LONGEST_DEADLINE = 720
 """In minutes. A poll ends with its function, so a longer deadline would fill the history."""
+_LONGEST_NAMES = 1200
+"""A rule's pattern lists the services' ARNs, and may have 2,048 characters (EventBridge User Guide,
+"Quotas")."""
 _DEFAULTS = {"deployment.config": STRATEGY, "deployment.termination_wait_minutes": 0}
 _WITH_ENGINE = 'with deployment.engine = "rolling"'
 _UNUSED = {
@@ -98,6 +101,12 @@ def _check_cluster(configuration: Configuration, origin: Origin) -> None:
             "cluster.services",
             f"must name one service for each node: it has {len(services)}, and "
             f"service.desired_count is {count}",
+        )
+    if (size := sum(len(configuration.names.cluster + one) for one in services)) > _LONGEST_NAMES:
+        origin.refuse(
+            "cluster.services",
+            f"is too long for one rule of EventBridge: each with names.cluster, the names have "
+            f"{size:,} characters, and may have {_LONGEST_NAMES:,}; use shorter ones",
         )
     if configuration.adopt.other_roles and not services:
         origin.refuse("adopt.other_roles", "needs cluster.services; remove the key")

@@ -72,6 +72,7 @@ def test_a_file_needs_nothing_about_a_load_balancer(file, keys, caplog):
         ("cluster.services", ["n1", "n2", "other/n3"], {}, "a service of names.cluster"),
         ("cluster.services", ["n1", "n2", "n1"], {}, "n1"),
         ("cluster.services", ["n1", "n2", "n3"], {"adopt.service": False}, "needs adopt.service"),
+        ("cluster.services", [one * 255 for one in "abcde"], {"service.desired_count": 5}, "1,200"),
         ("names.service", "n4", PER_NODE, "one of cluster.services"),
     ],
 )
