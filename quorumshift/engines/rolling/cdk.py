@@ -28,7 +28,8 @@ class Resources(EngineResources):
             functions.LIST_DEPLOYS: [arns.state_machine(deploy)],
             functions.READ_STACK: [Aws.STACK_ID],
             "ecs:ListServiceDeployments": arns.services(),
-            "ecs:StopServiceDeployment": [*arns.services(), *deployments],
+            "ecs:StopServiceDeployment": arns.services(),
+            functions.STOP_A_DEPLOYMENT: list(deployments),
         }
         return {action: allow(action_of(action), *on) for action, on in resources.items()}
 

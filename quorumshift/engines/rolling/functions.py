@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 START_DEPLOY = "states:StartExecution#deploy"
 LIST_DEPLOYS = "states:ListExecutions#deploy"
 """These two are on the state machine ``deploy``. Without ``#deploy``: on ``handover``."""
+STOP_A_DEPLOYMENT = "ecs:StopServiceDeployment#deployment"
+"""Without ``#deployment``: on the services. Apart, so that a policy lists the services once."""
 READ_STACK = "cloudformation:DescribeStacks"
 
 _READ_DEPLOYMENT = ("ecs:DescribeServices", "logs:GetLogEvents")
@@ -46,8 +48,13 @@ _UPDATE = (
     # Only ECS can roll back a deployment of the same revision.
     "ecs:ListServiceDeployments",
     "ecs:StopServiceDeployment",
+    STOP_A_DEPLOYMENT,
 )
 _LIST_TASKS = ("ecs:DescribeTasks", "ecs:ListTasks")
+_READ_SCALING = (
+    "application-autoscaling:DescribeScalableTargets",
+    "application-autoscaling:ListTagsForResource",
+)
 _BUILDS = ("StartBuild", "PollBuild")
 
 
@@ -144,7 +151,8 @@ def extra_actions(configuration: Configuration) -> dict[str, tuple[str, ...]]:
     if configuration.membership == MANAGED:
         handovers = ("states:ListExecutions", "states:StartExecution")
         extra[RECOVER] = extra[RECONCILE] = handovers
-        # It ends what `quorumshift replace` has left unfinished.
-        extra[KEEP] = (*handovers, "states:DescribeExecution", "ecs:StopTask", *RESUME_SCALING)
+        extra[KEEP] = (*handovers, "states:DescribeExecution", *_READ_SCALING)
+        if not configuration.cluster.services:  # it ends what `quorumshift replace` has left
+            extra[KEEP] += ("ecs:StopTask", *RESUME_SCALING)
         extra["CreateDeployment"] += ("states:ListExecutions",)
     return extra
