@@ -148,3 +148,17 @@ def test_the_stack_can_be_deleted_after_the_services(guarded):
     guarded.stacks.delete_stack(StackName=guarded.stack)
     listed = guarded.stacks.describe_stacks()["Stacks"]
     assert guarded.stack not in [one["StackName"] for one in listed]
+
+
+def test_the_pings_keep_the_releasing_function_active_and_release_nothing(guarded):
+    steps = guarded.world.client("stepfunctions")
+    machines = {one["name"]: one for one in steps.list_state_machines()["stateMachines"]}
+    arn = machines[f"{guarded.name}-pings"]["stateMachineArn"]
+    execution = {"executionArn": steps.start_execution(stateMachineArn=arn)["executionArn"]}
+    until(lambda: steps.describe_execution(**execution)["status"] != "RUNNING", 300)
+    events = steps.get_execution_history(**execution, maxResults=1000)["events"]
+    exited = [one["stateExitedEventDetails"] for one in events if one["type"] == "TaskStateExited"]
+    outputs = {one["name"]: one["output"] for one in exited}
+    assert "ReleaseLocks" in outputs
+    assert set(outputs.values()) == {"{}"}
+    assert guarded.protected() == [True, True, True]
