@@ -9,7 +9,7 @@ from awsstage.testing.isolation import NO_ACCOUNT
 from quorumshift.registry import ENGINES, SERVERS
 from tests.config.files import ROOT
 
-SEAMS = {"command", *SERVERS, *ENGINES, "postgres", "action", "wheel", "browser"}
+SEAMS = {"command", *SERVERS, *ENGINES, "postgres", "action", "aws-cli", "wheel", "browser"}
 """``command``: the command, the packaged functions, the state machines and a real etcd."""
 
 LIST_SEAMS = """
