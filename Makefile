@@ -25,6 +25,7 @@ test:
 # The checks, and meanwhile every test.
 test-full:
 	@scripts/setup.sh rehearsal infra workflows dev
+	@scripts/tofu.sh
 	@exec $(MAKE) --no-print-directory -j 2 check unit MARKERS=
 
 check:

@@ -6,9 +6,11 @@ import argparse
 import json
 import os
 import sys
+import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from infra import terraform
 from infra.bundled_node import use_bundled_node
 from infra.packaging import libraries
 from quorumshift import bundle
@@ -40,10 +42,14 @@ def main(arguments: Sequence[str] | None = None) -> None:
         type=_folder,
         help="a folder that contains python/, used instead of the libraries in libraries.txt",
     )
+    parser.add_argument("--format", choices=("cdk", "terraform"), default="cdk")
     options = parser.parse_args(arguments)
+    output, as_module = Path(options.output), options.format == "terraform"
     files = options.config or [bundle.root() / "quorumshift.toml"]
     try:
         loaded = [(file, load(file, options.overrides)) for file in files]
+        if as_module:
+            terraform.check(loaded, output)
         refuse_conflicts(loaded)
     except InvalidConfiguration as error:
         print(error, file=sys.stderr)
@@ -53,7 +59,12 @@ def main(arguments: Sequence[str] | None = None) -> None:
 
     try:
         configurations = [configuration for _, configuration in loaded]
-        synthesize(configurations, Path(options.output), layer=options.libraries)
+        if as_module:
+            with tempfile.TemporaryDirectory(prefix="quorumshift-assembly-") as folder:
+                assembly = synthesize(configurations, Path(folder), layer=options.libraries)
+                terraform.write_module(assembly, output)
+        else:
+            synthesize(configurations, output, layer=options.libraries)
     except libraries.CannotBuild as error:
         print(error, file=sys.stderr)
         raise SystemExit(1) from None

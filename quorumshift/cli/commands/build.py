@@ -11,6 +11,9 @@ from quorumshift.cli.installation import CODES, run_module
 from quorumshift.cli.output import put_out
 from quorumshift.cli.service import default_configuration
 
+_FOLDERS = {"cdk": Path("cdk.out"), "terraform": Path("quorumshift-guard")}
+"""Each format of ``synth`` → its default folder."""
+
 
 def add_synth(command: Any) -> None:
     """Define ``quorumshift synth``."""
@@ -28,11 +31,17 @@ def add_synth(command: Any) -> None:
         "give it several times for several services",
     )
     command.add_argument(
+        "--format",
+        choices=tuple(_FOLDERS),
+        default="cdk",
+        help="terraform: write a module that installs the guard of an adopted cluster with the "
+        "engine rolling, and needs no `cdk bootstrap` (default: cdk)",
+    )
+    command.add_argument(
         "--output",
         type=Path,
-        default=Path("cdk.out"),
         metavar="FOLDER",
-        help="where to write (default: cdk.out)",
+        help="where to write (default: cdk.out; for terraform, quorumshift-guard)",
     )
     command.add_argument(
         "--libraries",
@@ -48,11 +57,21 @@ def _synth(options: argparse.Namespace) -> int:
     libraries = ["--libraries", str(options.libraries)] if options.libraries else []
     files = options.config or [default_configuration()]
     described = [word for file in files for word in ("--config", str(file))]
-    code = run_module("synth", "infra", *described, "--output", str(options.output), *libraries)
+    output = options.output or _FOLDERS[options.format]
+    where = ("--format", options.format, "--output", str(output))
+    code = run_module("synth", "infra", *described, *where, *libraries)
     if code == ExitCode.DEPLOYED:
-        deploys = f"npx aws-cdk deploy --app {options.output} --all"
-        put_out(f"written to {options.output}; `{deploys}` deploys it")
+        put_out(f"written to {output}; {_next_step(options.format, output)}")
     return code
+
+
+def _next_step(format_: str, output: Path) -> str:
+    if format_ == "cdk":
+        return f"`npx aws-cdk deploy --app {output} --all` deploys it"
+    # Terraform takes a source that does not begin with a dot for a registry's address.
+    source = output.as_posix() if output.is_absolute() else f"./{output.as_posix()}"
+    block = f'module "guard" {{ source = "{source}" }}'
+    return f"add `{block}` to your Terraform files, then run `terraform init` and `terraform apply`"
 
 
 def add_package(command: Any) -> None:

@@ -1,0 +1,203 @@
+"""Turns a cloud assembly into a Terraform module that installs the same stack.
+
+The CDK's template expects its packages in the bucket of ``cdk bootstrap``. The module has a
+bucket of its own, and passes its name as a parameter. An object's key is the hash of its content,
+so a new package makes a new template at a new URL, and Terraform updates the stack.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import shutil
+from collections.abc import Sequence
+from pathlib import Path
+from string import Template
+from typing import Any
+
+from quorumshift.config import Configuration
+from quorumshift.domain.errors import InvalidConfiguration
+
+Json = dict[str, Any]
+
+_HEADER = "# Written by `quorumshift synth --format terraform`. Run that again instead of editing."
+"""The first line of ``main.tf``. Only a folder that has it is overwritten."""
+_BUCKET = "AssetBucket"
+_OUTPUTS = {
+    "Deploy": ("deploy_state_machine_arn", "The state machine that follows each deployment"),
+    "Topic": ("topic_arn", "The SNS topic with the guard's notifications"),
+    "FunctionsSecurityGroup": (
+        "functions_security_group_id",
+        "The functions' group. If the tasks' group has inline ingress blocks, set "
+        "adopt.functions_security_group instead: Terraform would delete the guard's rules",
+    ),
+    "GitHubRole": ("github_role_arn", "The role with which GitHub Actions starts deployments"),
+    "Snapshots": ("snapshot_bucket", "The bucket with the snapshot before each deployment"),
+}
+"""The stack's output → the name and description of the module's output."""
+
+_MAIN = Template("""$header
+
+terraform {
+  required_providers {
+    aws = {
+      source  = "hashicorp/aws"
+      version = ">= 5.0"
+    }
+  }
+}
+
+variable "tags" {
+  description = "More tags for the bucket, the stack and its resources"
+  type        = map(string)
+  default     = {}
+}
+
+resource "aws_s3_bucket" "assets" {
+  bucket_prefix = $prefix
+  force_destroy = true
+  tags          = var.tags
+}
+
+resource "aws_s3_bucket_public_access_block" "assets" {
+  bucket                  = aws_s3_bucket.assets.id
+  block_public_acls       = true
+  block_public_policy     = true
+  ignore_public_acls      = true
+  restrict_public_buckets = true
+}
+
+resource "aws_s3_object" "assets" {
+  for_each = toset([
+$assets
+  ])
+
+  bucket = aws_s3_bucket_public_access_block.assets.bucket
+  key    = each.key
+  source = "$${path.module}/assets/$${each.key}"
+
+  # If the stack's update fails, its rollback needs the old packages.
+  lifecycle {
+    create_before_destroy = true
+  }
+}
+
+resource "aws_cloudformation_stack" "guard" {
+  name         = $name
+  template_url = "https://$${aws_s3_bucket.assets.bucket_regional_domain_name}/$template"
+  capabilities = ["CAPABILITY_NAMED_IAM"]
+  parameters   = { $bucket = aws_s3_bucket.assets.id }
+  tags         = merge(var.tags, { $tags })
+  depends_on   = [aws_s3_object.assets]
+
+  # Lambda can take 45 minutes to release the network interfaces of a function in a VPC.
+  timeouts {
+    update = "60m"
+    delete = "60m"
+  }
+}
+""")
+_OUTPUT = Template("""
+output "$name" {
+  description = "$description"
+  value       = aws_cloudformation_stack.guard.outputs["$key"]
+}
+""")
+
+
+def check(loaded: Sequence[tuple[Path, Configuration]], folder: Path) -> None:
+    """Raise ``InvalidConfiguration`` unless there is one configuration, its stack leaves the
+    service to Terraform, and ``folder`` holds none of the user's files."""
+    (file, configuration), *others = loaded
+    if others:
+        raise InvalidConfiguration(
+            f"--config is given {len(loaded)} times, and a Terraform module guards one cluster; "
+            "run the command for each file, each time with another --output"
+        )
+    engine = configuration.deployment.engine
+    otherwise = "or leave out --format terraform and deploy with the CDK"
+    if configuration.shifts_traffic:
+        raise InvalidConfiguration(
+            f'{file}: deployment.engine is "{engine}", which changes the service and its '
+            f'listeners, and Terraform would undo that; use the engine "rolling", {otherwise}'
+        )
+    if not configuration.adopt.service:
+        raise InvalidConfiguration(
+            f"{file}: adopt.service is not set, and the Terraform module only guards services that "
+            f"exist; write the file with `quorumshift init --from-service`, {otherwise}"
+        )
+    if not _may_overwrite(folder):
+        raise InvalidConfiguration(
+            f"--output: {folder} exists, and is not a module that this command wrote; name a new "
+            "folder, and call it from your own files with a `module` block"
+        )
+
+
+def _may_overwrite(folder: Path) -> bool:
+    """Whether ``folder`` is missing, empty, or a module that :func:`write_module` wrote."""
+    main = folder / "main.tf"
+    if main.is_file():
+        return main.read_bytes().startswith(_HEADER.encode())
+    return not folder.exists() or (folder.is_dir() and not any(folder.iterdir()))
+
+
+def write_module(assembly: Path, folder: Path) -> None:
+    """Write ``main.tf`` and ``assets/`` to ``folder``. ``assembly``: a guard, which is one
+    stack."""
+    artifacts = _read(assembly / "manifest.json")["artifacts"]
+    ((name, stack),) = (
+        (name, artifact["properties"])
+        for name, artifact in artifacts.items()
+        if artifact["type"] == "aws:cloudformation:stack"
+    )
+    template, assets = _without_bootstrap(assembly, name, stack["templateFile"])
+    text = json.dumps(template, separators=(",", ":")).encode()
+    template_key = f"{hashlib.sha256(text).hexdigest()}.json"
+    assets[template_key] = text
+    main = _MAIN.substitute(
+        header=_HEADER,
+        # At most 37 characters, of which service.name has up to 25.
+        prefix=_quoted(f"{stack['tags']['service']}-guard-"),
+        assets="\n".join(f"    {_quoted(key)}," for key in sorted(assets)),
+        name=_quoted(name),
+        template=template_key,
+        bucket=_BUCKET,
+        tags=", ".join(f"{_quoted(tag)} = {_quoted(text)}" for tag, text in stack["tags"].items()),
+    )
+    outputs = "".join(
+        _OUTPUT.substitute(name=ours, description=description, key=key)
+        for key, (ours, description) in _OUTPUTS.items()
+        if key in template["Outputs"]
+    )
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / "main.tf").write_text(main + outputs, encoding="utf-8")
+    shutil.rmtree(folder / "assets", ignore_errors=True)
+    (folder / "assets").mkdir()
+    for key, content in assets.items():
+        (folder / "assets" / key).write_bytes(content)
+
+
+def _without_bootstrap(assembly: Path, name: str, file: str) -> tuple[Json, dict[str, bytes]]:
+    """Return a stack's template for the module's bucket, and its packages by their keys."""
+    packages, buckets = {}, []
+    for asset in _read(assembly / f"{name}.assets.json")["files"].values():
+        (destination,) = asset["destinations"].values()
+        if (source := asset["source"]["path"]) != file:
+            packages[destination["objectKey"]] = (assembly / source).read_bytes()
+            buckets.append({"Fn::Sub": destination["bucketName"]})
+    template = json.loads(
+        (assembly / file).read_bytes(),
+        object_hook=lambda value: {"Ref": _BUCKET} if value in buckets else value,
+    )
+    del template["Parameters"]["BootstrapVersion"], template["Rules"]["CheckBootstrapVersion"]
+    template["Parameters"][_BUCKET] = {"Type": "String"}
+    return {section: value for section, value in template.items() if value}, packages
+
+
+def _quoted(text: str) -> str:
+    """A string of HCL in which nothing is interpolated."""
+    return json.dumps(text, ensure_ascii=False).replace("${", "$${").replace("%{", "%%{")
+
+
+def _read(file: Path) -> Json:
+    return json.loads(file.read_bytes())

@@ -1,0 +1,22 @@
+#!/bin/sh
+# Installs OpenTofu and the AWS provider from conda-forge into .tools/tofu, for tests/clients.
+set -eu
+exec >&2
+cd "$(dirname "$0")/.."
+
+tofu=1.11.5
+provider=6.46.0
+prefix=$PWD/.tools/tofu
+
+has() { ls "$prefix/conda-meta/$1"-*.json >/dev/null 2>&1; }
+if has "opentofu-$tofu" && has "terraform-provider-aws-$provider"; then
+    exit 0
+fi
+if ! installer=$(command -v micromamba || command -v conda); then
+    echo "quorumshift: there is no micromamba or conda on the PATH, so the test with OpenTofu is skipped."
+    exit 0
+fi
+echo "quorumshift: fetching OpenTofu and the AWS provider"
+rm -rf "$prefix"
+exec "$installer" create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge \
+    "opentofu=$tofu" "terraform-provider-aws=$provider"
