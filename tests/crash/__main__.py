@@ -4,6 +4,7 @@ python -m tests.crash --schedules 100000 --jobs 2
 python -m tests.crash --seed 386
 python -m tests.crash --faults 'outage:codedeploy@66.7+10610'
 python -m tests.crash --engine ecs --schedules 10000
+python -m tests.crash --engine rolling --schedules 2000
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ from tests.crash.campaign import (
     tally_of_seeds,
 )
 from tests.crash.faults import Schedule, read, tell
+from tests.crash.rolling.world import KINDS, ROLLING, ROLLING_ENGINES
 
 _AT_ONCE = 50
 _PARTS = 40
@@ -56,14 +58,16 @@ def main() -> int:
     parser.add_argument("--size", type=int, help="tasks of the service")
     parser.add_argument(
         "--engine",
-        choices=(CODEDEPLOY, *BY_ECS),
+        choices=(CODEDEPLOY, *BY_ECS, ROLLING, *ROLLING_ENGINES),
+        metavar="ENGINE",
         default=CODEDEPLOY,
-        help="who deploys; the seeds of ecs try all that AWS does not document",
+        help="who deploys; the seeds of ecs try all that AWS does not document, and those of "
+        "rolling every shape",
     )
     given = parser.parse_args()
     if given.faults is not None:
-        return _one(read(given.faults), given.size or 3, given.engine)
-    engines = BY_ECS if given.engine == ECS else (given.engine,)
+        return _one(read(given.faults, KINDS), given.size or 3, given.engine)
+    engines = {ECS: BY_ECS, ROLLING: ROLLING_ENGINES}.get(given.engine, (given.engine,))
     if given.seed is not None:
         engine = engine_of(given.seed, engines)
         return _one(seeded(given.seed, engine), given.size or size_of(given.seed), engine)

@@ -223,18 +223,20 @@ class Aws:
     def _describe_tasks(self, tasks: list[str], **_: Any) -> dict[str, Any]:
         running = [self._task(task) for task in self._service.tasks if task.arn in tasks]
         stopped = [
-            {
-                **self._task(task),
-                "desiredStatus": "STOPPED",
-                "lastStatus": "STOPPED",
-                "stopCode": LOST if reason == LOST else "ServiceSchedulerInitiated",
-                "stoppedReason": reason,
-                "stoppingAt": when(at),
-            }
+            {**self._task(task), **self._ending(at, reason)}
             for at, task, reason in self._stopped()
             if task.arn in tasks
         ]
         return {"tasks": running + stopped}
+
+    def _ending(self, at: float, reason: str) -> dict[str, Any]:
+        return {
+            "desiredStatus": "STOPPED",
+            "lastStatus": "STOPPED",
+            "stopCode": LOST if reason == LOST else "ServiceSchedulerInitiated",
+            "stoppedReason": reason,
+            "stoppingAt": when(at),
+        }
 
     def _protection(self, tasks: list[str], **_: Any) -> dict[str, Any]:
         now = self._hub.now
@@ -258,13 +260,12 @@ class Aws:
         service, now, failures = self._service, self._hub.now, []
         for arn in tasks:
             found = next((task for task in service.tasks if task.arn == arn), None)
-            held = sum(task.locked(now) for task in service.tasks if task is not found)
             if found is None:
                 failures.append({"arn": arn, "reason": "MISSING"})
             elif not protectionEnabled:
                 service.lock(found, None)
-            elif held >= service.desired:
-                failures.append({"arn": arn, "reason": "DEPLOYMENT_BLOCKED"})
+            elif reason := service.refuses_lock(found):
+                failures.append({"arn": arn, "reason": reason})
             else:
                 if not found.saw:
                     found.protected_until = None

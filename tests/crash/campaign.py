@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from quorumshift_rehearsal import CODEDEPLOY
 from tests.crash.faults import APIS, EVENTS, USERS, Fault, Schedule, crowded, read, shuffled, tell
 from tests.crash.recording import Call, Recording, reads
+from tests.crash.rolling.world import ROLLING, RollingWorld, own_faults
 from tests.crash.world import Ran, World
 
 OF_READS = ("refused", "stale", "strange", "denied", "killed")
@@ -74,10 +75,15 @@ class Plain:
         return self.recording.calls
 
 
+def world_of(engine: str) -> type[World]:
+    """The kind of world in which this engine deploys."""
+    return RollingWorld if engine.startswith(ROLLING) else World
+
+
 @functools.cache
 def plain(size: int = 3, engine: str = CODEDEPLOY) -> Plain:
     """It has to go well."""
-    world = World(size=size, strict=True, engine=engine)
+    world = world_of(engine)(size=size, strict=True, engine=engine)
     ran = world.run()
     assert not ran.wrong, ran
     assert world.first.ended is not None
@@ -133,7 +139,7 @@ def _what(call: Call) -> tuple[str, str, str]:
 
 @functools.cache
 def _made(schedule: Schedule, size: int = 3, engine: str = CODEDEPLOY) -> Recording:
-    world = World(schedule, size, engine=engine)
+    world = world_of(engine)(schedule, size, engine=engine)
     world.run()
     return world.recording()
 
@@ -186,6 +192,11 @@ def seeded(seed: int, engine: str = CODEDEPLOY) -> Schedule:
     strike close together while the votes move: faults at any time hardly ever meet there. In one of
     thirteen, they do so while blue's users drain."""
     known = plain(engine=engine)
+    if engine.startswith(ROLLING):
+        own = own_faults(seed, *_votes_move(size_of(seed), engine))
+        if seed % 2:
+            return (*own, *crowded(seed, *_votes_move(size_of(seed), engine))[len(own) // 2 :])
+        return (*own, *shuffled(seed, len(known.calls), known.lasted)[len(own) // 2 :])
     events = (Fault(EVENTS, 0),) if seed % 5 < 2 else ()
     if seed % 13 == 0:
         return (DRAINING, *events, *crowded(seed, DRAINING.seconds - 60, DRAINING.seconds + 20))
@@ -200,6 +211,8 @@ def _votes_move(size: int, engine: str) -> tuple[float, float]:
     """From when to when, in seconds of a run without a fault."""
     known = plain(size, engine).recording
     steps = [one.at for one in known.calls if one.api == "raft" and not reads(one.operation)]
+    if engine.startswith(ROLLING):  # a static membership changes only locks
+        steps = [one.at for one in known.calls if one.operation == "update_task_protection"]
     return steps[0] - known.began, steps[-1] - known.began
 
 
@@ -226,8 +239,9 @@ def run(
     looking takes long."""
     gc.disable()
     try:
-        world = World(schedule, size, known=known, alike=alike, engine=engine, shortcuts=shortcuts)
-        return world.run()
+        return world_of(engine)(
+            schedule, size, known=known, alike=alike, engine=engine, shortcuts=shortcuts
+        ).run()
     finally:
         gc.enable()
 
@@ -267,7 +281,7 @@ class Tally:
         """Run one more."""
         known = known_run(schedule, size, engine)
         ran = run(schedule, size, known, alike, engine, shortcuts=seed is not None)
-        self.ends[ran.ends["deploy/one"]] += 1
+        self.ends[next((end for name, end in ran.ends.items() if "deploy/" in name), "none")] += 1
         self.alike += ran.alike
         if ran.wrong:
             self.wrong.append(page(ran, size, seed, engine))

@@ -11,7 +11,7 @@ from tests.servers.memory_cluster import SETTLED, TICK, Config, MemoryCluster, M
 from tests.servers.memory_raft import MemoryRaft
 
 _PROGRESS = operator.attrgetter("up", "applied")
-_SHOWN = operator.attrgetter("up", "applied", "term", "cut", "full")
+_SHOWN = operator.attrgetter("up", "applied", "term", "cut", "full", "address")
 
 
 class JumpingCluster(MemoryCluster):
@@ -49,6 +49,11 @@ class JumpingCluster(MemoryCluster):
             members = [self.nodes[one] for one in self.config()]
             self._at = (len(self.log), {one.address: one for one in reversed(members)})
         return self._at[1].get(address)
+
+    def move(self, node: MemoryNode, address: str) -> None:
+        """A member that is down is at another address from now on, with an empty disk."""
+        node.address, node.applied = address, 0
+        self._at = (0, {})
 
     def pass_to(self, when: float) -> None:
         """Let the time until then pass."""

@@ -7,6 +7,8 @@ from typing import Any
 
 from tests.adapters.aws.api import refusal
 
+_TOKENS = ("nextForwardToken", "nextBackwardToken")
+
 
 class Logs:
     """``streams``: name → its lines."""
@@ -37,5 +39,5 @@ class Logs:
             raise refusal("ResourceNotFoundException")
         lines = [] if nextToken == "end" else self.streams[logStreamName]
         if not nextToken:  # a page may be empty though more follow
-            return {"events": [], "nextForwardToken": "more"}
-        return {"events": [{"message": line} for line in lines], "nextForwardToken": "end"}
+            return {"events": [], **dict.fromkeys(_TOKENS, "more")}
+        return {"events": [{"message": line} for line in lines], **dict.fromkeys(_TOKENS, "end")}

@@ -150,6 +150,11 @@ class Service:
                 one.wanted = desired
         self.sweep()
 
+    def refuses_lock(self, task: Task) -> str:
+        """Why ECS would not protect it; empty: it would."""
+        held = sum(one.locked(self.hub.now) for one in self.tasks if one is not task)
+        return "DEPLOYMENT_BLOCKED" if held >= self.desired else ""
+
     def lock(self, task: Task, until: float | None) -> None:
         """Protect it, or no more."""
         task.locked_until = until

@@ -47,27 +47,34 @@ Wrong = tuple[str, str]
 
 def judge(world: World) -> Iterator[Wrong]:
     """Everything that is wrong in the end."""
+    yield from unfinished(world)
+    for one in world.machines.all.values():
+        if one.machine == DEPLOY:
+            yield from _told(world, one)
+            yield from _once(world, one)
+    yield from _answered(world)
+    yield from _builds(world)
+    yield from _movers(world)
+    if must_deploy(world) and (ended := world.first.ended) and ended.at != "Deployed":
+        yield "deployed", f"it ended {ended.at}: {ended.cause[:200]}"
+
+
+def unfinished(world: World) -> Iterator[Wrong]:
+    """Every execution has ended within its quota, and has left nothing behind."""
     for one in world.machines.all.values():
         tries = one.machine != DEPLOY and world.hub.now - one.started < 3600
         if one.status == "RUNNING" and not (tries and world.watcher.held_up()):
             yield "end", f"{one.name} has no end: {one.states[-3:]}"
         if one.events > MOST_EVENTS:
             yield "history", f"{one.name} wrote {one.events:,} events"
-        if one.machine == DEPLOY:
-            yield from _told(world, one)
-            yield from _once(world, one)
-            yield from _skips(one)
+        yield from _skips(one)
     if left := world.watcher.astray():
         yield "astray", left
     elif world.hub.now - world.watcher.rested > KEPT_SECONDS:
         yield "astray", "what was left was put in order only when its locks had ended"
-    yield from _answered(world)
-    yield from _builds(world)
-    yield from _movers(world)
-    yield from _deployed(world)
 
 
-def _messages(world: World, one: Execution) -> list[tuple[str, str]]:
+def messages_about(world: World, one: Execution) -> list[tuple[str, str]]:
     """What was told of it: what happened, and the text. A message that SNS refused for good counts:
     it must be true all the same."""
     sent = [(subject, text) for _, subject, text in world.aws.messages]
@@ -96,18 +103,18 @@ def _refused_by_sns(world: World) -> Iterator[tuple[str, str]]:
 def _told(world: World, one: Execution) -> Iterator[Wrong]:
     """One last message, a true one, which says what a hook has found; the rollback is announced.
     At least once is what is promised: the same message twice is one."""
-    said = _messages(world, one)
+    said = messages_about(world, one)
     last = {each: text for each, text in said if each.startswith(FINAL)}
     quiet = one.ended is not None and one.ended.at == "Skipped"
     # A stop does not end the function that is telling people, nor is it known whether it will.
     twice = one.status == "ABORTED" and one.states[-1] in TELL_AN_END
-    unsent = not last and _never_ran(world, one, (*TELL_AN_END, "Watchdog"))
+    unsent = not last and never_ran(world, one, (*TELL_AN_END, "Watchdog"))
     if len(last) not in ((1, 2) if twice else (0,) if quiet else (1,)) and not unsent:
         yield f"told {one.name}", f"the last messages about {one.name} were {sorted(last)}"
     refused = any(made.final and not made.stopped for made in _of(world, one))
     expected = ("rolling", "replaced", *(["cannot be stopped"] if refused else []))
     announced = any(each.startswith(expected) for each, _ in said)
-    announced = announced or _never_ran(world, one, ("NotifyRollingBack",))
+    announced = announced or never_ran(world, one, ("NotifyRollingBack",))
     if "NotifyRollingBack" in one.states and not announced:
         yield "announced", f"nobody was told that {one.name} is being rolled back"
     mine = list(_of(world, one))
@@ -148,7 +155,7 @@ def _logged_too_late(world: World) -> Iterator[str]:
                 yield from (event["message"] for event in deed[1]["logEvents"])
 
 
-def _never_ran(world: World, one: Execution, states: tuple[str, ...]) -> bool:
+def never_ran(world: World, one: Execution, states: tuple[str, ...]) -> bool:
     """Whether Lambda refused or killed every try of the function that had to tell. A failed
     execution and an undelivered event fire alarms of their own."""
     if "Watchdog" in states and one.status == "ABORTED":
@@ -194,7 +201,7 @@ def _builds(world: World) -> Iterator[Wrong]:
     for build in world.aws.source.builds.values():
         one = waits[build.mark]
         alone = one.stopped is not None and one.stopped < build.ended
-        told = any(UNDONE in text for _, text in _messages(world, one))
+        told = any(UNDONE in text for _, text in messages_about(world, one))
         if alone and build.status != "STOPPED" and not told:
             yield "build", f"{build.id} went on, and nobody waited for it"
 
@@ -216,15 +223,10 @@ def _movers(world: World) -> Iterator[Wrong]:
                 yield "movers", f"{first} and {second} ran at once"
 
 
-def _deployed(world: World) -> Iterator[Wrong]:
+def must_deploy(world: World) -> bool:
     """What passes costs no deployment, where it is all that happens."""
     faults = [fault for fault in world.schedule if fault.kind not in (BUILD, APPROVE, USERS)]
-    if len(faults) > 1 or world.first.ended is None:
-        return
-    if all(_passes(world, fault) for fault in faults):
-        end = world.first.ended.at
-        if end != "Deployed":
-            yield "deployed", f"it ended {end}: {world.first.ended.cause[:200]}"
+    return len(faults) <= 1 and all(_passes(world, fault) for fault in faults)
 
 
 def _passes(world: World, fault: Fault) -> bool:

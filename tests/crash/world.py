@@ -6,20 +6,21 @@ import functools
 import io
 import json
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import dataclass, replace
 from typing import Any
 from unittest import mock
 
 import tasks.wiring
+from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import RaftView, Report
 from quorumshift.domain.deployment.approval import PAUSES
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
 from quorumshift_rehearsal import CODEDEPLOY
 from tests.crash.alike import outcome
 from tests.crash.aws import Aws
-from tests.crash.by_ecs import OwnDeployments
+from tests.crash.by_ecs import BY_ECS, OwnDeployments
 from tests.crash.calls import Calls, FaultyProbe, FaultyRaft
 from tests.crash.cluster import JumpingCluster, RememberingRaft
 from tests.crash.deeds import Deeds
@@ -33,7 +34,7 @@ from tests.crash.recording import Invocation, Recording
 from tests.crash.service import Service, Task
 from tests.crash.shortcuts import SHORTCUTS
 from tests.crash.source import PROJECT, SOURCE
-from tests.crash.verdict import judge
+from tests.crash.verdict import Wrong, judge
 from tests.crash.waits import Waits
 from tests.sample import DEFINITION, SETTINGS
 from tests.workflows.interpreter import through_json
@@ -81,6 +82,8 @@ def status_changed(one: Execution) -> dict[str, Any]:
 class World:
     """See the modules for its parts."""
 
+    aws_kind, watcher_kind, deeds_kind = Aws, Watcher, Deeds
+
     def __init__(
         self,
         schedule: Schedule = (),
@@ -115,16 +118,16 @@ class World:
         self._outcome = ""
         self._like: Ran | None = None
         self.calls = Calls(self.hub, self.functions, schedule, BEGAN, self._call)
-        self.service = Service(self.hub, self.cluster, size, f"{DEFINITION}11")
+        self.service = self._make_service()
         self.service.changed = self._task_changed
-        self.settings = replace(SERVICE, engine=engine.partition(":")[0])
+        self.settings = self._make_settings(engine.partition(":")[0])
         self._users = max((one.seconds for one in schedule if one.kind == USERS), default=0)
         if self._users:
             draining = replace(SERVICE.policy, drain_minutes=5)
             self.settings = replace(self.settings, policy=draining)
         self._blue = self.service.primary
         own = None
-        if engine != CODEDEPLOY:
+        if engine in BY_ECS:
             own = OwnDeployments(self.hub, self.service, self.functions.start, engine)
         self.engine = own or Engine(self.hub, self.service, self._ask)
         self.engine.tell = self._wake
@@ -136,7 +139,7 @@ class World:
             through_json if strict else lambda data: data,
             waits.listen,
         )
-        self.aws = Aws(self.hub, self.service, self.engine, self.machines)
+        self.aws = self.aws_kind(self.hub, self.service, self.engine, self.machines)
         self.aws.operations["sqs"] = {"receive_message": waits.receive}
         self.aws.operations["stepfunctions"]["send_task_success"] = waits.succeed
         if own is not None:
@@ -149,14 +152,26 @@ class World:
             lambda: protect(**given),
         )
         self.engine.rings = lambda: self.aws.listens and bool(self.aws.alarms)
-        self.watcher = Watcher(self)
+        self.watcher = self.watcher_kind(self)
         self.hub.looks = self.watcher.look
         self.raft = RememberingRaft(self.cluster)
         self.keeps = True
         self.request: dict[str, Any] = {}
-        self.deeds = Deeds(self)
+        self.deeds = self.deeds_kind(self)
 
     began = BEGAN
+
+    def _make_service(self) -> Service:
+        return Service(self.hub, self.cluster, self.size, f"{DEFINITION}11")
+
+    def _make_settings(self, engine: str) -> Settings:
+        return replace(SERVICE, engine=engine)
+
+    def _wrapped(self, raft: FaultyRaft) -> Any:
+        return raft
+
+    def _judge(self) -> Iterator[Wrong]:
+        return judge(self)
 
     @functools.cached_property
     def first(self) -> Execution:
@@ -179,12 +194,13 @@ class World:
         if api != "raft":
             return self.aws.operations[api][operation](**given)
         if operation == "observe":
-            return self._with_users(self.raft.observe(given))
+            return self._observe(given)
         whom, via, sent = given
         return self._step(operation, whom, lambda: getattr(self.raft, operation)(whom, via), sent)
 
-    def _with_users(self, view: RaftView) -> RaftView:
+    def _observe(self, addresses: Sequence[str]) -> RaftView:
         """A blue task reports its users even when it is no member any more."""
+        view = self.raft.observe(addresses)
         if self.hub.now >= BEGAN + self._users:
             return view
         reports = dict(view.reports)
@@ -262,7 +278,7 @@ class World:
     def _ran(self) -> Ran:
         if self._like is not None:
             return replace(self._like, schedule=self.schedule, alike=True)
-        for kind, said in judge(self):
+        for kind, said in self._judge():
             self.watcher.say(kind, said)
         ends = {
             name: one.ended.at if one.ended else one.status
@@ -293,7 +309,7 @@ class World:
         raft = FaultyRaft(self.calls, self.raft.dialect, self.watcher.healthy_voters)
         places = {
             "tasks.wiring.client": client,
-            "quorumshift.wiring.Wiring.raft": raft,
+            "quorumshift.wiring.Wiring.raft": self._wrapped(raft),
             "quorumshift.adapters.clock.SystemClock": lambda: Clock(self.functions),
             "quorumshift.adapters.http_probe.HttpProbe": lambda **_: FaultyProbe(self.calls),
             **self._shortcuts,

@@ -1,0 +1,88 @@
+"""Answers ECS's API from the rolling scheduler."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from tests.crash.aws import Aws, Operation, when
+from tests.crash.rolling.scheduler import CRASHED, Scheduler
+from tests.crash.service import Task, TaskSet
+from tests.sample import ACCOUNT, SETTINGS
+
+SERVICES = f"arn:aws:ecs:us-east-1:{ACCOUNT}:service/{SETTINGS.cluster}"
+
+
+class RollingAws(Aws):
+    """AWS around services that have the strategy ``ROLLING``."""
+
+    _service: Scheduler
+
+    def _ecs(self) -> dict[str, Operation]:
+        return super()._ecs() | {
+            "describe_services": lambda services, **_: {
+                "services": [self._described(name) for name in services]
+            },
+            "list_tasks": self._list_tasks,
+            "update_service": self._update,
+        }
+
+    def _update(self, service: str, taskDefinition: str, **_: Any) -> dict[str, Any]:
+        self._service.update(service, taskDefinition)
+        return {"service": self._described(service)}
+
+    def _described(self, name: str) -> dict[str, Any]:
+        scheduler = self._service
+        primary = scheduler.primaries[name]
+        older = [one for one in scheduler.sets if one.group == name and one is not primary]
+        breaker = dict.fromkeys(("enable", "rollback"), scheduler.breaker)
+        return {
+            "serviceArn": f"{SERVICES}/{name}",
+            "serviceName": name,
+            "status": "ACTIVE",
+            "desiredCount": scheduler.counts[name],
+            "taskDefinition": primary.revision,
+            "deploymentController": {"type": "ECS"},
+            "deploymentConfiguration": {
+                "strategy": "ROLLING",
+                "minimumHealthyPercent": scheduler.shape.least,
+                "maximumPercent": scheduler.shape.most,
+                "deploymentCircuitBreaker": breaker,
+            },
+            "deployments": [self._deployment(one) for one in (primary, *reversed(older))],
+        }
+
+    def _deployment(self, one: TaskSet) -> dict[str, Any]:
+        scheduler = self._service
+        primary = one is scheduler.primaries[one.group]
+        alone = sum(other.group == one.group for other in scheduler.sets) == 1
+        done = one is scheduler.completed[one.group] and (alone or not primary)
+        state = "FAILED" if one in scheduler.broken else "COMPLETED" if done else "IN_PROGRESS"
+        return {
+            "id": one.id,
+            "status": "PRIMARY" if primary else "ACTIVE",
+            "taskDefinition": one.revision,
+            "desiredCount": scheduler.counts[one.group] if primary else len(one.tasks),
+            "runningCount": sum(task.running for task in one.tasks),
+            "pendingCount": sum(not task.running for task in one.tasks),
+            "failedTasks": scheduler.failed[one],
+            "createdAt": when(one.made),
+            "rolloutState": state,
+            "rolloutStateReason": f"ECS deployment {one.id} is {state}.",
+        }
+
+    def _list_tasks(self, serviceName: str, desiredStatus: str, **_: Any) -> dict[str, Any]:
+        tasks = self._service.staying
+        if desiredStatus != "RUNNING":
+            tasks = [*self._service.stopping, *(task for _, task, _ in self._stopped())]
+        return {"taskArns": [task.arn for task in tasks if task.set.group == serviceName]}
+
+    def _task(self, task: Task) -> dict[str, Any]:
+        told = {**super()._task(task), "group": f"service:{task.set.group}"}
+        if (since := self._service.stopping.get(task)) is None:
+            return {**told, "desiredStatus": "RUNNING"}
+        last = "STOPPING" if task.running else "PENDING"
+        return {**told, **self._ending(since, "Scaling activity initiated"), "lastStatus": last}
+
+    def _ending(self, at: float, reason: str) -> dict[str, Any]:
+        code = {"stopCode": "EssentialContainerExited"} if reason == CRASHED else {}
+        return super()._ending(at, reason) | code

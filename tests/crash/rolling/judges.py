@@ -1,0 +1,195 @@
+"""Judges a rolling deployment: at every moment, after each step of ours, and at the end."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from quorumshift.domain.cluster.observation import quorum
+from tests.crash.invariants import Watcher
+from tests.crash.machines import DEPLOY, Execution
+from tests.crash.service import MEASURED_SECONDS, Task
+from tests.crash.verdict import (
+    FINAL,
+    TELL_AN_END,
+    Wrong,
+    messages_about,
+    must_deploy,
+    never_ran,
+    unfinished,
+)
+
+if TYPE_CHECKING:
+    from tests.crash.rolling.world import RollingWorld
+
+
+class RollingWatcher(Watcher):
+    """``settled``: from when to when only current tasks ran and voted, and their revisions.
+    ``bad_since``: since when an alarm fires or a task of a bad version has failed."""
+
+    world: RollingWorld
+
+    def __init__(self, world: RollingWorld) -> None:
+        super().__init__(world)
+        self.settled: list[tuple[float, float, frozenset[str]]] = []
+        self.bad_since: float | None = None
+        self._kept: set[Task] = set()
+        self._locked: set[Task] = set()
+        self._locked_quorum = True
+
+    def voting(self) -> list[Task]:
+        """The tasks whose nodes vote and are up."""
+        up = {one.address for one in self.world.cluster.voters() if one.up}
+        return [task for task in self.world.service.tasks if task.running and task.address in up]
+
+    def kept(self) -> set[Task]:
+        """The voters that ECS is not about to stop."""
+        service, now = self.world.service, self.world.hub.now
+        staying = (task for task in self.voting() if task not in service.stopping)
+        return {task for task in staying if task.locked(now) or service.is_current(task)}
+
+    def locked(self) -> set[Task]:
+        """The voters that no deployment can stop."""
+        return {task for task in self.kept() if task.locked(self.world.hub.now)}
+
+    def tolerates(self, addresses: set[str]) -> bool:
+        """See there. A voter that was released has spent the tolerance like one that failed."""
+        doomed = set(self.voting()) - self.kept()
+        return super().tolerates(addresses | {task.address for task in doomed})
+
+    def survives_deployment(self) -> bool:
+        """Whether a deployment may begin, or be rolled back, now. It stops the voters without a
+        lock, so after a failure that can be one loss more than the cluster tolerates."""
+        return not self.has_failures() or self.tolerates(self.without_our_lock())
+
+    def has_failures(self) -> bool:
+        """See there. A voter that we had ECS stop is no failure."""
+        lost = self._just_lost(float("inf"), "ecs")
+        down = (one for one in self.world.cluster.voters() if not one.up)
+        return any(one.address in lost or self._is_frozen(one) for one in down)
+
+    def look(self) -> None:
+        """After each thing that happened."""
+        world, service = self.world, self.world.service
+        seen = (service.version, len(world.cluster.log))
+        if seen == self._seen:
+            return
+        self._seen = seen
+        if not world.cluster.has_quorum():
+            self.say("quorum", "the cluster has lost its quorum")
+        shows = world.aws.alarms or any(service.failed[one] for one in service.primaries.values())
+        self.bad_since = (self.bad_since or world.hub.now) if shows else None
+        if self.settled and self.settled[-1][1] > world.hub.now:
+            self.settled[-1] = (self.settled[-1][0], world.hub.now, self.settled[-1][2])
+        if all(map(service.is_current, service.staying)) and not self._misplaced():
+            revisions = frozenset(task.set.revision for task in service.staying)
+            self.settled.append((world.hub.now, float("inf"), revisions))
+
+    def before_step(self) -> None:
+        """Remember what ``stepped`` compares with."""
+        self._kept, self._locked = self.kept(), self.locked()
+        self._locked_quorum = len(self._locked) >= quorum(len(self.world.cluster.voters()))
+
+    def stepped(self, step: str, before: int, stood: bool, died: int) -> None:
+        """See there."""
+        world, service = self.world, self.world.service
+        if stood and not world.cluster.has_quorum():
+            self.say("quorum", f"{step} lost the quorum")
+        if overruled := self._overruled():
+            self.say("overruled", f"{step}: {overruled}")
+        kept, locked = self.kept(), self.locked()
+        unseen = max(died, self._failed_unseen())
+        given_up = self._kept - kept
+        least = min(world.size, service.desired) - service.shape.stops_first
+        if given_up and len(kept) + unseen < least:
+            self.say("second", f"{step} left {len(kept)} voters, while another one is missing")
+        if self._locked_quorum and len(locked) + unseen < quorum(len(world.cluster.voters())):
+            self.say("exposed", f"{step} left only {len(locked)} voters locked")
+        shown = self.bad_since is not None and world.hub.now - self.bad_since > MEASURED_SECONDS
+        for task in self._locked - locked if shown else ():
+            forward = service.primaries[task.set.group] not in service.rollbacks
+            if forward and not service.is_current(task) and not self._repairs(task):
+                self.say("bad", f"{step} gave up {task.address} after the version had shown as bad")
+
+    def _repairs(self, task: Task) -> bool:
+        """Whether the task gives way to a later deployment than the one that made it go wrong."""
+        service = self.world.service
+        primary = service.primaries[task.set.group]
+        return primary.revision not in service.bad and primary.made > (self.bad_since or 0)
+
+    def _failed_unseen(self) -> int:
+        """How many voters have failed so recently that no observation has to show it."""
+        since = self.world.hub.now - MEASURED_SECONDS
+        return sum(at > since for at in self.world.deeds.struck)
+
+    def _misplaced(self) -> str:
+        world = self.world
+        members = sorted(world.cluster.nodes[one].address for one in world.cluster.config())
+        tasks = sorted(task.address for task in world.service.staying)
+        if members == tasks == sorted(task.address for task in self.voting()):
+            return ""
+        voting = sorted(task.address for task in self.voting())
+        return f"the members are {members}, of which {voting} vote, and the tasks are {tasks}"
+
+    def is_held(self) -> bool:
+        """Whether the operator was told of a hold, and no service was deployed since."""
+        world = self.world
+        deployed = max(one.made for one in world.service.primaries.values())
+        return any(at >= deployed and " is held" in text for at, _, text in world.aws.messages)
+
+    def astray(self) -> str:
+        """What a deployment has left, in words."""
+        service, now = self.world.service, self.world.hub.now
+        if not self.is_held():
+            if not all(map(service.is_current, service.tasks)):
+                return "outdated tasks run, and nobody was told of a hold"
+            if len(service.tasks) != service.desired:
+                return f"{len(service.tasks)} tasks run"
+            if misplaced := self._misplaced():
+                return misplaced
+        for task in self.voting():
+            if not task.locked(now):
+                return f"{task.address} votes and is not locked"
+        return self._overruled()
+
+
+def judge(world: RollingWorld) -> Iterator[Wrong]:
+    """Everything that is wrong in the end."""
+    yield from unfinished(world)
+    for one in world.machines.all.values():
+        if one.machine == DEPLOY and one.status != "RUNNING":
+            yield from _told(world, one)
+    if world.deploys_itself and sum(one.revision == world.new for one in world.service.made) > len(
+        world.service.counts
+    ):
+        yield "twice", "a service was deployed twice for one execution"
+    if must_deploy(world):
+        if (world.watcher.settled or [(0, 0, ())])[-1][2] != {world.new}:
+            yield "deployed", "the new version does not run"
+        said = [subject for _, subject, _ in world.aws.messages if subject.endswith("deployed")]
+        asked = {fault.kind for fault in world.schedule} & {"second", "skip"}
+        followed = {text for _, subject, text in world.aws.messages if subject in said}
+        if len(followed) != 1 and not asked:
+            yield "once", f"one deployment was reported {len(followed)} times"
+
+
+def _told(world: RollingWorld, one: Execution) -> Iterator[Wrong]:
+    """One last message, and a true one."""
+    last = {each: text for each, text in messages_about(world, one) if each.startswith(FINAL)}
+    quiet = one.ended is None or one.ended.at == "Skipped"
+    if len(last) > 1 or not (last or quiet or never_ran(world, one, TELL_AN_END)):
+        yield f"told {one.name}", f"the last messages about {one.name} were {sorted(last)}"
+    meanwhile = {
+        revision
+        for begin, end, revisions in world.watcher.settled
+        if one.started < end and begin <= (one.stopped or 0) and len(revisions) == 1
+        for revision in revisions
+    }
+    revision = (one.data or {}).get("revision") or {}
+    for title, which in (("deployed", "to"), ("rolled back", "from")):
+        if any(each.startswith(title) for each in last) and revision[which] not in meanwhile:
+            yield f"true {one.name}", f"{one.name} has not {title}, and it was said"
+    if any(each.startswith("replaced") for each in last):
+        deployed = [made.revision for made in world.service.made if made.made >= one.started]
+        if not set(deployed) - {revision["to"]} and len(deployed) <= len(world.service.counts):
+            yield f"true {one.name}", f"{one.name} was not replaced, and it was said"

@@ -1,0 +1,235 @@
+"""Simulates ECS's rolling scheduler, for one service or for one service for each node.
+
+A ``TaskSet`` is a deployment of ECS here, and its ``group`` is the name of its service.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from tests.crash.cluster import JumpingCluster
+from tests.crash.hub import Hub
+from tests.crash.service import AGAIN_SECONDS, Service, Task, TaskSet
+from tests.sample import SETTINGS
+
+REACTS_SECONDS = 2.0
+"""From a change, such as a release, until the scheduler acts on it."""
+STOPS_SECONDS = 10.0
+"""For which a task that was told to stop still answers."""
+CRASHES_SECONDS = 3.0
+"""For which a task of a version that crashes runs."""
+LONGEST_BACKOFF = 900.0
+"""Between two starts of a deployment whose tasks keep failing ("Service throttle logic")."""
+BREAKER_FAILURES = 3
+"""The lowest threshold of the circuit breaker ("How the deployment circuit breaker works")."""
+ENTRIES = 600
+"""Of the Raft log, so that a new node lags for some seconds."""
+SCALED, CRASHED = "Scaling activity initiated by deployment", "Essential container in task exited"
+CRASHES, NEVER_JOINS, ALARMS = BAD = ("bad:crashes", "bad:joins", "bad:alarm")
+
+
+@dataclass(frozen=True, slots=True)
+class Shape:
+    """How a cluster runs. ``least`` and ``most``: ECS's two percentages."""
+
+    least: int
+    most: int
+    per_node: bool = False
+    static: bool = False
+
+    @property
+    def stops_first(self) -> bool:
+        """Whether an old task must stop before its successor can start."""
+        return self.most == 100
+
+
+SHAPES = {
+    "double": Shape(100, 200),
+    "one-more": Shape(100, 134),
+    "stop-first": Shape(66, 100),
+    "static": Shape(0, 100, per_node=True, static=True),
+    "each": Shape(100, 200, per_node=True),
+    "each-stop-first": Shape(0, 100, per_node=True),
+}
+
+
+class Scheduler(Service):
+    """``counts``: service → its desired count. ``primaries``: service → its PRIMARY deployment.
+    ``stopping``: task → when it was told to stop. ``failed``: how many tasks of a deployment have.
+    ``rollbacks``: the deployments that lead back to an earlier revision. ``bad``: revision → what
+    is wrong with the tasks that start now. ``breaker``: whether the circuit breaker rolls back;
+    ``may_roll_back`` can delay it. ``deployed`` is told of each change of a deployment's state."""
+
+    def __init__(
+        self, hub: Hub, cluster: JumpingCluster, size: int, revision: str, shape: Shape
+    ) -> None:
+        super().__init__(hub, cluster, size, revision)
+        self.shape = shape
+        self.stopping: dict[Task, float] = {}
+        self.failed: Counter[TaskSet] = Counter()
+        self.rollbacks: set[TaskSet] = set()
+        self.bad: dict[str, str] = {}
+        self.flaws: dict[Task, str] = {}
+        self.breaker = False
+        self.may_roll_back: Callable[[], bool] = lambda: True
+        self.deployed: Callable[[TaskSet, str], None] = lambda one, event: None
+        self.primaries: dict[str, TaskSet] = {}
+        self.completed: dict[str, TaskSet] = {}
+        self.broken: set[TaskSet] = set()
+        self._starts_at: dict[TaskSet, float] = {}
+        self._due = False
+        self.made: list[TaskSet] = []
+        tasks, self.sets = self.tasks, []
+        per_node = {f"node-{number}": [task] for number, task in enumerate(tasks, 1)}
+        services = per_node if shape.per_node else {SETTINGS.service: tasks}
+        self.counts = {name: len(its) for name, its in services.items()}
+        self.nodes = dict(zip(per_node, cluster.nodes.values(), strict=True))
+        for name, its in services.items():
+            one = self.completed[name] = self._add(name, revision, hub.now - 86_400)
+            one.tasks = its
+            for task in its:
+                task.set = one
+        cluster.log += [("key", "value")] * ENTRIES
+        for node in cluster.nodes.values():
+            node.applied = len(cluster.log)
+
+    @property
+    def staying(self) -> list[Task]:
+        """The tasks that were not told to stop."""
+        return [task for task in self.tasks if task not in self.stopping]
+
+    def of(self, name: str) -> list[Task]:
+        """The tasks of a service that have not ended."""
+        return [task for task in self.tasks if task.set.group == name]
+
+    def is_current(self, task: Task) -> bool:
+        """Whether its service's PRIMARY deployment started it."""
+        return task.set is self.primaries[task.set.group]
+
+    def refuses_lock(self, task: Task) -> str:
+        """See there. Each service has its own cap, and a stopping task counts against it."""
+        if task in self.stopping:
+            return "TASK_STOPPING_OR_STOPPED"
+        others = [one for one in self.of(task.set.group) if one is not task]
+        full = sum(one.locked(self.hub.now) for one in others) >= self.counts[task.set.group]
+        return "DEPLOYMENT_BLOCKED" if full else ""
+
+    def serving(self) -> list[Task]:
+        """There is no load balancer."""
+        return [task for task in self.tasks if task.healthy]
+
+    def update(self, name: str, revision: str) -> None:
+        """Begin a new deployment of a service."""
+        before = self.primaries[name].revision
+        one = self._add(name, revision, self.hub.now)
+        if revision < before:
+            self.rollbacks.add(one)
+        self.deployed(one, "IN_PROGRESS")
+        self.sweep()
+
+    def roll_back(self, name: str) -> None:
+        """Make the last completed deployment PRIMARY again, as ECS's own rollback does."""
+        failed, back = self.primaries[name], self.completed[name]
+        if failed is back:
+            return
+        self.broken.add(failed)
+        self.rollbacks.add(back)
+        self.primaries[name] = back
+        if back not in self.sets:
+            self.sets.append(back)
+        self.deployed(failed, "FAILED")
+        self.deployed(back, "IN_PROGRESS")
+        self.sweep()
+
+    def scale(self, desired: int) -> None:
+        """Only one service with all the tasks is scaled."""
+        if not self.shape.per_node:
+            self.desired = self.counts[SETTINGS.service] = desired
+            self.sweep()
+
+    def sweep(self) -> None:
+        """Have the scheduler act soon."""
+        self.touch()
+        if not self._due:
+            self._due = True
+            self.hub.after(REACTS_SECONDS, self._schedule)
+
+    def end(self, task: Task, reason: str, *, again: bool = False) -> None:
+        """See there."""
+        self.stopping.pop(task, None)
+        super().end(task, reason, again=again)
+
+    def boot(self, address: str) -> None:
+        """See there. A static node comes back under its id, with an empty disk."""
+        task = next((one for one in self.tasks if one.address == address and one.running), None)
+        if task is None or self.flaws.get(task) in (CRASHES, NEVER_JOINS):
+            return
+        if self.shape.static:
+            self.cluster.move(self.nodes[task.set.group], address)
+        super().boot(address)
+
+    def _add(self, name: str, revision: str, at: float) -> TaskSet:
+        one = TaskSet(f"ecs-svc/{len(self.made) + 1}", "", revision, at, name, 0)
+        self.made.append(one)
+        self.sets.append(one)
+        self.primaries[name] = one
+        return one
+
+    def _schedule(self) -> None:
+        self._due = False
+        for name, count in self.counts.items():
+            primary = self.primaries[name]
+            if self.breaker and self.failed[primary] >= BREAKER_FAILURES and self.may_roll_back():
+                self.roll_back(name)
+                continue
+            self._stop_unwanted(name, count)
+            room = count * self.shape.most // 100 - len(self.of(name))
+            missing = count - sum(task not in self.stopping for task in primary.tasks)
+            if self.hub.now >= self._starts_at.get(primary, 0):
+                for _ in range(min(room, missing)):
+                    self._start(primary)
+            whole = sum(task.healthy for task in primary.tasks) == len(self.of(name)) == count
+            ends = [one for one in self.sets if one.group == name and one is not primary]
+            self.sets = [one for one in self.sets if one.tasks or one not in ends]
+            if whole and (self.completed[name] is not primary or ends):
+                self.completed[name] = primary
+                self.deployed(primary, "COMPLETED")
+        self.touch()
+
+    def _stop_unwanted(self, name: str, count: int) -> None:
+        """Outdated and surplus tasks without protection, as far as enough stay healthy."""
+        least = math.ceil(count * self.shape.least / 100)
+        for task in sorted(self.of(name), key=lambda one: (one.healthy, self.is_current(one))):
+            staying = [one for one in self.of(name) if one not in self.stopping]
+            wanted = self.is_current(task) and sum(map(self.is_current, staying)) <= count
+            if wanted or task not in staying or task.locked(self.hub.now):
+                continue
+            if not task.healthy or sum(one.healthy for one in staying) > least:
+                self.stopping[task] = self.hub.now
+                self.changed(task, "STOPPING")
+                self.hub.after(STOPS_SECONDS, lambda task=task: self._stopped(task))
+
+    def _stopped(self, task: Task) -> None:
+        self.end(task, SCALED)
+        self.sweep()
+
+    def _runs(self, task: Task) -> None:
+        self.flaws[task] = self.bad.get(task.set.revision, "")
+        if self.flaws[task] == CRASHES:
+            self.hub.after(CRASHES_SECONDS, lambda: self._crash(task))
+        super()._runs(task)
+
+    def _crash(self, task: Task) -> None:
+        if task in task.set.tasks:
+            self.failed[task.set] += 1
+            pause = min(LONGEST_BACKOFF, AGAIN_SECONDS * 2 ** min(10, self.failed[task.set] // 3))
+            self._starts_at[task.set] = self.hub.now + pause
+            self.end(task, CRASHED)
+            self.hub.after(pause, self.sweep)
+
+    def _is_healthy(self, task: Task) -> None:
+        super()._is_healthy(task)
+        self.sweep()
