@@ -168,8 +168,8 @@ class Roller:
         if move.step:
             return self._act(seen, move.step, cluster)
         self._warn_of_waits(seen, record)
-        idle = move.at_rest and seen.memory.progress_at == seen.at
-        return self._conclude(seen, record, move, gate, each), _IDLE if idle and why else _PAUSE
+        pause = _IDLE if why and move.at_rest and seen.memory.progress_at == seen.at else _PAUSE
+        return self._conclude(seen, record, move, gate, each, services), pause
 
     # Whose deployment ECS makes
 
@@ -354,7 +354,10 @@ class Roller:
         move: Move,
         gate: Gate,
         each: Sequence[ServiceTasks],
+        services: Sequence[ServiceState],
     ) -> RollingObservation:
+        """End the deployment once ECS has. Until its last old task has stopped, it would look like
+        a new deployment to the follower and to the next request."""
         memory = seen.memory
         if (
             gate is not Gate.OPEN
@@ -367,6 +370,9 @@ class Roller:
                 return seen
             cause = f"ECS still deploys the bad version to {', '.join(stuck)}"
             return replace(seen, meaning=_fault(HELD, cause, ""))
+        if unsettled(services):
+            draining = replace(memory, progress_at=seen.at)
+            return replace(seen, memory=draining, waits_for="ECS is stopping the last old tasks.")
         done = replace(record, status=Status.ROLLED_BACK if self.back else Status.SUCCEEDED)
         ended = replace(self.deployments.save(done).deployment(), stages=seen.deployment.stages)
         succeeded = DeploymentAssessment(DeploymentDecision.SUCCEEDED)

@@ -79,9 +79,11 @@ class RollingWatcher(Watcher):
             self.say("quorum", "the cluster has lost its quorum")
         shows = world.aws.alarms or any(service.failed[one] for one in service.primaries.values())
         self.bad_since = (self.bad_since or world.hub.now) if shows else None
-        if self.settled and self.settled[-1][1] > world.hub.now:
+        settled = all(map(service.is_current, service.staying)) and not self._misplaced()
+        was = bool(self.settled) and self.settled[-1][1] > world.hub.now
+        if was and not settled:
             self.settled[-1] = (self.settled[-1][0], world.hub.now, self.settled[-1][2])
-        if all(map(service.is_current, service.staying)) and not self._misplaced():
+        if settled and not was:
             revisions = frozenset(task.set.revision for task in service.staying)
             self.settled.append((world.hub.now, float("inf"), revisions))
 
@@ -106,7 +108,8 @@ class RollingWatcher(Watcher):
         if self._locked_quorum and len(locked) + unseen < quorum(len(world.cluster.voters())):
             self.say("exposed", f"{step} left only {len(locked)} voters locked")
         shown = self.bad_since is not None and world.hub.now - self.bad_since > MEASURED_SECONDS
-        for task in self._locked - locked if shown else ():
+        scaled_in = len(self._locked) > service.desired
+        for task in self._locked - locked if shown and not scaled_in else ():
             forward = service.primaries[task.set.group] not in service.rollbacks
             if forward and not service.is_current(task) and not self._repairs(task):
                 self.say("bad", f"{step} gave up {task.address} after the version had shown as bad")
@@ -163,14 +166,8 @@ def judge(world: RollingWorld) -> Iterator[Wrong]:
         world.service.counts
     ):
         yield "twice", "a service was deployed twice for one execution"
-    if must_deploy(world):
-        if (world.watcher.settled or [(0, 0, ())])[-1][2] != {world.new}:
-            yield "deployed", "the new version does not run"
-        said = [subject for _, subject, _ in world.aws.messages if subject.endswith("deployed")]
-        asked = {fault.kind for fault in world.schedule} & {"second", "skip"}
-        followed = {text for _, subject, text in world.aws.messages if subject in said}
-        if len(followed) != 1 and not asked:
-            yield "once", f"one deployment was reported {len(followed)} times"
+    if must_deploy(world) and (world.watcher.settled or [(0, 0, ())])[-1][2] != {world.new}:
+        yield "deployed", "the new version does not run"
 
 
 def _told(world: RollingWorld, one: Execution) -> Iterator[Wrong]:
@@ -185,11 +182,16 @@ def _told(world: RollingWorld, one: Execution) -> Iterator[Wrong]:
         if one.started < end and begin <= (one.stopped or 0) and len(revisions) == 1
         for revision in revisions
     }
+    idle = all(made.made < one.started for made in world.service.made) and any(
+        begin < one.started and (one.stopped or 0) <= end for begin, end, _ in world.watcher.settled
+    )
+    if idle and "deployed" in last:
+        yield "again", f"{one.name} reported a deployment that was over before it started"
     revision = (one.data or {}).get("revision") or {}
     for title, which in (("deployed", "to"), ("rolled back", "from")):
         if any(each.startswith(title) for each in last) and revision[which] not in meanwhile:
             yield f"true {one.name}", f"{one.name} has not {title}, and it was said"
     if any(each.startswith("replaced") for each in last):
-        deployed = [made.revision for made in world.service.made if made.made >= one.started]
-        if not set(deployed) - {revision["to"]} and len(deployed) <= len(world.service.counts):
+        later = sum(made.made >= one.started for made in world.service.made)
+        if later <= (0 if "follow" in one.given else len(world.service.counts)):
             yield f"true {one.name}", f"{one.name} was not replaced, and it was said"
