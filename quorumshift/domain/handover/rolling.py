@@ -89,7 +89,10 @@ class _Cluster:
         self.healthy = [node for node in self.live if node in facts.health.healthy]
         least = min(facts.policy.minimum_voters, len(seen.voters))
         self.wanted = max(seen.desired_voters, least)
-        self.whole = len(self.healthy) == len(seen.voters) >= self.wanted
+        # One service may lose its voter while another has two. The total then looks right.
+        gaps = [service.desired - self._voters_of(service) for service in services]
+        self.short = len(self.live) < self.wanted or min(gaps) < 0 < max(gaps)
+        self.whole = len(self.healthy) == len(seen.voters) and not self.short
 
     def move(self) -> Move:
         if not self.facts.known or self.seen.unsupported:
@@ -113,11 +116,17 @@ class _Cluster:
         voters = self.healthy if self.facts.known else [one for one in self.live if one.report]
         for service in self.services:
             its = [node for node in self.tasks if node.task in service.tasks]
-            free = service.desired - sum(map(self._is_locked, its))
+            free = self._free_slots(service)
             unlocked = [n for n in its if n in voters and n is not but and not self._is_locked(n)]
             if chosen := sorted(unlocked, key=self._is_current)[: max(0, free)]:
                 return lock_step(StepKind.LOCK, chosen, "ECS must not stop a task that votes.")
         return None
+
+    def _free_slots(self, service: ServiceTasks) -> int:
+        """How many more of its tasks ECS would protect."""
+        return service.desired - sum(
+            self._is_locked(n) for n in self.tasks if n.task in service.tasks
+        )
 
     def _release_non_members(self) -> Step | None:
         """A static member is listed by name. While it is unreachable its task looks like a
@@ -158,7 +167,7 @@ class _Cluster:
         """Whether an earlier node is still being replaced, or a current one is down."""
         if self.managed:
             down = any(self._is_current(n) and n not in self.healthy for n in self.live)
-            return down or not len(self.seen.voters) == len(self.live) >= self.wanted
+            return down or self.short or len(self.seen.voters) != len(self.live)
         counted = [n for n in self.tasks if n in self.healthy or not self._is_current(n)]
         return any(
             sum(node.task in service.tasks for node in counted) < service.desired
@@ -171,8 +180,18 @@ class _Cluster:
         if not self.managed:
             return True
         if len(self.live) > self.wanted:
-            return victim is self.facts.leader and not self.facts.capabilities.leadership_transfer
-        return not self._service(victim).surges and not self._spares(self._service(victim))
+            return self._cannot_hand_over(victim)
+        service = self._service(victim)
+        # A task that fails its health check may be what keeps ECS from making room for another.
+        starting = any(n.task in service.tasks - service.outdated for n in self._without_vote())
+        in_the_way = victim not in self.healthy and not victim.ready and not starting
+        return in_the_way or not (service.surges or self._spares(service))
+
+    def _cannot_hand_over(self, node: Node) -> bool:
+        return node is self.facts.leader and not self.facts.capabilities.leadership_transfer
+
+    def _without_vote(self) -> list[Node]:
+        return [node for node in self.tasks if node.role is not RaftRole.VOTER]
 
     def _stop(self, victim: Node) -> Move:
         if not self._is_locked(victim):
@@ -205,10 +224,31 @@ class _Cluster:
             self.seen,
             nodes=tuple(nodes),
             desired=max(len(self.seen.nodes), self.wanted),
-            wanted_voters=self.wanted,
+            wanted_voters=max(self.wanted, len(goal)),
         )
         found = plan(given, Goal(frozenset(goal)), self.facts.capabilities, self.facts.policy)
-        return None if found.decision is PlanDecision.DONE else Move(found.sentence, found.step)
+        step = found.step
+        votes = step and (step.kind is StepKind.PROMOTE or found.admits_voter)
+        if step and votes and (first := _do(self._before_vote(step.address, goal))):
+            return first
+        return None if found.decision is PlanDecision.DONE else Move(found.sentence, step)
+
+    def _before_vote(self, address: str, goal: Sequence[str]) -> Step | None:
+        """The step that keeps the locked voters a quorum when this node gets a vote. The planner
+        takes every voter for locked, so it may promote beside one that is down."""
+        node = self.facts.nodes[address]
+        service = self._service(node)
+        if self._is_locked(node):
+            return None
+        if node.role is RaftRole.LEARNER and self._free_slots(service) > 0:
+            return lock_step(StepKind.LOCK, [node], "Its task is locked before it votes.")
+        if sum(map(self._is_locked, self.healthy)) >= quorum(len(self.seen.voters) + 1):
+            return None
+        for down in self.seen.voters:
+            if down.address not in goal and down not in (*self.healthy, self.facts.leader):
+                why = f"It is not healthy, and {address} takes its place."
+                return Step(StepKind.REMOVE, down.address, down.raft_id, down.task, why)
+        return None
 
     def _goal(self, victim: Node | None) -> list[str]:
         """The addresses that should vote after this swap or repair. It adds and drops one node at
@@ -216,11 +256,12 @@ class _Cluster:
         keep = list(self.live)
         if len(keep) > self.wanted:
             keep = [node for node in keep if node is not (victim or self._surplus())]
-        elif len(keep) < self.wanted:
+        elif self.short:
             short = (one for one in self.services if self._voters_of(one) < one.desired)
             keep += [node for one in short for node in self._spares(one)][:1]
         elif victim and (spares := self._spares(self._service(victim))):
-            keep = [spares[0], *(node for node in keep if node is not victim)]
+            stays = self._cannot_hand_over(victim)  # it is stopped once its successor votes
+            keep = [spares[0], *(node for node in keep if stays or node is not victim)]
         return [node.address for node in keep]
 
     def _surplus(self) -> Node | None:

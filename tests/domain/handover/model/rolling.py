@@ -194,7 +194,10 @@ class Rolling:
     def _check_done(self, here: Moment) -> None:
         nodes, move = here.nodes, self._move(here, Gate.OPEN)
         done = all(node.colour == GREEN and node.votes and node.lock for node in nodes)
-        self._require(done and move.whole, f"stuck: {move.reason}", here)
+        # Nobody joins beside a frozen voter, and it keeps its vote while another one is missing.
+        frozen = any(node.role == VOTER and node.lock and not node.alive for node in nodes)
+        waits = frozen and sum(node.role == VOTER for node in nodes) < self.size
+        self._require((done and move.whole) or waits, f"stuck: {move.reason}", here)
 
     # What Raft and ECS do
 

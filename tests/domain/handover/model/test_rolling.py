@@ -1,0 +1,88 @@
+"""``next_move`` against the adversary of ``rolling.py``: every moment of three nodes, and a sample
+of four and five."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.handover.rolling import Gate, _Cluster, next_move
+from tests.crash.rolling.scheduler import SHAPES
+from tests.domain.handover.model.rolling import Rolling, fragile
+from tests.domain.handover.model.worlds import Flaw
+from tests.domain.strategies import NEITHER
+
+QUICK = ("one-more", "stop-first", "static")
+EVERY = [pytest.param(name, marks=() if name in QUICK else pytest.mark.slow) for name in SHAPES]
+SWAP = {(4, 4, 3), (3, 3, 2)}
+"""From the promotion of a new voter until it is locked."""
+RESTART = {(3, 2, 2), (3, 3, 2)}
+"""From the release of an old voter until its successor is locked."""
+
+
+@pytest.mark.parametrize("shape", EVERY)
+def test_three_nodes_survive_a_failure_and_a_change_of_course(shape):
+    Rolling(SHAPES[shape]).run(faults=1, changes=1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("shape", SHAPES)
+def test_five_nodes_survive_two_failures(shape):
+    Rolling(SHAPES[shape], 5, one_in=12 if shape in ("double", "each") else 3).run(
+        faults=2, changes=1
+    )
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("shape", ["one-more", "stop-first"])
+@pytest.mark.parametrize(("size", "counts"), [(3, (4, 5)), (5, (3, 4))])
+def test_the_service_may_be_scaled_at_any_moment(shape, size, counts):
+    Rolling(SHAPES[shape], size, counts=counts).run(faults=0, changes=1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("shape", QUICK)
+def test_four_nodes_need_neither_learners_nor_a_transfer(shape):
+    Rolling(SHAPES[shape], 4, NEITHER).run(faults=1, changes=0)
+
+
+@pytest.mark.parametrize("shape", EVERY)
+def test_the_moments_that_cannot_survive_a_rollback_and_a_crash_are_the_documented_ones(shape):
+    """docs/guarantees.md lists them. Each is: voters, healthy voters, locked healthy voters."""
+    its = SHAPES[shape]
+    expected = SWAP if not its.stops_first else RESTART if its.static else RESTART | {(2, 2, 2)}
+    assert fragile(Rolling(its).run(faults=0, changes=0)) == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("shape", ["one-more", "stop-first", "static", "each-stop-first"])
+def test_five_nodes_have_no_such_moment(shape):
+    assert fragile(Rolling(SHAPES[shape], 5).run(faults=0, changes=0)) == set()
+
+
+def ignores_the_gate(facts, services, gate, *, managed):
+    return next_move(facts, services, Gate.OPEN, managed=managed)
+
+
+def takes_all_for_healthy(facts, services, gate, *, managed):
+    health = replace(facts.health, healthy=facts.observation.voters)
+    return next_move(replace(facts, health=health), services, gate, managed=managed)
+
+
+@pytest.mark.parametrize(
+    ("shape", "decide", "flaw"),
+    [
+        ("one-more", ignores_the_gate, "bad version"),
+        ("static", takes_all_for_healthy, "no quorum|second node|called whole"),
+    ],
+)
+def test_a_planted_bug_is_found(shape, decide, flaw):
+    with pytest.raises(Flaw, match=flaw):
+        Rolling(SHAPES[shape], decide=decide).run(faults=1, changes=0)
+
+
+def test_a_promotion_beside_a_frozen_voter_is_found(monkeypatch):
+    monkeypatch.setattr(_Cluster, "_before_vote", lambda *_: None)
+    with pytest.raises(Flaw, match="the locked voters are no quorum: promote"):
+        Rolling(SHAPES["one-more"]).run(faults=1, changes=0)
