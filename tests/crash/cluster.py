@@ -51,7 +51,7 @@ class JumpingCluster(MemoryCluster):
         return self._at[1].get(address)
 
     def move(self, node: MemoryNode, address: str) -> None:
-        """A member that is down is at another address from now on, with an empty disk."""
+        """A member that is down is at another address from now on, and has to catch up."""
         node.address, node.applied = address, 0
         self._at = (0, {})
 

@@ -76,6 +76,7 @@ class Functions:
         invocation; ``repeat`` makes its calls again. ``ended``: told of each that ended, or was
         killed, and which of the run it was."""
         self.hub = hub
+        self.timeouts = TIMEOUT
         self.running: dict[int, Invocation] = {}
         """What a greenlet runs, by the greenlet's identity."""
         self.invocations: list[Invocation] = []
@@ -92,9 +93,9 @@ class Functions:
         self, state: str, event: Any, ended: Callable[[Process], None] | None = None
     ) -> Process:
         """Run it once. It dies when it has run for longer than it may."""
-        until = self.hub.now + TIMEOUT[state]
+        until = self.hub.now + self.timeouts[state]
         process = self.hub.spawn(lambda: self._run(state, event, until), ended)
-        self.hub.after(TIMEOUT[state], process.kill)
+        self.hub.after(self.timeouts[state], process.kill)
         return process
 
     def _run(self, state: str, event: Any, until: float) -> Any:

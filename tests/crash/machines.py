@@ -45,11 +45,13 @@ class Execution:
     calls: int = 0
     ended: Ended | None = None
     process: Process | None = None
+    variant: str = ""
+    """The golden file of its definition, if that has not the machine's name."""
 
     @property
     def events(self) -> int:
         """Of its history (``tests/workflows/event_costs.py``), all tries of its tasks included."""
-        states = definition(self.machine)["States"]
+        states = definition(self.variant or self.machine)["States"]
         tokens = sum(waits_for_token(states[name]) for name in self.states)
         return BOTH_ENDS + 2 * len(self.states) + 3 * self.calls + 4 * tokens
 
@@ -72,6 +74,7 @@ class Machines:
         listen: Listen | None = None,
     ) -> None:
         self.all: dict[str, Execution] = {}
+        self.variants: dict[str, str] = {}
         self._hub = hub
         self._functions = functions
         self._changed = changed
@@ -84,7 +87,7 @@ class Machines:
         known = self.all.get(f"{machine}/{name}")
         if known is not None:
             return known if known.status == "RUNNING" and known.given == given else None
-        one = Execution(machine, name, given, self._hub.now)
+        one = Execution(machine, name, given, self._hub.now, variant=self.variants.get(machine, ""))
         self.all[f"{machine}/{name}"] = one
         self._go(one, "", json.loads(given))
         return one
@@ -121,7 +124,7 @@ class Machines:
             one.states.append(name)
 
         def body() -> Ended:
-            asl = definition(one.machine)
+            asl = definition(one.variant or one.machine)
             sleep = self._hub.sleep
 
             def call(state: str, payload: Any) -> Any:
@@ -141,7 +144,7 @@ class Machines:
             self._hub.after(1, lambda: self._changed(one))
 
         process = one.process = self._hub.spawn(body, ended)
-        limit = definition(one.machine)["TimeoutSeconds"]
+        limit = definition(one.variant or one.machine)["TimeoutSeconds"]
 
         def late() -> None:
             if process is one.process:

@@ -118,6 +118,7 @@ class Source:
                 "taskDefinitionArn": arn,
                 "family": "sample",
                 "status": "ACTIVE",
+                "networkMode": "awsvpc",
                 "containerDefinitions": [container],
             }
         }

@@ -80,7 +80,7 @@ def run(
             name = _choose(here, state)
             continue
         if kind == "Wait":
-            seconds = read(state, here["SecondsPath"])
+            seconds = here["Seconds"] if "Seconds" in here else read(state, here["SecondsPath"])
             assert isinstance(seconds, int)
             sleep(seconds)
         elif kind == "Pass":

@@ -24,7 +24,17 @@ class RollingAws(Aws):
             },
             "list_tasks": self._list_tasks,
             "update_service": self._update,
+            "describe_task_definition": self._definition,
         }
+
+    def _definition(self, **given: Any) -> dict[str, Any]:
+        """A static node keeps its data on EFS."""
+        found = self.source.ecs["describe_task_definition"](**given)
+        if self._service.shape.static:
+            definition = found["taskDefinition"]
+            definition["volumes"] = [{"name": "data", "efsVolumeConfiguration": {}}]
+            definition["containerDefinitions"][0]["mountPoints"] = [{"sourceVolume": "data"}]
+        return found
 
     def _update(self, service: str, taskDefinition: str, **_: Any) -> dict[str, Any]:
         self._service.update(service, taskDefinition)

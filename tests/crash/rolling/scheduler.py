@@ -163,7 +163,7 @@ class Scheduler(Service):
         super().end(task, reason, again=again)
 
     def boot(self, address: str) -> None:
-        """See there. A static node comes back under its id, with an empty disk."""
+        """See there. A static node comes back under its id, and has to catch up."""
         task = next((one for one in self.tasks if one.address == address and one.running), None)
         if task is None or self.flaws.get(task) in (CRASHES, NEVER_JOINS):
             return

@@ -20,6 +20,7 @@ from quorumshift.domain.handover.lock_record import TAG, LockRecord
 from tests.crash.aws import ALARM
 from tests.crash.deeds import Deeds
 from tests.crash.faults import Fault, Schedule
+from tests.crash.functions import TIMEOUT
 from tests.crash.machines import DEPLOY, Execution
 from tests.crash.rolling.ecs import RollingAws
 from tests.crash.rolling.judges import RollingWatcher, judge
@@ -27,7 +28,7 @@ from tests.crash.rolling.scheduler import ALARMS, BAD, SHAPES, Scheduler
 from tests.crash.service import Task
 from tests.crash.verdict import Wrong
 from tests.crash.world import BEGAN, FIRST, SERVICE, World, status_changed
-from tests.sample import DEFINITION, REPOSITORY
+from tests.sample import DEFINITION, FUNCTIONS_OF, REPOSITORY
 
 ROLLING = "rolling"
 ROLLING_ENGINES = (
@@ -42,6 +43,7 @@ deploys a third revision. ``revert``: somebody deploys the first one again."""
 APART_SECONDS = 4.0
 """Between the updates of two services by somebody else."""
 OLD = f"{DEFINITION}11"
+_SPECS, _POLLS = FUNCTIONS_OF[ROLLING], ("PollDeployment", "PollRollback")
 
 
 def own_faults(seed: int, begin: float, end: float) -> Schedule:
@@ -100,7 +102,8 @@ class RollingWorld(World):
         super().__init__(schedule, size, engine=ROLLING, **more)
         self.service.deployed = lambda one, state: self._event("ECS Deployment State Change")
         self.service.may_roll_back = self.watcher.survives_deployment
-        self.machines._listen = lambda seconds: self.hub.sleep(1)
+        self.machines.variants[DEPLOY] = "deploy-polling"
+        self.functions.timeouts = TIMEOUT | {name: _SPECS[name].timeout_seconds for name in _POLLS}
         until = BEGAN + self.settings.policy.lock_minutes * 60
         for task in self.service.tasks:
             task.tags[key_at(TAG, BEGAN)] = LockRecord(until).text()
