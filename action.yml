@@ -1,5 +1,5 @@
 name: Deploy with quorumshift
-description: Starts a blue/green deployment of a service that carries a Raft cluster, follows it, and ends as it ended
+description: Starts a deployment of a service that carries a Raft cluster, follows it, and ends as it ended
 author: quorumshift
 
 inputs:

@@ -23,7 +23,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
             f"The vote locks were not released: {one_line(str(error))[:500]}. Delete the stack "
             "again. If you retain this resource instead, they expire after raft.lock_minutes."
         )
-    print(failure or f"released {len(released)} locks")
+    print(one_line(failure or f"released {len(released)} locks"))
     custom_resource.answer(event, failure)
     return {"released": released}
 

@@ -180,7 +180,32 @@ class Revision(_Revision, total=False):
     warnings: list[str]
 
 
-class Record(TypedDict):
+class NodeProgress(TypedDict):
+    """How far a rolling deployment is.
+
+    ``services``: the ECS services that it updates.
+    ``nodes``: how many nodes it replaces.
+    ``replaced``: how many new ones vote and have been checked.
+    ``waitsFor``: what must happen before its next step, or empty.
+    ``restores``: it brings back the revisions from before an unfinished deployment.
+    ``superseded``: a later deployment took its place. Its ``ending`` is ``rolledBack``.
+    ``held``: it was left unfinished, with all locks. Its ``ending`` is ``failed``.
+    """
+
+    services: list[str]
+    nodes: int
+    replaced: int
+    waitsFor: str
+    restores: bool
+    superseded: bool
+    held: bool
+
+
+class _OfRolling(TypedDict, total=False):
+    nodeByNode: NodeProgress
+
+
+class Record(_OfRolling):
     """One execution of the state machine ``deploy``, and what it deploys.
 
     ``execution``: its name.
@@ -200,6 +225,7 @@ class Record(TypedDict):
     ``started``: ISO 8601, in UTC.
     ``seconds``: how long it took, or has taken so far.
     ``next``: the command that the operator most likely needs now.
+    ``nodeByNode``: only for a rolling deployment.
     """
 
     execution: str

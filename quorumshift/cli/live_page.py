@@ -22,7 +22,7 @@ from urllib.parse import parse_qs, urlsplit
 from quorumshift.cli.service import Service, somebody, tell
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, Pause
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError
-from quorumshift.report.findings import table, waits_for_approval
+from quorumshift.report.findings import node_by_node, table, waits_for_approval
 from quorumshift.report.web.page import as_html
 
 if TYPE_CHECKING:
@@ -252,6 +252,14 @@ _ANSWERS = {
 that a stale page cannot decide the next pause."""
 
 
+def _of_rolling(name: str) -> str:
+    """What a button does in a rolling deployment."""
+    if name not in _ANSWERS:
+        return "Stop this deployment and roll it back, one node at a time."
+    pause, approves, _ = _ANSWERS[name]
+    return f"Go on: {pause.then_by_node}." if approves else "Replace no further node with it."
+
+
 class WebView:
     """Shows a deployment in the browser. ``model``: takes the events. ``url``: the page's
     address."""
@@ -280,6 +288,8 @@ class WebView:
                 if pause is waits
             ]
             actions += [] if "stop" in model.document else [_STOP]
+        if node_by_node(model.document):
+            actions = [{**one, "does": _of_rolling(one["name"])} for one in actions]
         self._page.tell({**model.more(execution, time.time()), "actions": actions})
 
     def complain(self, text: str) -> None:

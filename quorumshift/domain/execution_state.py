@@ -122,9 +122,16 @@ class SavedSnapshot:
 
 @dataclass(frozen=True, slots=True)
 class DeploymentRef:
-    """Identifies the deployment."""
+    """Identifies the deployment. Only a rolling one has the other fields.
+
+    ``services``: those that it updates. ``restores``: it brings back the revisions from before an
+    unfinished deployment. ``held_if_bad``: we may not roll it back.
+    """
 
     id: str = ""
+    services: tuple[str, ...] = ()
+    restores: bool = False
+    held_if_bad: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,13 +159,15 @@ class Assessment:
 @dataclass(frozen=True, slots=True)
 class Evidence:
     """What a poll or the final verification saw. ``failures``: the green tasks that stopped.
-    ``serving``: which revision serves, as a sentence. ``touched``: a deployment was started."""
+    ``serving``: which revision serves, as a sentence. ``touched``: a deployment was started.
+    ``held``: it is left unfinished, with all locks."""
 
     checks: tuple[HookResult, ...] | None = None
     failures: tuple[Any, ...] = ()
     meaning: Assessment = Assessment()
     serving: str = ""
     touched: bool = False
+    held: bool = False
 
 
 @dataclass(frozen=True)
@@ -186,8 +195,10 @@ class DeployState(_State):
 
     ``room``: the preemption of another deployment. ``snapshot``: whether one must be saved.
     ``missed``, ``missed_of_rollback``: the failed polls of the deployment and of its rollback.
+    ``node_by_node``: the engine replaces one node at a time, and has no traffic and no hooks.
     """
 
+    node_by_node: bool = False
     execution: ExecutionRef = field(default_factory=ExecutionRef)
     timing: Timing = field(default_factory=Timing)
     room: Preempted | None = None

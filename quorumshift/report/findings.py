@@ -43,10 +43,43 @@ def findings(document: Document) -> tuple[Finding, ...]:
     return tuple(found.values())
 
 
+def node_by_node(document: Document) -> bool:
+    """Whether it is a rolling deployment, by an execution's data or by its record."""
+    return bool(document.get("nodeByNode"))
+
+
+def sides(document: Document) -> dict[str, str]:
+    """Colour → the word for its tasks. A rolling rollback also replaces the tasks from before."""
+    if not node_by_node(document):
+        return {"blue": "blue", "green": "green"}
+    if table(table(document, "rollback"), "cluster"):
+        return {"blue": "restored", "green": "to replace"}
+    return {"blue": "old", "green": "new"}
+
+
+def steps(document: Document) -> list[Document]:
+    """The steps that a rolling deployment and its rollback have done: ``kind``, ``address``,
+    ``reason``, ``at``, and ``back`` for those of the rollback."""
+    polls = (table(document, "observation"), table(table(document, "rollback"), "poll"))
+    return [
+        {**step, "back": bool(back)}
+        for back, poll in enumerate(polls)
+        for step in _rows(poll, "steps", "kind", "address", "reason")
+        if isinstance(step.get("at"), (int, float))
+    ]
+
+
+def waits_for(document: Document) -> str:
+    """What a rolling deployment that goes on waits for, as a sentence; or empty."""
+    observation = table(document, "observation")
+    goes_on = table(observation, "meaning").get("decision") == "wait" and "stop" not in document
+    return str(observation.get("waitsFor") or "") if goes_on else ""
+
+
 def traffic(document: Document) -> Document:
     """The last known split of the traffic, ``{"blue", "green"}`` in percent, or empty. After a
     finished rollback blue has all of it."""
-    if table(document, "rollback").get("decision") == "done":
+    if table(document, "rollback").get("decision") == "done" and not node_by_node(document):
         return {"blue": 100.0, "green": 0.0}
     looks = (table(table(document, key), "rollout") for key in ("rollback", "observation"))
     known = (table(look, "traffic") for look in looks)
@@ -100,7 +133,8 @@ def waits_for_approval(document: Document) -> Pause | None:
     """Where the deployment waits for an approval, if it does."""
     known = approval(document)
     running = [row["name"] for row in stages(document) if row["status"] == "running"]
-    waits = known.is_open and known.pause.stage in running and "stop" not in document
+    there = waits_for(document) if node_by_node(document) else known.pause.stage in running
+    waits = known.is_open and there and "stop" not in document
     return known.pause if waits else None
 
 
@@ -161,18 +195,23 @@ def cluster_line(found: Document) -> str:
 
 def _all(document: Document) -> Iterator[Finding]:
     yield from _prepared(document)
+    for step in steps(document):
+        text = f"{step['kind']} {step['address']}: {step['reason']}"
+        yield Finding("step", f"step {step['at']} {text}", text, dict(step))
     yield from _stages(document)
     if weights := traffic(document):
         text = f"blue {weights['blue']:g} %, green {weights['green']:g} %"
         yield Finding("traffic", "traffic", text, dict(weights))
     for check in checks(document):
         text = f"{check['name']}: {pass_or_fail(check['passed'])}. {check['reason']}"
-        yield Finding("hook", f"hook {check['name']}", text, dict(check))
+        kind = "check" if node_by_node(document) else "hook"
+        yield Finding(kind, f"hook {check['name']}", text, dict(check))
     waits = table(table(document, "observation"), "analysis").get("waits")
     yield Finding("metrics", "analysis", str(waits or ""))
     yield from _alarms(document)
     yield from _failures(document)
     yield from _cluster(document)
+    yield Finding("waits", "waits", waits_for(document))
     unseen = str(table(document, "observation").get("unseen") or "")
     yield Finding("error", "unseen", unseen and f"AWS could not be asked: {unseen}")
     yield from _meaning(table(table(document, "observation"), "meaning"))
@@ -182,6 +221,8 @@ def _all(document: Document) -> Iterator[Finding]:
 
 def _prepared(document: Document) -> Iterator[Finding]:
     request = {key: value for key, value in table(document, "request").items() if value}
+    if node_by_node(document):
+        request.pop("deploymentConfig", None)
     yield Finding("request", "request", "; ".join(map(_asked, request.items())), request)
     room = table(document, "room")
     if room.get("deployment"):
@@ -204,7 +245,9 @@ def _prepared(document: Document) -> Iterator[Finding]:
     deployment = table(document, "deployment")
     if deployment.get("id"):
         how = "created by an earlier try" if deployment.get("adopted") else "created"
-        text = f"{deployment['id']} {how}"
+        how = "follows ECS's deployment" if request.get("follow") else how
+        where = ", ".join(texts(deployment, "services"))
+        text = f"{deployment['id']} {how}{where and f' in {where}'}"
         yield Finding("deployment", "deployment", text, dict(deployment))
 
 
@@ -241,14 +284,16 @@ def _failures(document: Document) -> Iterator[Finding]:
     for failure in failures(document):
         code = failure.get("exitCode")
         exit_code = f", exit code {code}" if code is not None else ""
-        text = f"{short(failure['task'])} of green stopped: {failure['reason']}{exit_code}"
+        which = ", a new task," if node_by_node(document) else " of green"
+        text = f"{short(failure['task'])}{which} stopped: {failure['reason']}{exit_code}"
         yield Finding("task", f"task {failure['task']}", text, dict(failure))
 
 
 def _cluster(document: Document) -> Iterator[Finding]:
     votes = [str(node["colour"]) for node in nodes(document) if node["standing"] == "voter"]
     counts = {colour: votes.count(colour) for colour in sorted(set(votes))}
-    text = ", ".join(f"{many} {colour}" for colour, many in counts.items())
+    words = sides(document) | ({"none": "without a task"} if node_by_node(document) else {})
+    text = ", ".join(f"{many} {words.get(colour, colour)}" for colour, many in counts.items())
     yield Finding("votes", "votes", text, dict(counts))
     said = table(table(document, "observation"), "verdict")
     if found := table(said, "evidence"):
@@ -271,7 +316,7 @@ def _undone(document: Document) -> Iterator[Finding]:
         how = "could not be stopped any more" if stop.get("unstoppable") else how
         how = "had succeeded already" if stop.get("progress") == "succeeded" else how
         yield Finding("stop", "stop", f"the deployment {how}", dict(stop))
-    if rollback.get("undo"):
+    if rollback.get("undo") and not node_by_node(document):
         data = {"undo": rollback["undo"]}
         yield Finding("rollback", "undo", f"deployment {rollback['undo']} rolls it back", data)
     data = {key: rollback.get(key) for key in ("decision", "reason", "undo")}

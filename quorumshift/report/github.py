@@ -10,7 +10,7 @@ from typing import TextIO
 
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.text import as_json, job_data, job_line, markdown, page
-from quorumshift.report.findings import Document
+from quorumshift.report.findings import Document, node_by_node
 from quorumshift.report.record import facts, line, titled, word, worth_a_line
 from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
 
@@ -94,7 +94,7 @@ def as_markdown(record: Document, timeline: Timeline, console: str = "", footer:
         f"## {_SIGNS.get(ending, '❌')} {markdown(titled(record))}",
         markdown(record["cause"]),
         _facts(record, console),
-        _hooks(record["checks"]),
+        _checks(record["checks"], "check" if node_by_node(record) else "hook"),
         "### States\n\n" + picture(timeline.visits, _COLOURS.get(ending, "#cf222e")),
         _timeline(worth_a_line(timeline.entries)),
         footer,
@@ -126,7 +126,7 @@ def _facts(record: Document, console: str) -> str:
     return "\n".join(["| | |", "| --- | --- |", *rows, f"| execution | {execution} |"])
 
 
-def _hooks(checks: Sequence[Document]) -> str:
+def _checks(checks: Sequence[Document], kind: str) -> str:
     if not checks:
         return ""
     rows = []
@@ -134,7 +134,7 @@ def _hooks(checks: Sequence[Document]) -> str:
         name, reason = markdown(check["name"]), markdown(check["reason"])
         rows.append(f"| {name} | {'pass' if check['passed'] else '**FAIL**'} | {reason} |")
     told = [_evidence(check) for check in checks if check.get("evidence")]
-    head = ["### Hooks", "", "| hook | result | reason |", "| --- | --- | --- |"]
+    head = [f"### {kind.title()}s", "", f"| {kind} | result | reason |", "| --- | --- | --- |"]
     return "\n".join([*head, *rows, "", *told]).rstrip()
 
 

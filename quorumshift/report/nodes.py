@@ -20,14 +20,20 @@ class Nodes:
     """The nodes of one observation, numbered within each colour in the order of addresses.
 
     ``before``: the names of an earlier observation. They stay, and new nodes get the next numbers.
-    A node whose task has ended keeps its name too.
+    A node whose task has ended keeps its name too. ``by_task``: so does a task whose colour has
+    changed, as in a rolling rollback.
     """
 
-    def __init__(self, observation: ClusterObservation, before: Nodes | None = None) -> None:
+    def __init__(
+        self, observation: ClusterObservation, before: Nodes | None = None, *, by_task: bool = False
+    ) -> None:
         self._names: dict[str, str] = dict(before._names) if before else {}
         self._by_task: dict[str, str] = dict(before._by_task) if before else {}
         for colour, letter in _LETTERS.items():
-            some = [node.address for node in observation.nodes if node.colour is colour]
+            known = self._by_task if by_task else {}
+            some = [
+                n.address for n in observation.nodes if n.colour is colour and n.task not in known
+            ]
             new = [address for address in some if not self._is_named(address, colour)]
             numbers = (int(name[1:]) for name in self._names.values() if name.startswith(letter))
             taken = max(numbers, default=0)
@@ -44,6 +50,10 @@ class Nodes:
     def __getitem__(self, address: str) -> str:
         """Return the node's short name."""
         return self._names[address]
+
+    def name_or_address(self, address: str) -> str:
+        """Return the node's short name, if it was ever observed."""
+        return self._names.get(address, address)
 
     def find(self, text: str) -> str | None:
         """The address of the node with this short name; ``None``: there is none."""

@@ -23,13 +23,16 @@ from quorumshift.report.findings import (
     build_line,
     checks,
     failures,
+    node_by_node,
     nodes,
     short,
+    sides,
     stages,
     table,
     texts,
     traffic,
     verdict,
+    waits_for,
     waits_for_approval,
 )
 from quorumshift.report.record import (
@@ -139,7 +142,9 @@ def _rows(
     if build_line(document) and not found["revision"]:
         yield "build", build_line(document)
     if known := stages(document):
-        yield "stages", _stages(known)
+        yield "nodes" if node_by_node(document) else "stages", _stages(known)
+    if seen.execution.running and (waits := waits_for(document)):
+        yield "now", waits
     if weights := traffic(document):
         yield "traffic", traffic_bar(float(weights["green"]))
     if reason := table(document, "rollback").get("reason"):
@@ -147,7 +152,8 @@ def _rows(
     yield from _hooks(document)
     yield from _alarms(document)
     if failed := failures(document):
-        text = f"{len(failed)} of green stopped; the last one: {failed[-1]['reason']}"
+        which = "new" if node_by_node(document) else "of green"
+        text = f"{len(failed)} {which} stopped; the last one: {failed[-1]['reason']}"
         yield "tasks", Text(text, style="red")
     yield from _cluster(document)
     if found["cause"]:
@@ -171,6 +177,7 @@ def _deploys(found: Mapping[str, Any]) -> str:
     moved = " → ".join(short(revision[key]) for key in ("from", "to") if revision.get(key))
     deployment = f", {found['deployment']}" if found["deployment"] else ""
     undone = f", rolled back by {found['rollback']}" if found["rollback"] else ""
+    undone = "" if node_by_node(found) else undone
     return f"{moved or what(found['request'])}{deployment}{undone}"
 
 
@@ -206,7 +213,8 @@ def _hooks(document: Document) -> Iterator[tuple[str, RenderableType]]:
             Text(f"{name} {pass_or_fail(passed)}", "green" if passed else "bold red")
             for name, passed, _ in told
         ]
-        yield "hooks", _listed(said, [f"{name}: {why}" for name, passed, why in told if not passed])
+        complaints = [f"{name}: {why}" for name, passed, why in told if not passed]
+        yield "checks" if node_by_node(document) else "hooks", _listed(said, complaints)
 
 
 def _listed(words: list[Text], complaints: list[str]) -> RenderableType:
@@ -234,7 +242,7 @@ def _cluster(document: Document) -> Iterator[tuple[str, RenderableType]]:
     for colour, same in groupby(members, key=lambda node: str(node["colour"])):
         rows = [_standings(standing, list(those), leader) for standing, those in _grouped(same)]
         style = colour if colour in ("blue", "green") else ""
-        yield colour if style else "others", Text("; ".join(rows), style=style)
+        yield sides(document).get(colour, "others"), Text("; ".join(rows), style=style)
     if said and said.get("decision") != "proceed":
         yield "cluster", Text(" ".join(texts(said, "reasons")), style="yellow")
 

@@ -10,15 +10,20 @@ from typing import Any
 from quorumshift.domain.data import from_json
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position, ending
-from quorumshift.domain.messages.failure import Command, Failure, first_command
+from quorumshift.domain.messages.failure import STATUS, Command, Failure, first_command
+from quorumshift.domain.request.request import FOLLOWS
 from quorumshift.domain.text import one_line, pass_or_fail
 from quorumshift.report.findings import (
     Document,
     checks,
+    node_by_node,
+    rollout,
     short,
+    stages,
     stop_request,
     table,
     traffic,
+    waits_for,
     waits_for_approval,
 )
 from quorumshift.report.timeline import TimelineEntry
@@ -95,8 +100,20 @@ def title(document: Document, about: str = "") -> str:
     remark = _REMARKS.get(ended)
     if ended is ExecutionResult.REFUSED and document.get("replaces"):
         remark = f"deployment {document['replaces']} was stopped for it"
+    if table(document, "nodeByNode").get("held"):
+        remark = "the votes stay locked"
     remarks = "; ".join(filter(None, (document.get("error"), remark)))
-    return f"{HEADS[ended]}{about and f': {about}'}{remarks and f' ({remarks})'}"
+    return f"{head(document)}{about and f': {about}'}{remarks and f' ({remarks})'}"
+
+
+def head(document: Document) -> str:
+    """How an execution ended, in a word or two. A rolling deployment has three more ends."""
+    ended, rolling = ExecutionResult(document["ending"]), table(document, "nodeByNode")
+    if ended is ExecutionResult.DEPLOYED and rolling.get("restores"):
+        return "Restored"
+    if ended is ExecutionResult.ROLLED_BACK and rolling.get("superseded"):
+        return "Superseded"
+    return "Held" if rolling.get("held") else HEADS[ended]
 
 
 def titled(document: Document) -> str:
@@ -104,7 +121,7 @@ def titled(document: Document) -> str:
     revision = table(document, "revision")
     old, new = (short(revision.get(key)) for key in ("from", "to"))
     about = new or what(document["request"])
-    if new and old not in ("", new) and document["ending"] == ExecutionResult.ROLLED_BACK:
+    if new and old not in ("", new) and head(document) == HEADS[ExecutionResult.ROLLED_BACK]:
         about = f"{new}, back to {old}"
     return title(document, about)
 
@@ -115,8 +132,8 @@ def as_text(document: Document) -> str:
     rows = {"execution": document["execution"], "cause": document["cause"], **facts(document)}
     lines += [row for name, text in rows.items() for row in folded(f"  {name:<11}", text) if text]
     for check in document["checks"]:
-        head = f"  {check['name']:<22} {pass_or_fail(check['passed']):<5}"
-        lines += folded(head, str(check["reason"]))
+        label = f"  {check['name']:<22} {pass_or_fail(check['passed']):<5}"
+        lines += folded(label, str(check["reason"]))
     return "\n".join(lines)
 
 
@@ -138,15 +155,19 @@ def failure_of(execution: Execution, place: Position) -> Failure:
 
 def next_command(execution: Execution, place: Position) -> Command:
     """Choose the command that the operator most likely needs next."""
-    result = ending(execution.status, place)
+    result, state = ending(execution.status, place), DeployState.read(place.document)
     if result is ExecutionResult.RUNNING:
         if waits_for_approval(place.document):
-            return Command("quorumshift approve", "or reject: then it is rolled back")
-        if "rollback" in place.document:
+            then = "held" if state.deployment.held_if_bad else "rolled back"
+            return Command("quorumshift approve", f"or reject: then it is {then}")
+        if "rollback" in place.document or state.deployment.restores:
             return Command("quorumshift status", "it is being rolled back")
         stop = f"quorumshift stop {execution.name}"
         return Command(stop, "rolls it back; Ctrl-C only stops watching")
     if result is ExecutionResult.DEPLOYED:
+        same = state.revision.old == state.revision.new
+        if state.node_by_node and (same or state.deployment.restores):
+            return STATUS
         return Command("quorumshift rollback", "goes back to the revision before")
     return failure_of(execution, place).command
 
@@ -166,10 +187,11 @@ def facts(document: Document) -> dict[str, str]:
         "from": short(revision.get("from")),
         "to": short(revision.get("to")),
         "image": revision.get("image"),
-        "traffic": request.get("deploymentConfig"),
+        "traffic": not node_by_node(document) and request.get("deploymentConfig"),
         "deployment": document["deployment"],
         "rollback": document["rollback"],
         "stands at": document["state"] if document["ending"] == ExecutionResult.RUNNING else "",
+        "waits": table(document, "nodeByNode").get("waitsFor"),
         "started": document["started"],
         "took": clock(document["seconds"]),
         "next": document["cause"] and document.get("next"),
@@ -199,11 +221,33 @@ def record(execution: Execution, place: Position, now: float) -> dict[str, Any]:
         "started": moment(execution.started),
         "seconds": round(end - execution.started, 1),
         "next": next_command(execution, place).line,
+        **({"nodeByNode": _progress(execution, document)} if node_by_node(document) else {}),
+    }
+
+
+def _progress(execution: Execution, document: Document) -> dict[str, Any]:
+    """How far a rolling deployment is."""
+    state, rollback = DeployState.read(document), table(document, "rollback")
+    statuses = [stage["status"] for stage in stages(document)]
+    waits = waits_for(document) or str(rollback.get("reason") or "")
+    ended = (rollout(document), table(rollback, "rollout"))
+    return {
+        "services": list(state.deployment.services),
+        "nodes": len(statuses),
+        "replaced": statuses.count("done"),
+        "waitsFor": waits if execution.running else "",
+        "restores": state.deployment.restores,
+        "superseded": any(one.get("replacedBy") for one in ended),
+        "held": state.outcome.held,
     }
 
 
 def what(request: Document) -> str:
     """What a request asks for, in a few words. It may be the raw input or the checked request."""
+    if request.get("follow"):
+        return FOLLOWS
+    if request.get("restart"):
+        return f"a new task for {request['restart']}"
     if source := table(request, "source"):
         return f"commit {source.get('commit')} of {source.get('repository')}"
     if request.get("image"):

@@ -25,7 +25,8 @@ class TimelineEntry:
     ``at``: epoch seconds.
     ``kind``: ``state``, ``request``, ``build``, ``revision``, ``raft``, ``deployment``, ``stage``,
     ``traffic``, ``hook``, ``alarm``, ``task``, ``votes``, ``error``, ``stop``, ``rollback``,
-    ``metrics``, ``outcome``, ``redrive`` or ``end``.
+    ``metrics``, ``outcome``, ``redrive`` or ``end``; in a rolling deployment also ``step``,
+    ``check`` and ``waits``.
     ``text``: one line.
     ``data``: the same as JSON values.
     ``chapter``: the part of the deployment that it belongs to, such as ``Deployment: Install``.
@@ -39,8 +40,9 @@ class TimelineEntry:
 
     @property
     def is_failure(self) -> bool:
-        """Whether it reports an error or a failed hook."""
-        return self.kind == "error" or (self.kind == "hook" and not self.data.get("passed"))
+        """Whether it reports an error, or a failed hook or check."""
+        failed = self.kind in ("hook", "check") and not self.data.get("passed")
+        return self.kind == "error" or failed
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,6 +101,12 @@ class Timeline:
         found = [
             TimelineEntry(event.at, kind, " ".join(text.split()), data, self.chapter)
             for kind, text, data in self._read(event)
+        ]
+        # A poll reports the steps that it has done. Its clock may differ from the history's.
+        since = self.entries[-1].at if self.entries else event.at
+        found = [
+            replace(one, at=min(max(one.data["at"], since), one.at)) if one.kind == "step" else one
+            for one in found
         ]
         self.entries += found
         return found

@@ -26,7 +26,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.recovery.rollback import names_of_handovers
 from quorumshift.domain.text import job_line, markdown, one_line, page
-from quorumshift.report.findings import Document, table, texts
+from quorumshift.report.findings import Document, node_by_node, table, texts
 from quorumshift.report.github import JobLog, as_markdown
 from quorumshift.report.record import record, titled
 from quorumshift.report.timeline import Timeline
@@ -158,7 +158,8 @@ class Following:
         if not folder or not self._execution:
             return
         model = PageModel(Policy())
-        model.take_all(self._events, self._votes_moved(deployment) if deployment else ())
+        hands_over = deployment and not node_by_node(self._chronicle.document)
+        model.take_all(self._events, self._votes_moved(deployment) if hands_over else ())
         file = Path(folder) / f"{self._asked.name}.html"
         html = as_html(model.whole(self._execution, time.time()))
         file.write_text(html, encoding="utf-8")
@@ -186,6 +187,8 @@ class Following:
         known = self._execution is not None
         goes_on = "The deployment goes on" if known else "If the execution was started, it goes on"
         back = f"quorumshift stop {self._asked.name}"
+        if node_by_node(self._chronicle.document):
+            return f"{goes_on}. To stop it and roll it back: {back}"
         return f"{goes_on}. To stop it, and have traffic and votes go back: {back}"
 
     def _summarise(self, footer: str) -> None:

@@ -7,7 +7,7 @@ import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import Any
+from typing import Any, ClassVar
 
 from quorumshift.domain.cluster.health import Decision, Verdict
 from quorumshift.domain.cluster.observation import ClusterObservation
@@ -126,6 +126,14 @@ class DeploymentObservation:
     renewed: int = 0
     analysis: Analysis | None = None
     early: int = 0
+    node_by_node: ClassVar[bool] = False
+
+
+@dataclass(frozen=True, slots=True)
+class NodeByNodeObservation(DeploymentObservation):
+    """The same for a rolling deployment, whose causes name no colour and no target group."""
+
+    node_by_node: ClassVar[bool] = True
 
 
 def interpret(
@@ -214,6 +222,10 @@ def _late(seen: DeploymentObservation) -> DeploymentAssessment | None:
 
 
 def _ending(seen: DeploymentObservation) -> DeploymentAssessment:
+    if seen.deployment.replaced_by and seen.node_by_node:
+        cause = f"a later deployment superseded this one ({_where(seen)})"
+        advice = "Follow that one with `quorumshift watch`."
+        return DeploymentAssessment(DeploymentDecision.FAILED, REPLACED, cause, advice)
     if seen.deployment.replaced_by:
         return DeploymentAssessment(
             DeploymentDecision.FAILED,
@@ -276,10 +288,11 @@ def _not_approved(seen: DeploymentObservation) -> DeploymentAssessment:
 def _tasks_do_not_start(seen: DeploymentObservation) -> DeploymentAssessment:
     last = seen.failures[-1]
     code = f", exit code {last.exit_code}" if last.exit_code is not None else ""
+    which = "new" if seen.node_by_node else "green"
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "TasksDoNotStart",
-        f"{len(seen.failures)} green tasks stopped; the last one: {last.reason}{code}",
+        f"{len(seen.failures)} {which} tasks stopped; the last one: {last.reason}{code}",
         "Read the tasks' logs with `quorumshift report`, fix the image, and deploy it again.",
     )
 
@@ -321,12 +334,13 @@ def _check_failed(check: HookResult) -> DeploymentAssessment:
 def _alarm(seen: DeploymentObservation) -> DeploymentAssessment:
     firing = [alarm for alarm in seen.alarms if alarm.firing]
     names = "; ".join(f"{alarm.name} ({alarm.reason})" for alarm in firing)
+    naming = " An alarm is named after its target group, which may hold either version."
     return DeploymentAssessment(
         DeploymentDecision.DANGER,
         "AlarmRang",
         f"an alarm fired: {names or seen.deployment.message}",
         "Compare the alarm's metric for the old and the new version, then fix the image or the "
-        "threshold. An alarm is named after its target group, which may hold either version.",
+        f"threshold.{'' if seen.node_by_node else naming}",
     )
 
 

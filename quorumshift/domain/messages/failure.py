@@ -28,11 +28,16 @@ STATUS = Command("quorumshift status", "what serves, what is being deployed, the
 VERIFY = Command("quorumshift verify", "is the cluster ready for another deployment?")
 PLAN = Command("quorumshift plan", "where the votes are, and what must happen to move them")
 DOCTOR = Command("quorumshift doctor", "what is wrong in the account, and how to fix it")
+HOW_TO_END_A_HOLD = (
+    "deploy a good version in your usual way, or run `quorumshift stop` to roll it back, or "
+    "`quorumshift resume` to go on"
+)
 _COMMANDS = {
     "ClientError": DOCTOR,
     "ClusterInDanger": VERIFY,
     "ClusterUnsafe": VERIFY,
     "ClusterUnsettled": VERIFY,
+    "DeploymentHeld": STATUS,
     "DeploymentRefused": DOCTOR,
     "MissingResource": DOCTOR,
     "RollbackFailed": PLAN,
@@ -48,7 +53,7 @@ class Failure:
     ``cause``: what was observed, and where.
     ``state``: the state of the service now.
     ``advice``: what the operator should do; empty if ``cause`` includes it.
-    ``command``: what to run first. ``advice`` names no other command.
+    ``command``: what to run first. ``advice`` names another one only after a hold.
     """
 
     code: str

@@ -20,7 +20,7 @@ from quorumshift.domain.deployment.approval import (
 from quorumshift.domain.execution_state import DeploymentRef, DeployState, ExecutionRef
 from quorumshift.domain.messages.execution import execution_page
 from quorumshift.domain.messages.failure import DOCTOR, PLAN, STATUS, Command, command
-from quorumshift.domain.text import one_line, page, pass_or_fail
+from quorumshift.domain.text import and_list, one_line, page, pass_or_fail
 
 _LONGEST_SUBJECT = 99
 """Amazon SNS accepts "UTF-8 text with no line breaks or control characters, and less than 100
@@ -93,17 +93,35 @@ def _width(text: str) -> int:
 def started(service: str, state: DeployState) -> Notification:
     """Report that a deployment was created. Nothing has changed for the users yet."""
     old, new = revision_names(state)
+    commands = (
+        for_execution(state, "watch", "follow it"),
+        for_execution(state, "stop", "stop it and roll it back"),
+    )
+    if state.node_by_node:
+        offered = commands[:1] if state.deployment.restores else commands
+        return compose(service, "started", state, _started_node_by_node(state), offered)
     limit = "the last old voter has left" if state.irreversible else "the old tasks stop"
     text = (
         f"Deployment {state.deployment.id} has started: {new} will replace {old}. The traffic "
         f"moves first, then the votes. If anything fails before {limit}, it is rolled back."
     )
     text += " After that it cannot be undone." if state.irreversible else ""
-    commands = (
-        for_execution(state, "watch", "follow it"),
-        for_execution(state, "stop", "stop it and roll it back"),
-    )
     return compose(service, "started", state, text, commands)
+
+
+def _started_node_by_node(state: DeployState) -> str:
+    deployment, request = state.deployment, state.known_request
+    how = "follows what ECS is deploying" if request and request.follow else "has started"
+    if deployment.restores:
+        how = "brings back the revisions from before an unfinished deployment"
+    where = f" in {and_list(deployment.services)}" if deployment.services else ""
+    then = "held, with all votes locked" if deployment.held_if_bad else "rolled back"
+    text = (
+        f"Deployment {deployment.id} {how}{where}. One node at a time is replaced, when the "
+        f"cluster can spare it. If that fails, the deployment is {then}."
+    )
+    final = " Once the last old voter has left, it cannot be undone."
+    return text + final * state.irreversible
 
 
 def approval_wanted(
@@ -136,20 +154,27 @@ def waits_between_nodes(
     """Report why a rolling deployment waits. ``pause``: the approval that it waits for."""
     text = f"Deployment {deployment}: {text}"
     if pause:
-        return _asks(service, deployment, pause, title, text, "")
+        return _asks(service, deployment, pause, title, text, "", node_by_node=True)
     return compose(service, title, _about(deployment), text, (_WATCH, STATUS))
 
 
 def _asks(
-    service: str, deployment: str, pause: Pause, title: str, text: str, link: str
+    service: str,
+    deployment: str,
+    pause: Pause,
+    title: str,
+    text: str,
+    link: str,
+    *,
+    node_by_node: bool = False,
 ) -> Notification:
     """The commands name the pause, so that whoever reads this late does not answer the next one."""
     at = f"--at {pause.name}"
     # An id of ECS may begin with a hyphen, and would be taken for an option.
     which = f"{at} -- {deployment}" if deployment.startswith("-") else f"{deployment} {at}"
     commands = (
-        Command(f"quorumshift approve {which}", pause.then),
-        Command(f"quorumshift reject {which}", "roll it back"),
+        Command(f"quorumshift approve {which}", pause.leads_to(node_by_node)),
+        Command(f"quorumshift reject {which}", "end it" if node_by_node else "roll it back"),
         _WATCH,
     )
     return compose(service, title, _about(deployment), text, commands, link=link)
@@ -272,6 +297,7 @@ def _about(deployment: str = "", execution: str = "") -> DeployState:
 
 def _facts(state: DeployState) -> list[str]:
     request = state.known_request
+    shifts = state.deployment.id and not state.node_by_node
     rows = {
         "asked for": request and request.what(),
         "description": request and request.description,
@@ -280,7 +306,7 @@ def _facts(state: DeployState) -> list[str]:
         "from": _name(state.revision.old),
         "to": _name(state.revision.new),
         "image": state.revision.image,
-        "traffic": request and state.deployment.id and request.deployment_config,
+        "traffic": request and shifts and request.deployment_config,
         "build": state.build.log,
         "snapshot": state.saved and state.saved.location,
         "deployment": state.deployment.id,

@@ -11,6 +11,7 @@ from quorumshift.domain.deployment.poll import (
     REPLACED,
     DeploymentDecision,
     DeploymentObservation,
+    NodeByNodeObservation,
     assess_deployment,
 )
 from quorumshift.domain.errors import without_retry_hint
@@ -93,9 +94,9 @@ def may_still_be_created(state: DeployState) -> bool:
 def deployed(service: str, state: DeployState, another: str = "") -> Outcome:
     """Report a success. ``another``: the id of a deployment that has started since, or empty."""
     old, new = revision_names(state)
-    text = f"{_serving(state, new)} Its tasks hold all votes."
+    text = _result(state, new)
     if another:
-        text = f"{new} was deployed. {_superseded(another)}"
+        text = f"{new} was deployed. {_superseded(state, another)}"
     if state.stop is not None:
         why = state.error.message if state.error else state.observation.meaning.cause
         why = why.rstrip(". ") or "the cause is unknown"
@@ -104,15 +105,26 @@ def deployed(service: str, state: DeployState, another: str = "") -> Outcome:
     if state.irreversible:
         text += f" It cannot be rolled back: {old} may be unable to read the data."
         undo = STATUS
+    if state.node_by_node and (state.deployment.restores or old == new):
+        undo = STATUS
     commands = (for_execution(state, "watch", _TIMELINE), undo)
-    notification = compose(service, "deployed", state, text, commands)
+    title = "restored" if state.deployment.restores else "deployed"
+    notification = compose(service, title, state, text, commands)
     return Outcome("", "", notification.subject, notification.message)
 
 
 def rolling_back(service: str, state: DeployState, policy: Policy) -> Notification:
     """Report that the rollback begins, or why there is none. The advice comes with the outcome."""
     failure, deployment = _why_stopped(state, policy), state.deployment.id
-    if failure.code == REPLACED:
+    if state.node_by_node and failure.code == REPLACED:
+        title, now = "superseded", "Nothing is rolled back, and the votes stay locked"
+    elif state.node_by_node:
+        title = "rolling back"
+        now = (
+            f"Deployment {deployment} is being rolled back: the revision from before returns, one "
+            "node at a time"
+        )
+    elif failure.code == REPLACED:
         title = "replaced"
         now = "Nothing is rolled back: that deployment continues, and the votes follow its tasks"
     elif state.stop and state.stop.unstoppable:
@@ -138,10 +150,13 @@ def rolled_back(service: str, state: DeployState, policy: Policy, another: str =
     """Report a finished rollback. ``another``: the id of a deployment that has started since."""
     failure = _why_stopped(state, policy)
     replaced = failure.code == REPLACED
-    now = f"{_serving(state, revision_names(state)[0])} Its tasks hold all votes."
+    now = _result(state, revision_names(state)[0])
     if another:
-        now = _superseded(another) if replaced else f"It was rolled back. {_superseded(another)}"
+        now = _superseded(state, another)
+        now = now if replaced or state.node_by_node else f"It was rolled back. {now}"
     title = "replaced" if replaced else "rolled back"
+    if another and state.node_by_node:
+        title = "superseded"
     commands = (for_execution(state, "watch", _TIMELINE), VERIFY)
     return _outcome(service, title, state, replace(failure, state=now), commands)
 
@@ -150,20 +165,38 @@ def failed(service: str, state: DeployState, now: str, touched: bool) -> Outcome
     """Report an execution that could not continue. ``now``: the state of the service. ``touched``:
     whether a deployment had been started."""
     failure = _caught(state.error or CaughtError())
-    cause, advice = failure.cause, failure.advice
-    if earlier := state.observation.meaning.cause:
-        cause = f"{cause.rstrip('. ')}. Before that, {earlier}"
+    cause, advice = _with_earlier_cause(failure, state), failure.advice
     if failure.code == "DeploymentActive" and state.room and state.room.decision == "free":
         advice = _STARTED_LATER
     if state.saving_snapshot and _may_be_rollback(state):
         advice = f"{advice} {_WITHOUT_SNAPSHOT}".lstrip()
     if touched:
-        advice = _REPAIRS.get(failure.code) or f"{CHECK_BY_HAND} {advice}".rstrip()
+        check = (
+            "Check the nodes with `quorumshift status`." if state.node_by_node else CHECK_BY_HAND
+        )
+        advice = _REPAIRS.get(failure.code) or f"{check} {advice}".rstrip()
         commands = (STATUS, for_execution(state, "stop", "stop its deployment if it runs"), PLAN)
     else:
         now += _preemption(state)
         commands = (for_execution(state, "watch", _TIMELINE), VERIFY)
     return _outcome(service, "failed", state, Failure(failure.code, cause, now, advice), commands)
+
+
+def held(service: str, state: DeployState, now: str, ways: str) -> Outcome:
+    """Report a rolling deployment that is left unfinished. ``now``: the state of the services.
+    ``ways``: how the hold ends."""
+    failure = _caught(state.error or CaughtError())
+    advice = f"{failure.advice} {ways[0].upper()}{ways[1:]}".lstrip()
+    failure = Failure(failure.code, _with_earlier_cause(failure, state), now, advice)
+    commands = (STATUS, for_execution(state, "report", "what happened to each node"))
+    return _outcome(service, "held", state, failure, commands)
+
+
+def _with_earlier_cause(failure: Failure, state: DeployState) -> str:
+    earlier = state.observation.meaning.cause
+    if not earlier or (state.node_by_node and earlier in failure.cause):
+        return failure.cause
+    return f"{failure.cause.rstrip('. ')}. Before that, {earlier}"
 
 
 def _outcome(
@@ -188,7 +221,8 @@ def _why_stopped(state: DeployState, policy: Policy) -> Failure:
     """Why the deployment is rolled back. Hook results that arrived after the last poll count."""
     if state.error is not None:
         return _caught(state.error)
-    last = state.optional(DeploymentObservation, "observation")
+    kind = NodeByNodeObservation if state.node_by_node else DeploymentObservation
+    last = state.optional(kind, "observation")
     if last is None:
         return Failure("Unknown", "the deployment was never polled")
     found = assess_deployment(replace(last, checks=state.checks or last.checks), policy)
@@ -215,7 +249,16 @@ def _preemption(state: DeployState) -> str:
     return ""
 
 
-def _superseded(another: str) -> str:
+def _result(state: DeployState, expected: str) -> str:
+    """Which revision serves and votes in the end."""
+    if state.node_by_node:
+        return f"{state.outcome.serving or 'The tasks were not listed'}. The votes stay locked."
+    return f"{_serving(state, expected)} Its tasks hold all votes."
+
+
+def _superseded(state: DeployState, another: str) -> str:
+    if state.node_by_node:
+        return f"A later deployment has the nodes now. {_result(state, '')}"
     return (
         f"Traffic, votes, locks and scaling now belong to deployment {another}, so they were not "
         "checked."

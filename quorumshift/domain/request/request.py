@@ -47,6 +47,7 @@ PREVIOUS = "previous"
 FAIL, SKIP, REPLACE = "fail", "skip", "replace"
 """What to do while another deployment is in progress. ``REPLACE``: stop it first."""
 WHEN_BUSY = (FAIL, SKIP, REPLACE)
+FOLLOWS = "following a deployment of ECS"
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +76,8 @@ class Request:
     ``override_freeze``: why it is deployed although nothing new should be now.
     ``skip_snapshot``: the cluster's data are not saved before it.
     ``as_served``: the revision gets the digest that it served, even if its tag has moved.
+    ``follow``: deploy nothing, and guard the rolling deployment that ECS makes.
+    ``restart``: the one service to deploy again, if each node has a service.
     """
 
     deployment_config: str
@@ -90,6 +93,8 @@ class Request:
     override_freeze: str = ""
     skip_snapshot: bool = False
     as_served: bool = False
+    follow: bool | None = None
+    restart: str | None = None
 
     @property
     def goes_back(self) -> bool:
@@ -98,6 +103,10 @@ class Request:
 
     def what(self) -> str:
         """Describe what is requested, in a few words."""
+        if self.follow:
+            return FOLLOWS
+        if self.restart:
+            return f"a new task for {self.restart}"
         if self.source:
             return f"commit {self.source.commit} of {self.source.repository}"
         if self.image:

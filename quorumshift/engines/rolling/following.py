@@ -21,6 +21,7 @@ from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.handover.locks import is_ours, lock_step
 from quorumshift.domain.handover.rolling import lock_move
 from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.messages.failure import HOW_TO_END_A_HOLD
 from quorumshift.domain.recovery.gaps import Gap, find_gaps, first_expiry
 from quorumshift.domain.recovery.periodic import needs_renewal
 from quorumshift.domain.request.freeze import why_frozen
@@ -44,10 +45,16 @@ FOLLOW = "follow"
 _REQUEST = json.dumps({FOLLOW: True, "description": "started outside quorumshift"})
 _LAG_SECONDS = 60.0
 """How long after an execution's end its last record may be unreadable."""
-HOW_TO_END_A_HOLD = (
-    "deploy a good version in your usual way, or run `quorumshift stop` to roll it back, or "
-    "`quorumshift resume` to go on"
-)
+
+
+def ways_out(frozen: bool) -> str:
+    """Return how a hold ends. ``frozen``: only a freeze holds the deployment."""
+    if not frozen:
+        return HOW_TO_END_A_HOLD
+    return (
+        "wait, because it goes on when the freeze ends; or run `quorumshift stop` to roll it back, "
+        "or `quorumshift resume --override-freeze WHY` to go on now"
+    )
 
 
 def abandon(deployments: RollingDeployments, record: Record, why: str, *, others: bool) -> Record:
@@ -86,7 +93,7 @@ class Follower:
             return found
         if record and record.holds(services) and not self._thawed(record):
             cause = f"Deployment {record.id} is held: {record.message.rstrip('. ')}"
-            held = Gap(f"held-{record.id}", cause, HOW_TO_END_A_HOLD)
+            held = Gap(f"held-{record.id}", cause, ways_out(record.frozen))
             return replace(found, gaps=(*found.gaps, held))
         return self._follow(found, record, services)
 

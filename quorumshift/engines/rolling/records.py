@@ -86,6 +86,11 @@ class Record:
         """Whether it left all services on one side."""
         return self.status in (Status.SUCCEEDED, Status.ROLLED_BACK)
 
+    @property
+    def restores(self) -> bool:
+        """Whether it follows the rollback of an unfinished deployment."""
+        return self.foreign and self.ungated
+
     def holds(self, services: Sequence[ServiceState]) -> bool:
         """Whether it is held, and no service has been deployed since."""
         return self.status is Status.HELD and self.held_at == primaries(services)

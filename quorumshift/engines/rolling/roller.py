@@ -15,7 +15,7 @@ from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, Pause, app
 from quorumshift.domain.deployment.poll import (
     DeploymentAssessment,
     DeploymentDecision,
-    DeploymentObservation,
+    NodeByNodeObservation,
     assess_deployment,
     first_fault,
 )
@@ -98,7 +98,7 @@ class Memory:
 
 
 @dataclass(frozen=True, slots=True)
-class RollingObservation(DeploymentObservation):
+class RollingObservation(NodeByNodeObservation):
     """One poll. ``waits_for``: what must happen before the next step, as a sentence."""
 
     memory: Memory = field(default_factory=lambda: Memory(0.0))

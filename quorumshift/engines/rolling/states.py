@@ -27,14 +27,14 @@ from quorumshift.domain.errors import (
 )
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.notice import kept
-from quorumshift.domain.messages.outcome import Outcome, deployed, failed, rolled_back
+from quorumshift.domain.messages.outcome import Outcome, deployed, failed, held, rolled_back
 from quorumshift.domain.recovery.gaps import METRIC, cannot_observe
 from quorumshift.domain.recovery.rollback import RollbackDecision
 from quorumshift.domain.request.request import PREVIOUS, REPLACE
 from quorumshift.domain.text import and_list, as_json
 from quorumshift.engines.rolling.fitness import judge
 from quorumshift.engines.rolling.fleet import ServiceState
-from quorumshift.engines.rolling.following import FOLLOW, HOW_TO_END_A_HOLD, Follower, abandon
+from quorumshift.engines.rolling.following import FOLLOW, Follower, abandon, ways_out
 from quorumshift.engines.rolling.records import Record, Status, deployments_of, id_for, unsettled
 from quorumshift.engines.rolling.roller import (
     FROZEN,
@@ -54,13 +54,14 @@ Json = dict[str, Any]
 Usual = Callable[[Json], Json]
 _RETRY_SECONDS = 45.0
 """How long a function retries AWS if its state is not retried."""
+_HOLD = "It is held: no further node is replaced, and the votes stay locked"
 
 
 def validate_request(w: Wiring, event: Json, usual: Usual) -> Json:
     """Also takes ``{"follow": true}``: deploy nothing, and guard what ECS is deploying."""
     given = event.get("input")
     if not isinstance(given, dict) or FOLLOW not in given:
-        found = usual(event)
+        found = {**usual(event), "nodeByNode": True}
         if "source" in found["request"]:  # without a project there is no function to say so
             w.builds.require_project()
         return found
@@ -69,10 +70,10 @@ def validate_request(w: Wiring, event: Json, usual: Usual) -> Json:
         raise InvalidRequest("follow: must be true, and cannot name something to deploy")
     # A freeze cannot refuse what has begun. It holds between the nodes.
     found = usual({**event, "input": {"overrideFreeze": FOLLOW, **rest}})
-    found["request"]["overrideFreeze"] = rest.get("overrideFreeze", "")
+    found["request"] |= {"overrideFreeze": rest.get("overrideFreeze", ""), FOLLOW: True}
     if not unsettled(deployments_of(w).fleet.services()):
         found["skipped"] = "ECS deploys nothing that could be followed"
-    return {**found, FOLLOW: True}
+    return {**found, FOLLOW: True, "nodeByNode": True}
 
 
 def make_room(w: Wiring, event: Json, usual: Usual) -> Json:
@@ -98,8 +99,8 @@ def make_room(w: Wiring, event: Json, usual: Usual) -> Json:
 
 
 def register_task_definition(w: Wiring, event: Json, usual: Usual) -> Json:
-    """The revisions are those of the first service. Raises ``DeploymentRefused`` if a service
-    cannot be deployed one node at a time."""
+    """The revisions are those of the first service that is deployed. Raises ``DeploymentRefused``
+    if a service cannot be deployed one node at a time."""
     if not event.get(FOLLOW):
         services = deployments_of(w).fleet.services()
         _refuse_unfit(w, services, {})
@@ -107,7 +108,8 @@ def register_task_definition(w: Wiring, event: Json, usual: Usual) -> Json:
         revisions = {one.name: one.primary.revision for one in services}
         _refuse_unfit(w, services, revisions | {services[0].name: found["to"]})
         return found
-    first = deployments_of(w).fleet.services()[0]
+    services = deployments_of(w).fleet.services()
+    first = next((one for one in services if one.replaced), services[0])
     to = first.primary.revision
     return {"from": first.serving, "to": to, "image": w.definitions.image(to), "registered": False}
 
@@ -179,7 +181,14 @@ def create_deployment(w: Wiring, event: Json, usual: Usual) -> Json:
     ):
         _refuse_other(state, last, services, ())
     deployments.save(record)
-    return {"id": own, "adopted": adopted, "scalingSuspended": False}
+    return {
+        "id": own,
+        "adopted": adopted,
+        "scalingSuspended": False,
+        "services": list(record.targets),
+        "restores": record.restores,
+        "heldIfBad": record.ungated or (record.foreign and not w.settings.roll_back_others),
+    }
 
 
 def _record(
@@ -200,7 +209,7 @@ def _record(
         id=id_for(state.execution.id),
         mark=mark_for(
             state.execution.id,
-            revision.new or services[0].primary.revision,
+            services[0].primary.revision if foreign else revision.new,
             before[services[0].name],
             irreversible=state.irreversible and not restores,
             approve=request.approval,
@@ -295,7 +304,7 @@ def stop_deployment(w: Wiring, event: Json, usual: Usual) -> Json:
     else:
         record = abandon(deployments, record, why, others=others)
     if record.status is Status.HELD:
-        raise DeploymentHeld(f"deployment {record.id} is held")
+        raise DeploymentHeld(f"deployment {record.id} cannot go on: {why}")
     return {"wasRunning": was_running, "progress": record.deployment().progress.value}
 
 
@@ -317,7 +326,7 @@ def poll_rollback(w: Wiring, event: Json, usual: Usual) -> Json:
         if record := deployments.find(own):
             deployments.hold(record, meaning.cause)
         if meaning.error == HELD:
-            raise DeploymentHeld(f"deployment {own} is held: {meaning.cause}")
+            raise DeploymentHeld(f"the rollback of {own} cannot go on: {meaning.cause}")
         raise RollbackFailed(f"the rollback of {own} did not finish: {meaning.cause}")
     waits = meaning is None or meaning.decision is DeploymentDecision.WAIT
     cluster = seen.cluster
@@ -356,34 +365,41 @@ def _verified(w: Wiring, event: Json, outcome: Callable[[DeployState, str], Outc
     found = {
         "checks": to_json(w.evidence().read(state.deployment.id)),
         "cluster": to_json(w.observer.judge_once(None).verdict),
-        "serving": _running(w),
+        "serving": running(w),
     }
     return {**to_json(outcome(DeployState.read({**event, "outcome": found}), another)), **found}
 
 
-def _running(w: Wiring) -> str:
+def running(w: Wiring) -> str:
     """Which revisions run, as a sentence."""
     names = [arn.rpartition("/")[2] for arn in w.service.revisions().values()]
     each = sorted({name: names.count(name) for name in names}.items())
     counted = [f"{name} ({count} task{'s' * (count != 1)})" for name, count in each]
-    return f"{and_list(counted)} run{'s' * (len(each) == 1)}" if each else "No task runs"
+    return f"Now running: {and_list(counted)}" if each else "No task runs"
 
 
 def notify_failed(w: Wiring, event: Json, usual: Usual) -> Json:
     """Rolls back or holds what is still open, and notifies the operator."""
     state = DeployState.read(event)
+    is_held = False
     try:
         now, touched = _leave_safe(w, state)
-        now = f"{now}. {_running(w)}" if touched else now
+        is_held = now == _HOLD
+        now = f"{now}. {running(w)}" if touched else now
     except Exception as error:  # noqa: BLE001 # the execution must still reach its end
         now, touched = f"The votes stay locked. This could not be done: {error}", True
-    outcome = failed(w.settings.service, state, now, touched)
+    if is_held:
+        last = state.optional(RollingObservation, "observation")
+        frozen = bool(last and last.meaning and last.meaning.error == FROZEN)
+        outcome = held(w.settings.service, state, now, ways_out(frozen))
+    else:
+        outcome = failed(w.settings.service, state, now, touched)
     retries = RetryBudget(w.clock, w.clock.now() + _RETRY_SECONDS)
     try:
         retries.call(partial(w.notifier.publish, outcome.subject, outcome.message))
     except Exception as error:  # noqa: BLE001 # the cause then says so
         outcome = outcome.undelivered(error)
-    return {**to_json(outcome), "touched": touched}
+    return {**to_json(outcome), "touched": touched, "held": is_held}
 
 
 def _leave_safe(w: Wiring, state: DeployState) -> tuple[str, bool]:
@@ -391,7 +407,7 @@ def _leave_safe(w: Wiring, state: DeployState) -> tuple[str, bool]:
     deployments, error = deployments_of(w), state.error
     why = error.message if error else "its execution has failed"
     if error and error.name in (HELD, RollbackFailed.__name__):
-        return "No further lock is released, and the locks are renewed", True
+        return _HOLD, True
     record = deployments.newest()
     if record is None or record.id != id_for(state.execution.id):
         if state.deployment.id or not state.data.get(FOLLOW) or (record and record.is_open):
@@ -404,7 +420,7 @@ def _leave_safe(w: Wiring, state: DeployState) -> tuple[str, bool]:
     if record.status is Status.RUNNING:
         record = abandon(deployments, record, why, others=w.settings.roll_back_others)
     if record.status is Status.HELD:
-        return f"Deployment {record.id} is held: {HOW_TO_END_A_HOLD}", True
+        return _HOLD, True
     if record.status is Status.ROLLING_BACK:
         return f"Deployment {record.id} is being rolled back; another execution follows that", True
     return f"Deployment {record.id} has ended ({record.deployment().progress.value})", True

@@ -11,7 +11,7 @@ from typing import Any
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult, execution_page
 from quorumshift.domain.text import as_json
-from quorumshift.report.findings import failures, short
+from quorumshift.report.findings import failures, node_by_node, short, table
 from quorumshift.report.record import facts, failure_of, record, titled, word, worth_a_line
 from quorumshift.report.timeline import Timeline, TimelineEntry
 from quorumshift.report.web.snapshots import SnapshotSeries
@@ -96,9 +96,11 @@ class PageModel(Timeline):
         found = record(execution, self.place, now)
         self._take_pending()
         frames, entries = self._snapshots.frames, self.entries
+        is_held = table(found, "nodeByNode").get("held")
         shown = {
+            **({"nodeByNode": True} if node_by_node(found) else {}),
             "title": titled(found),
-            "note": _LAST_SEEN if found["ending"] in _NOT_SEEN else "",
+            "note": _LAST_SEEN if found["ending"] in _NOT_SEEN and not is_held else "",
             "ending": found["ending"],
             "cause": failure_of(execution, self.place).text("\n"),
             "execution": execution.name,

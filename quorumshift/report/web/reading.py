@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorumshift.report.findings import table
+from quorumshift.report.findings import node_by_node, table
 from quorumshift.report.web.page import PageModel
 
 if TYPE_CHECKING:
@@ -28,5 +28,6 @@ def read_page_model(
 
 def add_handovers(model: PageModel, handovers: HandoverHistories) -> None:
     """Add the events of the deployment's handovers since the last call."""
-    if deployment := table(model.document, "deployment").get("id"):
+    deployment = table(model.document, "deployment").get("id")
+    if deployment and not node_by_node(model.document):
         model.take_handovers(handovers.news(str(deployment)))

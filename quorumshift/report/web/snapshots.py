@@ -24,18 +24,22 @@ from quorumshift.report.findings import (
     Document,
     alarms,
     approval,
+    node_by_node,
     nodes,
     rollout,
+    sides,
     stages,
+    steps,
     table,
     texts,
     traffic,
     verdict,
+    waits_for,
     waits_for_approval,
 )
 from quorumshift.report.nodes import Nodes
 from quorumshift.report.plan import step_text
-from quorumshift.states import ACT, OBSERVE, PLAN, STATES, WAITS
+from quorumshift.states import ACT, OBSERVE, PLAN, POLLING_COMMENTS, STATES, WAITS
 
 STAGES_SAY = {
     "BeforeInstall": "The Raft cluster is checked, and its votes are locked",
@@ -67,6 +71,9 @@ class SnapshotSeries:
     ``votes``: how far it is: ``{"goal", "done", "crossed", "refused"}``; ``done`` counts steps.
     ``turns``: where the handover changed its goal: ``{"done", "goal", "why"}``.
     ``approval``: ``{"testUrl", "until"}`` while it waits for a person; empty afterwards.
+    ``sides``: in a rolling deployment, the heading of each colour's nodes.
+
+    A rolling deployment has no ``traffic``, and only those ``steps`` that are done.
     """
 
     def __init__(self, policy: Policy) -> None:
@@ -82,14 +89,17 @@ class SnapshotSeries:
         """The last poll before the hook that may ask for an approval of the traffic. That hook's
         hour is counted from here: rather a poll too early than too late."""
         self._says = ""
+        self._node_by_node = False
         self._looked = 0.0
         """When the cluster was seen as it is shown."""
 
     def take(self, event: Event) -> None:
         """Add one event of ``deploy``."""
+        self._node_by_node |= node_by_node(event.document)
         if event.type is EventType.ENTERED and event.state in STATES:
             if not STATES[event.state].quiet:
-                self._add(event.at, says=_first_sentence(STATES[event.state].comment))
+                own = POLLING_COMMENTS.get(event.state) if self._node_by_node else ""
+                self._add(event.at, says=_first_sentence(own or STATES[event.state].comment))
         # A wait ends with the poll before it, which the handover may have superseded.
         elif event.type is EventType.LEFT and event.document and event.state not in WAITS:
             self._add(event.at, **self._deployment(event.document), **self._approval(event))
@@ -125,7 +135,26 @@ class SnapshotSeries:
             found["traffic"] = {colour: weights[colour] for colour in ("blue", "green")}
         if told := alarms(document):
             found["alarms"] = [str(one["name"]) for one in told if one["ringing"]]
-        return found | self._cluster_of(document)
+        found |= self._cluster_of(document)
+        return found | (self._steps_of(document) if self._node_by_node else {})
+
+    def _steps_of(self, document: Document) -> dict[str, Any]:
+        """The steps of a rolling deployment, and where it turned back."""
+        headings = {colour: word.capitalize() for colour, word in sides(document).items()}
+        if not (done := steps(document)):
+            return {"sides": headings}
+        names = self._names.name_or_address if self._names else str
+        forward = sum(not step["back"] for step in done)
+        why = table(table(document, "observation"), "meaning").get("cause") or ""
+        return {
+            "sides": headings,
+            "steps": [
+                {"step": f"{step['kind']} {names(step['address'])}", "why": step["reason"]}
+                for step in done
+            ],
+            "votes": {"done": len(done)},
+            "turns": [{"done": forward, "goal": "blue", "why": why}] * (forward < len(done)),
+        }
 
     def _approval(self, event: Event) -> dict[str, Any]:
         """What the operator needs for an answer, while the deployment waits for one."""
@@ -137,6 +166,9 @@ class SnapshotSeries:
             return {"approval": {}} if "approval" in self._shown else {}
         asked = approval(document)
         until = asked.until or self._before_hook + HOOK_MINUTES * 60
+        if self._node_by_node:  # it waits until the deployment's deadline
+            began = table(table(document, "observation"), "memory").get("began", event.at)
+            until = began + table(document, "timing").get("deadlineSeconds", 0)
         return {"approval": {"testUrl": asked.test_url, "until": until}}
 
     def _says_of(self, document: Document, known: list[Document]) -> str:
@@ -148,8 +180,11 @@ class SnapshotSeries:
         if stop and stop.get("progress") != "succeeded":  # else it was too late to stop it
             return "The deployment is being rolled back"
         if pause := waits_for_approval(document):
-            return f"Green waits for a person before {pause.then}: approve or reject it"
+            who, then = "It" if self._node_by_node else "Green", pause.leads_to(self._node_by_node)
+            return f"{who} waits for a person before {then}: approve or reject it"
         running = next((str(one["name"]) for one in known if one["status"] == "running"), "")
+        if waits := waits_for(document):
+            return f"{running} of {len(known)}: {waits}" if running else waits
         if running == _VOTES_MOVE and self._says:
             return self._says
         if running == _VOTES_MOVE and table(table(document, "observation"), "analysis").get(
@@ -175,7 +210,7 @@ class SnapshotSeries:
         """Return the nodes and the cluster's figures; empty if a later observation is already
         shown, because ``deploy`` carries a stale one from state to state. ``judged``: the verdict's
         evidence; if empty, it is computed here."""
-        self._names = Nodes(seen, self._names)
+        self._names = Nodes(seen, self._names, by_task=self._node_by_node)
         if seen.at < self._looked:
             return {}
         self._looked = seen.at

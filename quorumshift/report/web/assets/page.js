@@ -11,6 +11,14 @@ const $ = (id) => document.getElementById(id);
 const SIGNS = { done: "✔", running: "▶", failed: "✘", ended: "■", pending: "·", skipped: "–" };
 const NEEDS_GREEN = "The quorum needs green: blue alone has too few votes. A rollback moves votes back first.";
 const COLOURS = { blue: "Blue, the version before", green: "Green, the new version", none: "Without a task" };
+/** What a rolling deployment calls the parts of the page, by their ids. It has no traffic and no hooks. */
+const NODE_BY_NODE = {
+  "key-votes": "the new tasks' share of the votes",
+  "key-turn": "the rollback began",
+  "h-votes": "Steps",
+  "h-stages": "Nodes",
+  "h-hooks": "What the checks found",
+};
 
 /** An element with its properties and children. */
 function make(tag, properties, ...children) {
@@ -119,7 +127,8 @@ function renderApproval({ testUrl, until }) {
     return ["Try the new version at ", link];
   });
   const left = until - shownAt;
-  show("left", left > 0 ? `About ${clock(left)} left to answer. Then it is rolled back.` : "The time to answer is up.");
+  const then = story.nodeByNode ? "Then its deadline has passed." : "Then it is rolled back.";
+  show("left", left > 0 ? `About ${clock(left)} left to answer. ${then}` : "The time to answer is up.");
 }
 
 function renderTraffic({ traffic, stages }) {
@@ -135,7 +144,7 @@ function renderTraffic({ traffic, stages }) {
   });
 }
 
-function renderCluster({ nodes, cluster }) {
+function renderCluster({ nodes, cluster, sides }) {
   draw("quorum", cluster, (seen) => {
     if (!seen) return ["Nobody has looked at it yet."];
     const many = `${seen.voters} ${seen.voters === 1 ? "voter" : "voters"}, ${seen.healthy} healthy; ${seen.quorum} must agree`;
@@ -144,11 +153,11 @@ function renderCluster({ nodes, cluster }) {
     const leader = seen.leader ? `; ${seen.leader} leads in term ${seen.term}` : "; nobody leads";
     return [`${many}, so `, make("strong", { className: more < 1 ? "bad" : "" }, spare), leader];
   });
-  draw("nodes", nodes, (seen) =>
+  draw("nodes", [nodes, sides], ([seen]) =>
     Object.keys(COLOURS).map((colour) => {
       const some = (seen ?? []).filter((node) => node.colour === colour);
       if (!some.length) return null;
-      return make("div", {}, make("h3", {}, COLOURS[colour]), make("ul", {}, ...some.map(tile)));
+      return make("div", {}, make("h3", {}, sides?.[colour] ?? COLOURS[colour]), make("ul", {}, ...some.map(tile)));
     }),
   );
 }
@@ -180,7 +189,7 @@ function renderVotes({ votes, steps, turns = [] }) {
   draw("path", [votes.done, steps, turns], ([done, rows]) => [
     ...rows.flatMap((row, at) => {
       const className = at < done ? "done" : at === done ? "now" : "next";
-      const title = `${row.why} Then ${row.tolerance} may fail.`;
+      const title = "tolerance" in row ? `${row.why} Then ${row.tolerance} may fail.` : row.why;
       const mark = row.noReturn ? make("li", { className: "mark", title: NEEDS_GREEN }, "from here the quorum needs green") : null;
       return [...turnsAt(at), mark, make("li", { className, title }, at < done ? `✔ ${row.step}` : row.step)];
     }),
@@ -192,12 +201,15 @@ function renderVotes({ votes, steps, turns = [] }) {
 
 /** Where the handover changed its goal. It has a line of its own: the steps after it go the other way. */
 function turn({ goal, why }) {
-  const what = goal === "blue" ? "↩ turned back to blue" : "↪ on to green again";
+  const back = story.nodeByNode ? "↩ rolled back" : "↩ turned back to blue";
+  const what = goal === "blue" ? back : "↪ on to green again";
   return make("li", { className: "turn" }, make("strong", {}, what), why ? `: ${why}` : "");
 }
 
 /** What does not depend on the chosen moment. */
 function renderWhole() {
+  $("shift").hidden = $("key-traffic").hidden = Boolean(story.nodeByNode);
+  if (story.nodeByNode) for (const [id, text] of Object.entries(NODE_BY_NODE)) $(id).textContent = text;
   draw("facts", story.facts, (facts) =>
     Object.entries({ ...facts, next: story.next })
       .filter(([, text]) => text)
