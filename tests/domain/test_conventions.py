@@ -64,6 +64,7 @@ SAYS_SOMETHING: dict[str, Any] = {
     "Policy.voters": "all",
     "Problem.locks_green": True,
     "Report.capabilities": "full",
+    "ServiceTasks.may_retire": True,
     "Request.when_busy": "fail",
     # The keeper looks after a deployment unless it was seen that somebody else does, or need not.
     "PeriodicObservation.followed": True,

@@ -21,7 +21,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from enum import Enum, auto
+from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import Colour, Node, RaftRole, quorum
 from quorumshift.domain.handover.facts import Facts
@@ -45,14 +45,14 @@ class ServiceTasks:
     """Whether its outdated tasks may be replaced. Not if its primary deployment is known as bad."""
 
 
-class Gate(Enum):
+class Gate(StrEnum):
     """What the checks between two nodes allow."""
 
-    OPEN = auto()
+    OPEN = "open"
     """The next node may begin."""
-    PAUSED = auto()
+    PAUSED = "paused"
     """A swap that has begun is finished, and no other begins."""
-    CLOSED = auto()
+    CLOSED = "closed"
     """A swap that has begun is undone, if the old member is still there."""
 
 

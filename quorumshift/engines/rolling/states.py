@@ -61,10 +61,10 @@ def validate_request(w: Wiring, event: Json, usual: Usual) -> Json:
     """Also takes ``{"follow": true}``: deploy nothing, and guard what ECS is deploying."""
     given = event.get("input")
     if not isinstance(given, dict) or FOLLOW not in given:
-        found = {**usual(event), "nodeByNode": True}
+        found = usual(event)
         if "source" in found["request"]:  # without a project there is no function to say so
             w.builds.require_project()
-        return found
+        return {**found, "nodeByNode": True}
     rest = {key: value for key, value in given.items() if key != FOLLOW}
     if given[FOLLOW] is not True or rest.keys() & {"image", "source", "taskDefinition", "whenBusy"}:
         raise InvalidRequest("follow: must be true, and cannot name something to deploy")

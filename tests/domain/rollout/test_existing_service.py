@@ -78,7 +78,7 @@ def test_an_adopted_service_keeps_its_rule_and_gets_one_for_tests() -> None:
     [
         ({}, 1, "has 0 load balancers"),
         ({"loadBalancers": [{}, {}]}, 1, "has 2 load balancers"),
-        ({"loadBalancers": [{"targetGroupArn": "arn:one"}]}, 1, "names no second .* beside it"),
+        ({"loadBalancers": [{"targetGroupArn": "arn:one"}]}, 1, "names no second .* rolling"),
         (adopted(alternateTargetGroupArn="arn:three"), 1, "uses the target group arn:three"),
         (adopted(testListenerRule=RULE), 1, "uses the rule .*/3, which is not of arn:test"),
         (adopted(), 0, "gets requests from 0 rules of arn:test"),
