@@ -1,0 +1,70 @@
+"""``init --from-service`` and ``doctor`` against an ECS that runs the services."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from awsstage.core.world import REGION
+from awsstage.testing.service import engine, service, until
+from quorumshift.cli.main import main
+from quorumshift.config import load
+
+pytestmark = pytest.mark.slow
+
+__all__ = ["engine", "service"]
+
+
+@pytest.fixture
+def nodes(service):
+    """The names of three services. The stage itself deletes the first."""
+    yield (names := (service.name, "the-second", "the-third"))
+    for name in names[1:]:
+        service.ecs.delete_service(cluster=service.name, service=name, force=True)
+
+
+def test_siblings_are_adopted_and_the_advice_of_doctor_restarts_no_task(
+    service, nodes, tmp_path, monkeypatch, capsys
+):
+    monkeypatch.setenv("AWS_ENDPOINT_URL", service.world.endpoint)
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "a")
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "b")
+    ecs, cluster, file = service.ecs, service.name, tmp_path / "quorumshift.toml"
+    where = ("--config", str(file), "--region", REGION)
+    ports = [{"containerPort": port} for port in (8080, 2379)]
+    same = {
+        "cluster": cluster,
+        "taskDefinition": service.definition(portMappings=ports),
+        "networkConfiguration": service.network,
+    }
+    for name in nodes:
+        ecs.create_service(serviceName=name, desiredCount=1, launchType="FARGATE", **same)
+
+    def deployments():
+        found = ecs.describe_services(cluster=cluster, services=nodes)["services"]
+        return {each["id"]: each["rolloutState"] for one in found for each in one["deployments"]}
+
+    def doctor():
+        capsys.readouterr()
+        main(["doctor", "--output", "json", *where])
+        groups = json.loads(capsys.readouterr().out)["groups"]
+        its = (one for group in groups if group["name"] == "deployment" for one in group["checks"])
+        return {one["name"]: one["fix"] for one in its if one["state"] == "ng"}
+
+    until(lambda: {*deployments().values()} == {"COMPLETED"})
+    before = deployments()
+    assert main(["init", "--from-service", f"{cluster}/the-second", *where]) == 0
+    assert load(file).ecs_services == tuple(sorted(nodes))
+    failed = doctor()
+    assert failed.keys() == {"percentages", "disk"}
+    assert "minimumHealthyPercent to 0 and maximumPercent to 100" in failed["percentages"]
+    for name in nodes[:2]:
+        ecs.update_service(
+            cluster=cluster,
+            service=name,
+            deploymentConfiguration={"minimumHealthyPercent": 0, "maximumPercent": 100},
+            availabilityZoneRebalancing="DISABLED",
+        )
+    assert doctor().keys() == {"percentages (the-third)", "disk"}
+    assert deployments() == before
