@@ -430,7 +430,7 @@ class Wiring:
 
     @cached_property
     def approval_gate(self) -> ApprovalGate:
-        from quorumshift.domain.messages.execution import dashboard_page
+        from quorumshift.domain.messages.console import dashboard_page
         from quorumshift.usecases.approvals import ApprovalGate
 
         settings = self.settings

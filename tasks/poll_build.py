@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.request.images import judge
+from quorumshift.domain.request.builds import judge
 from tasks.wiring import answers_ping, wiring
 
 
@@ -14,11 +14,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.build``: ``{"id", "status", "phase", "log", "image", "waited"}``, status ``running``
     or ``succeeded``. Raises ``BuildFailed`` with phase, reason and log."""
     state = DeployState.read(event)
-    build, source = wiring().builds.describe(state.build.id), state.request.source
+    build = wiring().builds.describe(state.build.id)
     waited = state.build.waited + state.timing.build_poll_seconds
-    built = judge(
-        build, source.commit if source else "", waited, state.timing.build_deadline_seconds
-    )
+    built = judge(build, state.commit, waited, state.timing.build_deadline_seconds)
     return {
         "id": build.id,
         "status": "succeeded" if built else "running",

@@ -7,8 +7,8 @@ from typing import Any
 from quorumshift.config.checks import analysis_minutes
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.budgets import (
-    EVENTS_A_LOOK,
-    EVENTS_A_RETRIED_LOOK,
+    EVENTS_PER_POLL,
+    EVENTS_PER_RETRIED_POLL,
     no_failed_polls,
     pace,
 )
@@ -58,9 +58,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     build = BUILD_DEADLINE_SECONDS if request.source else 0
     room = ROOM_SECONDS if request.when_busy == REPLACE else 0
     loops = (
-        *((seconds, EVENTS_A_RETRIED_LOOK) for seconds in (room, build) if seconds),
-        (deadline, EVENTS_A_LOOK),
-        (deadline, EVENTS_A_LOOK),  # of the rollback
+        *((seconds, EVENTS_PER_RETRIED_POLL) for seconds in (room, build) if seconds),
+        (deadline, EVENTS_PER_POLL),
+        (deadline, EVENTS_PER_POLL),  # of the rollback
     )
     poll = pace(settings.poll_seconds, loops)
     return {

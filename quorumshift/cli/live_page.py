@@ -20,9 +20,10 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qs, urlsplit
 
 from quorumshift.cli.service import Service, somebody, tell
+from quorumshift.domain.data import table
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, Pause
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError
-from quorumshift.report.findings import table, waits_for_approval
+from quorumshift.report.findings import waits_for_approval
 from quorumshift.report.web.page import as_html
 
 if TYPE_CHECKING:

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import OPTIONAL_PATH, key
-from quorumshift.domain.deployment.checks import LATE_MINUTES
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -54,6 +53,9 @@ class OwnCheck:
 
 def analysis_minutes(checks: tuple[OwnCheck, ...]) -> int:
     """Return how long the handover may wait for the metrics, once green has all traffic."""
+    # Not at the top: every function imports this module.
+    from quorumshift.domain.deployment.checks import LATE_MINUTES
+
     return max((own.minutes + LATE_MINUTES for own in checks if own.holds), default=0)
 
 

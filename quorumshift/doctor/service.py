@@ -26,7 +26,7 @@ from quorumshift.doctor.checks import (
 from quorumshift.doctor.expected import SECOND_SERVICE, Expected
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
-from quorumshift.domain.request.revisions import lacking
+from quorumshift.domain.request.images import lacking
 
 NO_SERVICE = ("ClusterNotFoundException", "ServiceNotFoundException")
 _STEADY = "STEADY_STATE"

@@ -279,3 +279,9 @@ def read_fields(text: str | None, **patterns: str) -> dict[str, str] | None:
     found = {name: value for name, _, value in (w.partition(":") for w in (text or "").split(" "))}
     fits = (name in found and re.fullmatch(one, found[name]) for name, one in patterns.items())
     return found if all(fits) else None
+
+
+def table(document: Mapping[str, Any], key: str) -> Mapping[str, Any]:
+    """The object under ``key``, or an empty one."""
+    found = document.get(key)
+    return found if isinstance(found, Mapping) else {}

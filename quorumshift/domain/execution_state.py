@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
-from quorumshift.domain.data import from_json, from_partial_json, stored_as
+from quorumshift.domain.data import from_json, from_partial_json, stored_as, table
 from quorumshift.domain.deployment.budgets import MOST_FAILED
 from quorumshift.domain.deployment.progress import HookResult
 
@@ -219,6 +219,11 @@ class DeployState(_State):
             return self.request
         except ValueError:
             return None
+
+    @property
+    def commit(self) -> str:
+        """The commit that the request asks to build, or empty."""
+        return str(table(table(self.data, "request"), "source").get("commit") or "")
 
     @property
     def irreversible(self) -> bool:

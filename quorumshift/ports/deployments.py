@@ -6,14 +6,13 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
-from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.deployment.progress import Alarm, Deployment, HookResult, TrafficStep
-from quorumshift.domain.messages.execution import Execution, Position
-from quorumshift.domain.recovery.rollback import ReverseHandovers
-
 if TYPE_CHECKING:
+    from quorumshift.domain.cluster.observation import Colour
     from quorumshift.domain.deployment.marks import Mark
+    from quorumshift.domain.deployment.progress import Alarm, Deployment, HookResult, TrafficStep
     from quorumshift.domain.deployment.serving import Deployed
+    from quorumshift.domain.messages.execution import Execution, Position
+    from quorumshift.domain.recovery.rollback import ReverseHandovers
 
 RECONCILE = "reconcile-"
 """The name of a handover that belongs to no deployment begins with this."""

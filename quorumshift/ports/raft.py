@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Protocol
 
 from quorumshift.domain.cluster.observation import RaftView
 from quorumshift.domain.cluster.policy import Capabilities
-from quorumshift.domain.recovery.lone_restart import SavedSnapshot
 
 if TYPE_CHECKING:
     from quorumshift.domain.recovery.bootstrap import BootstrapRecord, Statuses
+    from quorumshift.domain.recovery.lone_restart import SavedSnapshot
 
 
 class RaftControl(Protocol):

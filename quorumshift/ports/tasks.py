@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from quorumshift.domain.cluster.observation import Replacement, Task
-from quorumshift.domain.deployment.progress import TaskFailure
-from quorumshift.domain.request.images import BuildStatus
-from quorumshift.domain.request.request import Source
+
+if TYPE_CHECKING:
+    from quorumshift.domain.deployment.progress import TaskFailure
+    from quorumshift.domain.request.builds import BuildStatus
+    from quorumshift.domain.request.request import Source
 
 
 @dataclass(frozen=True, slots=True)

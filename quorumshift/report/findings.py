@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from quorumshift.domain.data import table
 from quorumshift.domain.deployment.approval import Approval, Pause, approval_of
 from quorumshift.domain.deployment.marks import StopRequest, find_stop
 from quorumshift.domain.deployment.progress import HookResult
@@ -122,12 +123,6 @@ def verdict(document: Document) -> Document:
     if after := table(table(document, "outcome"), "cluster"):
         return after
     return {} if "rollback" in document else table(table(document, "observation"), "verdict")
-
-
-def table(document: Document, key: str) -> Document:
-    """The object under ``key``, or an empty one."""
-    found = document.get(key)
-    return found if isinstance(found, Mapping) else {}
 
 
 def build_line(document: Document) -> str:

@@ -11,7 +11,8 @@ from quorumshift.domain.deployment.approval import HANDOVER, HANDOVER_MINUTES, T
 from quorumshift.domain.deployment.marks import unread_text
 from quorumshift.domain.deployment.progress import TrafficStep
 from quorumshift.domain.deployment.strategy import risk_of_baking
-from quorumshift.domain.messages.execution import ExecutionResult, execution_page
+from quorumshift.domain.messages.console import execution_page
+from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.messages.notice import voter_lines
 from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.lone_restart import RecoveryPlan

@@ -14,6 +14,7 @@ from rich.panel import Panel
 from rich.table import Table
 from rich.text import Text
 
+from quorumshift.domain.data import table
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position
 from quorumshift.domain.text import pass_or_fail
 from quorumshift.report.findings import (
@@ -26,7 +27,6 @@ from quorumshift.report.findings import (
     nodes,
     short,
     stages,
-    table,
     texts,
     traffic,
     verdict,

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Any
 
-from quorumshift.domain.data import from_json
+from quorumshift.domain.data import from_json, table
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position, ending
 from quorumshift.domain.messages.failure import Command, Failure, first_command
@@ -17,7 +17,6 @@ from quorumshift.report.findings import (
     checks,
     short,
     stop_request,
-    table,
     traffic,
     waits_for_approval,
 )

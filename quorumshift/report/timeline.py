@@ -9,12 +9,13 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from quorumshift.domain.data import table
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC
 from quorumshift.domain.deployment.poll import DeploymentDecision
 from quorumshift.domain.deployment.progress import StageStatus
 from quorumshift.domain.deployment.strategy import STAGES
 from quorumshift.domain.messages.execution import Event, EventType, Position
-from quorumshift.report.findings import Document, approval, findings, stages, table
+from quorumshift.report.findings import Document, approval, findings, stages
 from quorumshift.states import DEPLOYMENT, STATES, WAITS
 
 

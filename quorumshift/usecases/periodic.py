@@ -14,6 +14,7 @@ from quorumshift.domain.cluster.replacement import ReplacementProgress
 from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS, find_lost_quorum, fingerprint
 from quorumshift.domain.data import stored_as
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.budgets import LONGEST_EXECUTION_SECONDS
 from quorumshift.domain.deployment.progress import HookResult, Progress
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.messages.notice import not_guarded, quorum_lost, unreconciled
@@ -40,8 +41,6 @@ from quorumshift.usecases.reconciling import NodeReplacer, Reconciler
 from quorumshift.usecases.retries import RetryBudget, other_deployment
 from quorumshift.usecases.vote_locks import VoteLocks
 
-LONGEST_SECONDS = 9 * 86_400.0
-"""The longest time that a deployment and its rollback take, in seconds."""
 _LONGEST_PAUSE = 30.0
 """Before the second observation. The policy's time may be longer than ``Keep`` may run."""
 
@@ -113,7 +112,9 @@ class PeriodicReconciler:
 
     def observe(self) -> PeriodicObservation:
         """Observe everything that the periodic reconciler decides from. Raises ``Transient``."""
-        since = datetime.fromtimestamp(self.clock.now() - LONGEST_SECONDS, UTC).isoformat()
+        since = datetime.fromtimestamp(
+            self.clock.now() - LONGEST_EXECUTION_SECONDS, UTC
+        ).isoformat()
         ours = self.history.newest_of_ours(since)
         moving = bool(self.handovers.running())
         suspended = self.scaling.suspended_for()

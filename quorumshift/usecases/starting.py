@@ -9,6 +9,7 @@ from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.approval import must_go_on
+from quorumshift.domain.deployment.budgets import LONGEST_EXECUTION_SECONDS
 from quorumshift.domain.deployment.marks import ROOM_SECONDS
 from quorumshift.domain.deployment.progress import HookResult, Progress
 from quorumshift.domain.errors import DeploymentActive, Transient
@@ -16,7 +17,6 @@ from quorumshift.domain.recovery.rollback import RollbackDecision
 from quorumshift.domain.text import one_line
 from quorumshift.ports.deployments import RECONCILE, DeploymentReader, Deployments, Handovers
 from quorumshift.ports.system import Clock
-from quorumshift.usecases.periodic import LONGEST_SECONDS
 from quorumshift.usecases.watching import DeploymentMonitor, PollIntervals, RollbackStatus
 
 WAIT_SECONDS = 15.0
@@ -146,7 +146,9 @@ class Preemptor:
         if active:  # if it is a rollback, then what it rolls back
             other = self.monitor.deployments.brief(active).undoes or active
             return replace(before, deployment=other, stopped=self._was_told(other, why))
-        since = datetime.fromtimestamp(self.monitor.clock.now() - LONGEST_SECONDS, UTC).isoformat()
+        since = datetime.fromtimestamp(
+            self.monitor.clock.now() - LONGEST_EXECUTION_SECONDS, UTC
+        ).isoformat()
         last = self.history.newest_of_ours(since)
         if last is None:
             return before

@@ -11,7 +11,7 @@ from awsstage.server import EmbeddedAws
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.codebuild import CodeBuilds
 from quorumshift.domain.errors import BuildFailed, InvalidRequest
-from quorumshift.domain.request.images import BuildStatus, judge
+from quorumshift.domain.request.builds import BuildStatus, judge
 from quorumshift.domain.request.request import Source
 
 COMMIT = "0a1b2c3d" * 5

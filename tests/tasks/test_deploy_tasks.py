@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from quorumshift.config.checks import OwnCheck, analysis_minutes
-from quorumshift.domain.deployment.budgets import EVENTS_A_LOOK, pace
+from quorumshift.domain.deployment.budgets import EVENTS_PER_POLL, pace
 from quorumshift.domain.deployment.marks import mark_for, read_mark
 from quorumshift.domain.errors import (
     ClusterUnsafe,
@@ -46,7 +46,7 @@ def test_a_long_deadline_polls_slower_to_stay_within_the_history(world):
     for minutes in range(7200, 7210):  # so that rounding hides nothing
         world.configure(deadline_minutes=minutes)
         timing = world.validate()["timing"]
-        assert timing["pollSeconds"] == pace(30, ((minutes * 60, EVENTS_A_LOOK),) * 2) > 30
+        assert timing["pollSeconds"] == pace(30, ((minutes * 60, EVENTS_PER_POLL),) * 2) > 30
 
 
 def test_a_build_counts_for_the_history_as_well(world):

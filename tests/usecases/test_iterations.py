@@ -12,7 +12,7 @@ from quorumshift.domain.cluster.observation import Colour, Task, quorum
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.deployment.budgets import BRISK_TURNS, least_pause
+from quorumshift.domain.deployment.budgets import UNPAUSED_ITERATIONS, least_pause
 from quorumshift.domain.deployment.progress import Progress
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
@@ -316,7 +316,7 @@ def test_after_many_turns_it_slows_down_to_save_its_history() -> None:
     look = machine(service).observe(DEPLOYMENT)
     first = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
     assert (first.number, first.settle_seconds) == (1, 0)
-    for turns in (BRISK_TURNS - 1, BRISK_TURNS):
+    for turns in (UNPAUSED_ITERATIONS - 1, UNPAUSED_ITERATIONS):
         last = replace(first, number=turns)
         planned = next_iteration(look, Colour.GREEN, last, None, service.raft.dialect, POLICY)
         assert planned.number == turns + 1

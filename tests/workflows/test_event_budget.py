@@ -10,16 +10,16 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from quorumshift.domain.deployment.budgets import (
-    BRISK_TURNS,
-    EVENTS_A_LOOK,
-    EVENTS_A_MISSED_LOOK,
-    EVENTS_A_RETRIED_LOOK,
-    EVENTS_A_TURN,
+    EVENTS_PER_FAILED_POLL,
+    EVENTS_PER_ITERATION,
+    EVENTS_PER_POLL,
+    EVENTS_PER_RETRIED_POLL,
     MOST_EARLY,
     MOST_EVENTS,
     MOST_FAILED,
     OTHER_EVENTS,
     SLOW_SECONDS,
+    UNPAUSED_ITERATIONS,
     least_pause,
     pace,
 )
@@ -74,8 +74,8 @@ def most_events(poll: int, room: int, build: int, deadline: int) -> int:
 
 
 def paced(asked: int, room: int, build: int, deadline: int) -> int:
-    rollout = (deadline, EVENTS_A_LOOK)
-    before = ((room, EVENTS_A_RETRIED_LOOK), (build, EVENTS_A_RETRIED_LOOK))
+    rollout = (deadline, EVENTS_PER_POLL)
+    before = ((room, EVENTS_PER_RETRIED_POLL), (build, EVENTS_PER_RETRIED_POLL))
     return pace(asked, (*before, rollout, rollout))
 
 
@@ -92,12 +92,12 @@ def test_no_state_is_passed_again_but_after_a_wait() -> None:
 
 def test_a_poll_adds_as_many_events_as_the_budget_assumes() -> None:
     assert {
-        "WaitForRoom": EVENTS_A_RETRIED_LOOK,
-        "WaitForBuild": EVENTS_A_RETRIED_LOOK,
-        "WaitForDeployment": EVENTS_A_LOOK,
-        "WaitForRollback": EVENTS_A_LOOK,
+        "WaitForRoom": EVENTS_PER_RETRIED_POLL,
+        "WaitForBuild": EVENTS_PER_RETRIED_POLL,
+        "WaitForDeployment": EVENTS_PER_POLL,
+        "WaitForRollback": EVENTS_PER_POLL,
     } == SEEN
-    assert set(MISSED.values()) == {EVENTS_A_MISSED_LOOK}
+    assert set(MISSED.values()) == {EVENTS_PER_FAILED_POLL}
 
 
 @pytest.mark.slow
@@ -121,7 +121,7 @@ def test_the_worst_build_rollout_and_rollback_fit_into_one_history(
 
 def test_if_one_more_poll_does_not_fit_the_pause_grows() -> None:
     """The last poll of each loop comes after its deadline, and counts too."""
-    more = MOST_FAILED * sum(MISSED.values()) + 2 * MOST_EARLY * EVENTS_A_LOOK
+    more = MOST_FAILED * sum(MISSED.values()) + 2 * MOST_EARLY * EVENTS_PER_POLL
     seconds = 7 * (MOST_EVENTS - OTHER_EVENTS - more - 2)
     assert pace(5, ((seconds, 1), (0, 1))) == 7
     assert pace(5, ((seconds, 1), (1, 1))) == 8
@@ -129,7 +129,7 @@ def test_if_one_more_poll_does_not_fit_the_pause_grows() -> None:
 
 
 def test_only_a_handover_that_gets_nowhere_is_slowed_down() -> None:
-    pauses = [least_pause(turns) for turns in (0, 1, BRISK_TURNS, BRISK_TURNS + 1)]
+    pauses = [least_pause(turns) for turns in (0, 1, UNPAUSED_ITERATIONS, UNPAUSED_ITERATIONS + 1)]
     assert pauses == [0, 0, 0, SLOW_SECONDS]
 
 
@@ -142,7 +142,7 @@ A_TURN = ("Observe", "Plan", "WhatNext", "Act", "Settle")
 
 
 def test_a_turn_of_the_handover_adds_as_many_events_as_assumed() -> None:
-    assert sum(cost(HANDOVER[name]) for name in A_TURN) == EVENTS_A_TURN
+    assert sum(cost(HANDOVER[name]) for name in A_TURN) == EVENTS_PER_ITERATION
 
 
 @given(seconds=st.floats(0, 10))
@@ -155,7 +155,7 @@ def test_a_handover_that_acts_and_gets_nowhere_ends_by_itself(seconds: float) ->
     events, began, turns = BOTH_ENDS + 3 * tries, 0.0, 0
     while began <= LONGEST_SECONDS:
         turns += 1
-        events += EVENTS_A_TURN
+        events += EVENTS_PER_ITERATION
         began += seconds + least_pause(turns)
     events += sum(worst(HANDOVER[name]) for name in ("WhichGoal", "Conclude", "WasItAskedFor"))
     assert events < MOST_EVENTS

@@ -5,15 +5,17 @@ from __future__ import annotations
 import itertools
 import re
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import code, every, message
 from quorumshift.domain.errors import BuildFailed, InvalidRequest
-from quorumshift.domain.messages.execution import build_page
-from quorumshift.domain.request.images import BuildStatus
-from quorumshift.domain.request.request import Source
+from quorumshift.domain.messages.console import build_page
+from quorumshift.domain.request.builds import BuildStatus
+
+if TYPE_CHECKING:
+    from quorumshift.domain.request.request import Source
 
 _RUNNING = "IN_PROGRESS"
 _MARK = "EXECUTION_MARK"

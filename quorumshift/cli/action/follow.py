@@ -23,10 +23,11 @@ from quorumshift.cli.action.aws_cli import CallFailed, History, call, register
 from quorumshift.cli.action.request import Asked, BadInput, asked
 from quorumshift.cli.errors import ExitCode, code_of, tracebacks_made_safe
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.data import table
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.recovery.rollback import names_of_handovers
 from quorumshift.domain.text import job_line, markdown, one_line, page
-from quorumshift.report.findings import Document, table, texts
+from quorumshift.report.findings import Document, texts
 from quorumshift.report.github import JobLog, as_markdown
 from quorumshift.report.record import record, titled
 from quorumshift.report.timeline import Timeline

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from quorumshift.cli.definition_file import names_a_file, read_definition
-from quorumshift.domain.messages.execution import execution_page
+from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.request.request import first_line
 from quorumshift.files import BadFile
 

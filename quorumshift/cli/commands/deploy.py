@@ -26,7 +26,7 @@ from quorumshift.cli.service import (
 )
 from quorumshift.domain.deployment.approval import APPROVALS
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.messages.execution import execution_page
+from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.request.request import REPLACE, first_line
 from quorumshift.domain.text import one_line
 from quorumshift.report.timeline import ASKS

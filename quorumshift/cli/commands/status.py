@@ -16,8 +16,8 @@ from quorumshift.cli.service import (
     tell,
     with_service,
 )
+from quorumshift.domain.data import table
 from quorumshift.domain.errors import ObservationFailed, QuorumshiftError
-from quorumshift.report.findings import table
 from quorumshift.report.wrapping import width
 
 if TYPE_CHECKING:

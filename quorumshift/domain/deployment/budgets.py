@@ -13,16 +13,16 @@ import math
 from collections.abc import Sequence
 
 MOST_EVENTS = 25_000
-EVENTS_A_LOOK = 14
+EVENTS_PER_POLL = 14
 """The most history events of one poll: the wait for an event fails (5), a plain pause replaces it
 (2), then the poll (5) and a Choice (2)."""
-EVENTS_A_MISSED_LOOK = 11
+EVENTS_PER_FAILED_POLL = 11
 """The events of a failed poll: the poll, the state that counts it, a Choice and a pause."""
 MOST_EARLY = 60
 """How many waits of a loop count as shortened when an event ends them. The longest traffic shift
 causes about 45 events. Later waits count in full, so that a flood of events reaches the deadline
 before it fills the history."""
-EVENTS_A_RETRIED_LOOK = 15
+EVENTS_PER_RETRIED_POLL = 15
 """The events of one poll of a build or a preempted deployment. Those loops do not count failed
 polls; each poll gets at most three attempts instead."""
 OTHER_EVENTS = 2_300
@@ -32,20 +32,22 @@ MOST_FAILED = 240
 """How many polls of a loop may fail: two hours at 30 s each. Then the deployment is stopped, or its
 rollback is abandoned. None of our functions ran in that time, so nothing could have been done
 earlier."""
-MISSED_EVENTS = 2 * MOST_FAILED * EVENTS_A_MISSED_LOOK
+MISSED_EVENTS = 2 * MOST_FAILED * EVENTS_PER_FAILED_POLL
 """The events of the failed polls of the deployment and of its rollback."""
-EARLY_EVENTS = 2 * MOST_EARLY * EVENTS_A_LOOK
+EARLY_EVENTS = 2 * MOST_EARLY * EVENTS_PER_POLL
 """The events of their early polls."""
 
 
-EVENTS_A_TURN = 19
+EVENTS_PER_ITERATION = 19
 """The events of one iteration of ``handover``: three functions (5 each), a Choice and a Wait."""
-BRISK_TURNS = 400
+UNPAUSED_ITERATIONS = 400
 """How many iterations may follow each other without a pause. No handover that makes progress needs
 more."""
 SLOW_SECONDS = 5
 """The shortest pause after that. It slows down a handover that acts without progress, so that its
 own deadline ends it, with a reason, and not the length of its history."""
+LONGEST_EXECUTION_SECONDS = 9 * 86_400.0
+"""The longest time that a deployment and its rollback take, in seconds."""
 
 
 def woken_after(seconds: float) -> dict[str, int]:
@@ -53,9 +55,9 @@ def woken_after(seconds: float) -> dict[str, int]:
     return {"seconds": max(0, round(seconds))}
 
 
-def least_pause(turns: int) -> int:
+def least_pause(iterations: int) -> int:
     """The shortest pause of a handover after so many iterations, in seconds."""
-    return 0 if turns <= BRISK_TURNS else SLOW_SECONDS
+    return 0 if iterations <= UNPAUSED_ITERATIONS else SLOW_SECONDS
 
 
 def pace(asked: int, loops: Sequence[tuple[int, int]]) -> int:

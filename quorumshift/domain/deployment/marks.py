@@ -8,7 +8,6 @@ mark after its execution has ended.
 
 from __future__ import annotations
 
-import hashlib
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -60,7 +59,7 @@ def mark_for(
 ) -> Mark:
     """Build the mark of an execution that replaces the revision ``replaces`` with
     ``task_definition``. All three are ARNs."""
-    digest = hashlib.sha256(execution_id.encode()).hexdigest()[:12]
+    digest = build_mark(execution_id)[:12]
     family, _, revision = task_definition.rpartition(":")
     before, _, over = replaces.rpartition(":")
     served = int(over) if before == family else None
@@ -69,6 +68,8 @@ def mark_for(
 
 def build_mark(execution_id: str) -> str:
     """Derive 32 hex digits from an execution's id."""
+    import hashlib  # only here: it loads OpenSSL, which is slow
+
     return hashlib.sha256(execution_id.encode()).hexdigest()[:32]
 
 

@@ -18,7 +18,7 @@ from quorumshift.domain.deployment.approval import (
     Pause,
 )
 from quorumshift.domain.execution_state import DeploymentRef, DeployState, ExecutionRef
-from quorumshift.domain.messages.execution import execution_page
+from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.failure import DOCTOR, PLAN, STATUS, Command, command
 from quorumshift.domain.text import one_line, page, pass_or_fail
 

@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from quorumshift.domain.messages.execution import alarm_page
+from quorumshift.domain.messages.console import alarm_page
 from quorumshift.domain.text import one_line, page
 
 LONGEST_TEXT = 3000

@@ -1,4 +1,4 @@
-"""Decides which images may be deployed, and whether a build has produced its image.
+"""Decides which images and revisions may be deployed.
 
 Everybody who may start a deployment may name an image, and the image that runs gets the service's
 secrets. So only images of the service's own repository are allowed, and of those in ``[images]
@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import fnmatch
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.errors import BuildFailed, InvalidRequest
+from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import ImageReference, parse_image
+from quorumshift.domain.text import and_list
 
 _HUB = "docker.io"
 """The registry of a reference that names none, for every container runtime."""
@@ -171,62 +172,21 @@ def _covers(entry: str, asked: str) -> bool:
     return asked.startswith(entry[:-1]) if entry.endswith("/*") else asked == entry
 
 
-@dataclass(frozen=True, slots=True)
-class BuildStatus:
-    """The status of a build.
-
-    ``id``: the build's.
-    ``running``: it has not ended.
-    ``succeeded``: it has ended well.
-    ``commit``: the commit that was checked out; empty before that.
-    ``image``: the image that was pushed, with its digest; empty before that.
-    ``phase``: the phase that it is in, or in which it failed.
-    ``said``: why it failed.
-    ``log``: a link to its log.
-    """
-
-    id: str
-    running: bool
-    succeeded: bool
-    commit: str
-    image: str
-    phase: str
-    said: str
-    log: str
+def lacking(needed: Mapping[str, str], variables: Mapping[str, str]) -> list[str]:
+    """The names of the ``needed`` variables that a container lacks, or has with another value."""
+    return [name for name, value in needed.items() if variables.get(name) != value]
 
 
-def judge(build: BuildStatus, commit: str, waited: int, deadline: int) -> bool:
-    """Whether the image is ready.
-
-    ``commit``: the commit that was requested, perhaps shortened.
-    ``waited``, ``deadline``: seconds.
-
-    Raises ``BuildFailed`` if there will be no image, or if another commit was built: a branch or a
-    tag may have the name of a commit.
-    """
-    if build.running and waited < deadline:
-        return False
-    if build.running:
-        raise _failed(build, f"it was still running after {waited // 60} minutes")
-    if not build.succeeded:
-        raise _failed(build, build.said)
-    if not build.commit.startswith(commit):
-        raise _failed(
-            build,
-            f"it checked out {build.commit or 'an unknown commit'} instead of {commit}; write all "
-            "40 digits of the commit",
-        )
-    if not build.image:
-        raise _failed(
-            build,
-            "it succeeded but did not tell the image; deploy the stack again to restore its "
-            "buildspec",
-        )
-    return True
-
-
-def _failed(build: BuildStatus, why: str) -> BuildFailed:
-    return BuildFailed(
-        f"build {build.id} produced no image (phase {build.phase}): {why.rstrip('.')}. "
-        f"Its log is {f'at {build.log}' if build.log else 'in the CodeBuild console'}"
+def why_self_promoting(
+    revision: str, needed: Mapping[str, str], variables: Mapping[str, str]
+) -> str:
+    """Return the refusal if the nodes would promote themselves, else empty. It quotes none of the
+    container's ``variables``."""
+    marks = [f"{name}={needed[name]}" for name in lacking(needed, variables)]
+    if not marks:
+        return ""
+    return (
+        f"{revision} lacks {and_list(marks)}, so new nodes would vote before anybody has tried "
+        "them, and a rollback would end voters. Register a revision with that in its plain "
+        "environment, and deploy it: `quorumshift deploy --task-definition REVISION`"
     )

@@ -5,7 +5,6 @@ It never says where. Cluster, service and deployment group only come from the co
 
 from __future__ import annotations
 
-import difflib
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -298,6 +297,8 @@ def _text(value: Mapping[str, Any], key: str, longest: int, where: str = "") -> 
 def _refuse_unknown(value: Mapping[str, Any], allowed: tuple[str, ...], where: str) -> None:
     for key in value:
         if key not in allowed:
+            import difflib  # only here: most functions import this module
+
             near = difflib.get_close_matches(key, allowed)
             hint = f"did you mean {near[0]}? " if near and near[0] not in _WEAKENING else ""
             raise InvalidRequest(

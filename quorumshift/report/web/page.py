@@ -9,7 +9,8 @@ from importlib.resources import files
 from typing import Any
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult, execution_page
+from quorumshift.domain.messages.console import execution_page
+from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.text import as_json
 from quorumshift.report.findings import failures, short
 from quorumshift.report.record import facts, failure_of, record, titled, word, worth_a_line

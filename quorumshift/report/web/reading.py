@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorumshift.report.findings import table
+from quorumshift.domain.data import table
 from quorumshift.report.web.page import PageModel
 
 if TYPE_CHECKING:

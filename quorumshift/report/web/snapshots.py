@@ -14,7 +14,7 @@ from quorumshift.domain.cluster.health import assess, lag_of
 from quorumshift.domain.cluster.observation import ClusterObservation, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.data import from_json, table, to_json
 from quorumshift.domain.deployment.approval import HOOK_MINUTES, TRAFFIC
 from quorumshift.domain.handover.locks import is_locked
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
@@ -27,7 +27,6 @@ from quorumshift.report.findings import (
     nodes,
     rollout,
     stages,
-    table,
     texts,
     traffic,
     verdict,

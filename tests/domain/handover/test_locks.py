@@ -8,7 +8,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Membership, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.budgets import EVENTS_A_LOOK, pace
+from quorumshift.domain.deployment.budgets import EVENTS_PER_POLL, pace
 from quorumshift.domain.handover.locks import (
     RENEWED_TIMES,
     SHORTEST_MINUTES,
@@ -170,7 +170,7 @@ def test_the_shortest_lock_lasts_for_three_of_the_slowest_looks() -> None:
     s, or later to save the execution's history."""
     longest = 7200 * 60
     for asked, deadline in ((300, 180 * 60), (300, longest), (5, longest)):
-        loops = [(each, EVENTS_A_LOOK) for each in (BUILD_DEADLINE_SECONDS, deadline, deadline)]
+        loops = [(each, EVENTS_PER_POLL) for each in (BUILD_DEADLINE_SECONDS, deadline, deadline)]
         apart = pace(asked, loops) + 360
         assert RENEWED_TIMES * apart <= SHORTEST_MINUTES * 60
 

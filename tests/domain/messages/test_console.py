@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.messages.execution import alarm_page, build_page, execution_page
+from quorumshift.domain.messages.console import alarm_page, build_page, execution_page
 
 REST = "123456789012"
 

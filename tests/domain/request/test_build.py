@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.errors import BuildFailed
-from quorumshift.domain.request.images import BuildStatus, judge
+from quorumshift.domain.request.builds import BuildStatus, judge
 
 COMMIT = "0a1b2c3d" * 5
 DONE = BuildStatus(

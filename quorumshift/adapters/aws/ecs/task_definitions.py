@@ -19,10 +19,9 @@ from quorumshift.domain.deployment.serving import (
     served,
 )
 from quorumshift.domain.errors import InvalidRequest, MissingResource
-from quorumshift.domain.request.images import digest_of
+from quorumshift.domain.request.images import digest_of, why_self_promoting
 from quorumshift.domain.request.preview import changes
 from quorumshift.domain.request.request import CURRENT, PREVIOUS
-from quorumshift.domain.request.revisions import why_self_promoting
 
 
 class EcsTaskDefinitions:
