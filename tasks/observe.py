@@ -9,7 +9,6 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.recovery.gaps import needs_hooks
 from quorumshift.domain.releases import VERSION, StackRelease
-from quorumshift.domain.request.request import KEYS
 from tasks.wiring import answers_ping, evidence, wiring
 
 
@@ -21,6 +20,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     w, asked = wiring(), HandoverInput.read(event)
     look = w.handover.observe(asked.deployment or None)
     if asked.goal is None:  # a command asks, which may be of another release
+        from quorumshift.domain.request.request import KEYS
+
         look = replace(look, release=StackRelease(VERSION, KEYS))
     if asked.deployment and asked.goal is None:  # for ``status`` and ``doctor``
         deployment = w.deployments.brief(asked.deployment)

@@ -9,10 +9,10 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.budgets import (
     EVENTS_PER_POLL,
     EVENTS_PER_RETRIED_POLL,
+    ROOM_SECONDS,
     no_failed_polls,
     pace,
 )
-from quorumshift.domain.deployment.marks import ROOM_SECONDS
 from quorumshift.domain.errors import DeploymentsFrozen
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.request import (

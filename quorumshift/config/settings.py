@@ -19,11 +19,11 @@ from quorumshift.config.checks import OwnCheck
 from quorumshift.config.keys import DISCOVERIES, FROM_NODES, TLS, TLS_OFF, VERIFY_FULL
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.deployment.existing_service import ExistingService
 from quorumshift.domain.errors import InvalidConfiguration
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
+    from quorumshift.domain.deployment.existing_service import ExistingService
 
 
 PREFIX = "QUORUMSHIFT_"
@@ -120,7 +120,7 @@ class Settings:
     """The same for both target groups, ``targetgroup/name/id``."""
     snapshots: str = ""
     """The bucket for snapshots; empty: none is saved."""
-    existing: ExistingService | None = None
+    existing: "ExistingService | None" = None
     """The roles, target groups and listeners that each deployment gives a service which no stack
     of ours defines. Only the function that starts deployments has it."""
     database_ca: str = ""
@@ -186,6 +186,10 @@ def _written(value: Any) -> str:
 
 def _type_of(setting: Field[Any], earlier: Mapping[str, Any]) -> Any:
     """Return the type to read. ``earlier``: the settings before this one."""
+    if setting.name == "existing":  # only one function has it
+        from quorumshift.domain.deployment.existing_service import ExistingService
+
+        return ExistingService
     if setting.name == "raft_options":
         return registry.server_kind(earlier["dialect"]).own_keys.table
     if setting.name == "engine_options":

@@ -14,6 +14,7 @@ from typing import Protocol
 
 from quorumshift.domain.cluster.health import (
     Verdict,
+    fully_capable,
     health_of,
     membership_problems,
     termination_guard,
@@ -26,7 +27,7 @@ from quorumshift.domain.cluster.observation import (
     RaftRole,
     Report,
 )
-from quorumshift.domain.cluster.policy import Capabilities, Policy, fully_capable
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.data import also_written_as, stored_as
 from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.handover.goal import (

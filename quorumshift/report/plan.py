@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from itertools import pairwise
 
 from quorumshift.domain import text as shown
+from quorumshift.domain.cluster.health import limited_nodes
 from quorumshift.domain.cluster.observation import Colour, RaftRole
-from quorumshift.domain.cluster.policy import limited_nodes
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.strategy import risk_of_baking
 from quorumshift.domain.handover.steps import LockCover, PathRow, PlanDecision, Step, StepKind

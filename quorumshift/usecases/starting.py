@@ -9,8 +9,7 @@ from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.approval import must_go_on
-from quorumshift.domain.deployment.budgets import LONGEST_EXECUTION_SECONDS
-from quorumshift.domain.deployment.marks import ROOM_SECONDS
+from quorumshift.domain.deployment.budgets import LONGEST_EXECUTION_SECONDS, ROOM_SECONDS
 from quorumshift.domain.deployment.progress import HookResult, Progress
 from quorumshift.domain.errors import DeploymentActive, Transient
 from quorumshift.domain.recovery.rollback import RollbackDecision

@@ -15,7 +15,7 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.functions import ObserveFunction
 from quorumshift.cli.preview import fitted
 from quorumshift.config import Deployment, load
-from quorumshift.domain.cluster.policy import limited_nodes
+from quorumshift.domain.cluster.health import limited_nodes
 from quorumshift.domain.deployment.marks import Mark, read_mark
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.handover.lock_record import LockRecord, read_lock_record

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.domain.deployment.marks import ROOM_SECONDS
+from quorumshift.domain.deployment.budgets import ROOM_SECONDS
 from quorumshift.domain.errors import DeploymentActive
 from quorumshift.domain.recovery.rollback import GRACE
 from tests.crash.scripted import DENIED, DEPLOYMENT, DOWN

@@ -18,12 +18,12 @@ from quorumshift.domain.deployment.budgets import (
     MOST_EVENTS,
     MOST_FAILED,
     OTHER_EVENTS,
+    ROOM_SECONDS,
     SLOW_SECONDS,
     UNPAUSED_ITERATIONS,
     least_pause,
     pace,
 )
-from quorumshift.domain.deployment.marks import ROOM_SECONDS
 from quorumshift.domain.handover.steps import LONGEST_SECONDS
 from quorumshift.domain.recovery.rollback import ATTEMPTS
 from quorumshift.domain.request.request import BUILD_DEADLINE_SECONDS

@@ -24,6 +24,7 @@ from quorumshift.domain.cluster.observation import (
     Colour,
     Membership,
     Node,
+    NodeCapabilities,
     RaftRole,
     quorum,
 )
@@ -31,11 +32,8 @@ from quorumshift.domain.cluster.policy import (
     UNNAMED_CONTRACT,
     LimitedContract,
     Policy,
-    explain_missing_list,
-    is_limited,
-    limited_nodes,
 )
-from quorumshift.domain.text import comma_list
+from quorumshift.domain.text import and_list, comma_list
 
 _PIECED_TOGETHER = (
     "The member list is inferred, as allow_inferred permits. A member that does not answer "
@@ -489,3 +487,43 @@ def termination_guard(observation: ClusterObservation, stopping: Colour, policy:
         return Verdict(Decision.ABORT, tuple(reasons), evidence)
     well = f"{where}, {health.leader.address} leads, tolerance is {tolerance}: {stopping} may stop."
     return Verdict(Decision.PROCEED, (well,), evidence)
+
+
+def is_limited(node: Node) -> bool:
+    """Whether the node reported limited capabilities; ``False`` while it is unreachable."""
+    return node.report is not None and node.report.capabilities is NodeCapabilities.LIMITED
+
+
+def limited_nodes(observation: ClusterObservation) -> tuple[str, ...]:
+    """Return the addresses of the nodes that reported limited capabilities."""
+    return tuple(node.address for node in observation.nodes if is_limited(node))
+
+
+def fully_capable(observation: ClusterObservation) -> frozenset[str]:
+    """Addresses of the nodes that can remove a member and transfer leadership while they lead.
+
+    All tasks of one task set run one image. So an unreachable node counts as limited if another
+    node of its colour is. If none is, it counts as fully capable. That is safe, because a node
+    votes and leads only after it has answered; and without it no first node could ever be admitted.
+    """
+    limited_colours = {node.colour for node in observation.nodes if is_limited(node)}
+    return frozenset(
+        node.address
+        for node in observation.nodes
+        if not (is_limited(node) if node.report else node.colour in limited_colours)
+    )
+
+
+def explain_missing_list(
+    observation: ClusterObservation, contract: LimitedContract
+) -> tuple[str, str]:
+    """Why limited nodes make the member list unreliable, and what the operator can do about it."""
+    nodes = limited_nodes(observation)
+    speak = "speaks" if len(nodes) == 1 else "speak"
+    missing = f"({', '.join(contract.lacks)} missing)"
+    return (
+        f"{and_list(nodes)} {speak} {contract.name}, which does not return the member list "
+        f"{missing}: the list is inferred and cannot be verified.",
+        "Deploy a version that returns it first, with allow_inferred in the policy for that one "
+        f"deployment: {contract.page}.",
+    )

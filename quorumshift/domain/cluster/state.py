@@ -7,7 +7,6 @@ come back, because its disk is deleted with the task.
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any
@@ -140,6 +139,8 @@ def fingerprint(cluster: ClusterObservation, seconds: int = SAME_CAUSE_SECONDS) 
     It keeps an execution from being started twice, and a message from being sent twice. It covers
     every node, reachable or not; without a quorum, only what distinguishes one loss from another.
     """
+    import hashlib  # only here: it loads OpenSSL, which ``Plan`` does not need
+
     lost = find_lost_quorum(cluster)
     seen = _of_loss(lost) if lost else _of_nodes(cluster)
     text = repr((seen, int(cluster.at // seconds)))

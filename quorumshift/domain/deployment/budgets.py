@@ -1,4 +1,4 @@
-"""How often an execution may poll, and how many polls may fail.
+"""How long an execution may wait, how often it may poll, and how many polls may fail.
 
 Step Functions ends an execution whose history has 25,000 events (AWS Step Functions Developer
 Guide, "Service quotas", Standard workflows). No ``Catch`` runs then, and nobody would follow the
@@ -48,6 +48,8 @@ SLOW_SECONDS = 5
 own deadline ends it, with a reason, and not the length of its history."""
 LONGEST_EXECUTION_SECONDS = 9 * 86_400.0
 """The longest time that a deployment and its rollback take, in seconds."""
+ROOM_SECONDS = 3600
+"""How long an execution waits for the deployment that it preempts. A rollback takes minutes."""
 
 
 def woken_after(seconds: float) -> dict[str, int]:

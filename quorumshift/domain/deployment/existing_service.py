@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from quorumshift.domain.deployment.strategy import stages_of_hooks
 from quorumshift.domain.errors import DeploymentRefused
 from quorumshift.names import kebab
 
@@ -110,9 +111,6 @@ class ExistingService:
         }
 
     def _hooks(self, hook_prefix: str) -> list[dict[str, Any]]:
-        # Not at the top: every function imports this module.
-        from quorumshift.domain.deployment.strategy import stages_of_hooks
-
         _, partition, _, region, account, _ = self.production.split(":")
         functions = f"arn:{partition}:lambda:{region}:{account}:function:{hook_prefix}"
         return [

@@ -116,9 +116,6 @@ def _number(prefix: str, words: Sequence[str]) -> int | None:
 CONTINUE = "Continue"
 """The name of the hook result that records a preemption."""
 
-ROOM_SECONDS = 3600
-"""How long an execution waits for the deployment that it preempts. A rollback takes minutes."""
-
 
 def make_room(execution: str, who: str, what: str) -> HookResult:
     """Build the record of a preemption, for the evidence of the preempted deployment.

@@ -40,7 +40,7 @@ AWS_UNAVAILABLE = "Deploy again when AWS responds (see https://health.aws.amazon
 GRACE_SECONDS = 60
 """Seconds that the engine gets to act on an alarm or a failed hook by itself."""
 _AFTER_HOOK = {
-    "BeforeInstall": "Once that is fixed, deploy the same image again: it was never started.",
+    "BeforeInstall": "You can deploy the same image again: it was never started.",
     HANDOVER_STAGE: "Find out from the logs of the Raft leader and of the green tasks why the "
     "votes did not move, then deploy again.",
 }

@@ -10,6 +10,7 @@ from quorumshift.domain.cluster.health import (
     Verdict,
     assess,
     complaint,
+    fully_capable,
     health_of,
     lag_of,
     membership_problems,
@@ -21,7 +22,7 @@ from quorumshift.domain.cluster.observation import (
     RaftRole,
     quorum,
 )
-from quorumshift.domain.cluster.policy import Capabilities, Policy, fully_capable
+from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.handover.locks import locked
 
 

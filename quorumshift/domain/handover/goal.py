@@ -6,13 +6,14 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
+from quorumshift.domain.cluster.health import fully_capable
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
     Node,
     RaftRole,
 )
-from quorumshift.domain.cluster.policy import Policy, fully_capable
+from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import WAS_STOPPED
 from quorumshift.domain.handover.facts import Facts
 from quorumshift.domain.handover.locks import (

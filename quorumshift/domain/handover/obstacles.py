@@ -7,15 +7,13 @@ from dataclasses import replace
 
 from quorumshift.domain.cluster.health import (
     alarms,
+    explain_missing_list,
     foreign_nodes_text,
+    limited_nodes,
     never_confirmable,
 )
 from quorumshift.domain.cluster.observation import Colour, quorum
-from quorumshift.domain.cluster.policy import (
-    Policy,
-    explain_missing_list,
-    limited_nodes,
-)
+from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.facts import Facts
 from quorumshift.domain.handover.goal import awaits_tasks
 from quorumshift.domain.handover.locks import protected_by_others

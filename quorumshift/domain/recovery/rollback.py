@@ -6,9 +6,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from quorumshift.domain.cluster.health import claimants
+from quorumshift.domain.cluster.health import claimants, is_limited
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
-from quorumshift.domain.cluster.policy import Policy, is_limited
+from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import Deployment, Progress, StageStatus
 from quorumshift.domain.handover.locks import unneeded_locks

@@ -9,6 +9,9 @@ import pytest
 from quorumshift.domain.cluster.health import (
     Decision,
     assess,
+    explain_missing_list,
+    fully_capable,
+    limited_nodes,
     membership_problems,
     termination_guard,
 )
@@ -17,13 +20,7 @@ from quorumshift.domain.cluster.observation import (
     Membership,
     quorum,
 )
-from quorumshift.domain.cluster.policy import (
-    LimitedContract,
-    Policy,
-    explain_missing_list,
-    fully_capable,
-    limited_nodes,
-)
+from quorumshift.domain.cluster.policy import LimitedContract, Policy
 from quorumshift.domain.text import and_list
 from quorumshift.servers.snaketron import KIND
 from tests.domain.strategies import fleet
