@@ -436,5 +436,5 @@ WAITS = frozenset(state.name for state in DEPLOY if state.type is StateType.WAIT
 
 
 def tasks(states: tuple[State, ...]) -> tuple[str, ...]:
-    """The names of those that a function runs."""
+    """Return the names of the states that a Lambda function runs."""
     return tuple(state.name for state in states if state.type is StateType.TASK)

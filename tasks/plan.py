@@ -15,9 +15,9 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.plan``: a ``Planned``, whose ``decision`` and ``goal`` say what is next. If the last
-    step got no answer, ``$.act`` holds the error that a Catch put there. The poll shows whether the
-    step was done."""
+    """→ ``$.plan``: an ``Iteration``, whose ``decision`` and ``goal`` say what is next. If the last
+    step got no response, ``$.act`` holds the error that a Catch put there. The poll shows whether
+    the step was done."""
     # The planner takes most of the time that this function needs to load.
     from quorumshift.domain.cluster.state import ClusterState
     from quorumshift.domain.handover.iteration import next_iteration
@@ -36,12 +36,12 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         rolling_back=bool(asked.deployment) and not asked.hook,
     )
     if planned.notify:
-        _tell(asked.deployment, planned.reason)
+        _notify(asked.deployment, planned.reason)
     return dict(to_json(planned))
 
 
-def _tell(deployment: str, reason: str) -> None:
-    """Tell operators once. If the message cannot be sent, the handover continues: its end is told
+def _notify(deployment: str, reason: str) -> None:
+    """Notify the operator once. If that fails, the handover continues: its end is reported
     anyway."""
     from quorumshift.domain.messages.notice import still_waiting
 

@@ -402,7 +402,7 @@ DOCUMENTS: Mapping[str, Any] = {
     "probe": Annotated[dict[str, Any], Together((Finding, _Left))] | Questions,
     "raft": Diagnosis,
 }
-"""Verb → the type of what it prints."""
+"""Command → the type of what it prints."""
 
 
 def schema(command: str, document: Any) -> Schema:

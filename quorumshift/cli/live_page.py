@@ -268,7 +268,7 @@ class WebView:
 
     def show(self, execution: Execution) -> None:
         """Publish what the model has received since the last call."""
-        from quorumshift.report.web.reading import add_handovers
+        from quorumshift.report.web.page import add_handovers
 
         self._execution, model = execution, self.model
         add_handovers(model, self._service.handover_histories)

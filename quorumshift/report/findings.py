@@ -55,7 +55,7 @@ def traffic(document: Document) -> Document:
 
 
 def rollout(document: Document) -> Document:
-    """The deployment, as the engine last told it; empty if there is none."""
+    """The deployment, as the engine last reported it; empty if there is none."""
     return table(table(document, "observation"), "rollout")
 
 

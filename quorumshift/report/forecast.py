@@ -1,8 +1,9 @@
-"""What would happen if one task ended, at any row of a path.
+"""Previews a handover for ``quorumshift plan``: its path, the predicted outcome if one task stopped
+at any step, and the calls that a deployment makes.
 
-A row says who votes, leads and is locked. Here it becomes what would be observed then, with one
-task gone, and the planner is asked what it would do. The rows after the present assume that all
-went well until then: tasks are ready, and new members have caught up.
+Each row of the path says who votes, leads and is locked. It is turned into the observation of that
+moment, one task is removed, and the planner decides on that. Future rows assume that all went well
+until then: tasks are ready, and new members have caught up.
 """
 
 from __future__ import annotations
@@ -42,11 +43,13 @@ from quorumshift.domain.handover.steps import OF_ECS, Goal, PathRow, Plan, PlanD
 
 
 class PredictedOutcome(StrEnum):
-    """How a handover would go on, the best first.
+    """How a handover would continue, the best first.
 
     ``WAITS``: until ECS has replaced a task, or what is missing is there; after the settle deadline
-    it turns back if that is safe. ``TURNS_BACK``: the votes go back to blue. ``STUCK``: no step is
-    safe until a person does something. ``QUORUM_LOST``: the cluster takes no writes.
+    it reverses if that is safe.
+    ``TURNS_BACK``: the votes go back to blue.
+    ``STUCK``: no step is safe until the operator acts.
+    ``QUORUM_LOST``: the cluster takes no writes.
     """
 
     GOES_ON = "goesOn"
@@ -63,13 +66,13 @@ class TaskLoss:
     address: str
     """The task's address."""
     role: RaftRole = field(metadata=stored_as("standing"))
-    """Its node's place in the cluster at that row."""
+    """Its node's role in the cluster at that row."""
     tolerance: int
     """How many more voters could fail then; negative: the quorum is lost."""
     election: bool
     """Whether it leads, so that another leader must be elected first."""
     outlook: PredictedOutcome = field(metadata=also_written_as("fate"))
-    """How the handover would go on."""
+    """How the handover would continue."""
 
 
 TaskLosses = tuple[TaskLoss, ...]
@@ -77,7 +80,7 @@ TaskLosses = tuple[TaskLoss, ...]
 
 @dataclass(frozen=True, slots=True)
 class Objective:
-    """Where a handover is going, and by which rules."""
+    """The goal of a handover, and its rules."""
 
     goal: Colour
     """The colour that should vote."""
@@ -106,14 +109,14 @@ class Objective:
         return goal_for(seen, self.goal, least=self.least)
 
     def back(self) -> Objective:
-        """The same rules for the way back to blue."""
+        """The same rules for the reverse handover."""
         return Objective(Colour.BLUE, self.dialect, self.policy)
 
 
 def forecast(
     observation: ClusterObservation, path: Sequence[PathRow], objective: Objective
 ) -> tuple[TaskLosses, ...]:
-    """For each row of ``path``: what the end of each task would do, in the observation's order."""
+    """Predict, for each row of ``path``, the loss of each task, in the observation's order."""
     return tuple(
         _losses(reached(observation, caught_up(row), objective), row, objective) for row in path
     )
@@ -129,7 +132,7 @@ def caught_up(row: PathRow) -> PathRow:
 def reached(
     observation: ClusterObservation, row: PathRow, objective: Objective
 ) -> ClusterObservation:
-    """What would be observed at ``row``. For the present that is ``observation`` itself."""
+    """Build the observation at ``row``. For the present that is ``observation`` itself."""
     if row.step is None:
         return observation
     health = health_of(observation, objective.policy)
@@ -166,7 +169,7 @@ def reached(
 
 
 def outlook(seen: ClusterObservation, objective: Objective) -> PredictedOutcome:
-    """How a handover that sees this would go on."""
+    """Predict how a handover would continue from this observation."""
     onward = objective.plan(seen)
     if _goes_on(onward):
         return PredictedOutcome.GOES_ON
@@ -197,7 +200,7 @@ def _losses(seen: ClusterObservation, row: PathRow, objective: Objective) -> Tas
             continue
         left = row.without(frozenset({node.address}))
         leads = node.address == row.leader
-        # Nodes that the planner cannot tell apart have the same outlook.
+        # Nodes that the planner cannot tell apart have the same predicted outcome.
         alike = (_what_a_plan_sees(node, seen.at), leads, node.address in wanted, left)
         if alike not in known:
             known[alike] = (
@@ -212,8 +215,8 @@ def _losses(seen: ClusterObservation, row: PathRow, objective: Objective) -> Tas
 def _outlook_without(
     seen: ClusterObservation, node: Node, leads: bool, objective: Objective
 ) -> PredictedOutcome:
-    """The outlook once the node's task has ended; if it leads, the worst that any election
-    brings."""
+    """Predict the outcome once the node's task has stopped; for a leader, the worst of all
+    elections."""
     after = _without(seen, node)
     outcomes = list(_elections(after, seen, objective)) if leads else [after]
     order = list(PredictedOutcome)
@@ -223,8 +226,8 @@ def _outlook_without(
 def _with_replacement(
     seen: ClusterObservation, node: Node, objective: Objective
 ) -> PredictedOutcome:
-    """The outlook without ``node``: *waits* if the handover can go on once ECS has started another
-    task in its place."""
+    """Predict the outcome without ``node``: ``WAITS`` if the handover can continue once ECS has
+    replaced its task."""
     if objective.plan(seen).decision is PlanDecision.WAIT or lacks_tasks(seen, objective):
         replacement = Node(
             f"{node.address}+", node.colour, RaftRole.NON_MEMBER, f"{node.task}+", ready=True
@@ -237,8 +240,8 @@ def _with_replacement(
 
 
 def _outlook_back(seen: ClusterObservation, objective: Objective) -> PredictedOutcome:
-    """The outlook if the handover cannot go on: whether the votes can go back to blue, if need be
-    by the last resort."""
+    """Predict whether the votes of a blocked handover can go back to blue, if need be by the last
+    resort."""
     reverse = objective.back()
     goal = objective.voters(seen)
     fallback = fallback_goal(derive_facts(seen, objective.dialect, objective.policy), goal)
@@ -333,13 +336,13 @@ def _raft_id(node: Node) -> str:
 
 
 def _healthy_report(node: Node, pattern: Report, *, limited: bool) -> Report:
-    """What a healthy member would say. ``pattern``: what all of them say alike."""
+    """Build a healthy member's report. ``pattern``: what all their reports share."""
     capabilities = NodeCapabilities.LIMITED if limited else NodeCapabilities.FULL
     return replace(pattern, raft_id=_raft_id(node), capabilities=capabilities)
 
 
 def _unhealthy_report(node: Node, pattern: Report) -> Report | None:
-    """What an unhealthy member would say: the same as now, but for the leader."""
+    """Build an unhealthy member's report: the same as now, except for the leader."""
     if node.report is None or node.report.term != pattern.term:
         return node.report
     return replace(node.report, leader=pattern.leader if node.report.leader else None)
@@ -359,22 +362,17 @@ def _what_a_plan_sees(node: Node, at: float) -> object:
     )
 
 
-# Every call with which a deployment that goes well changes something, for `quorumshift plan`.
-#
-# Tests compare this with what the functions of a rehearsal called, with both engines.
-
-
 COMMIT, NEW_IMAGE, SCALES = "a commit is deployed", "the image is new", "the service scales"
 """What ``plan`` does not know."""
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One thing that a deployment does.
+    """One action of a deployment.
 
-    ``does``: in a few words.
-    ``calls``: IAM actions; ``raft:admit`` and the like for what the nodes are asked.
-    ``only_if``: when; empty: always.
+    ``does``: its description.
+    ``calls``: IAM actions, and ``raft:admit`` and the like for calls to the nodes.
+    ``only_if``: its condition; empty: always.
     """
 
     does: str
@@ -383,7 +381,7 @@ class Change:
 
 
 class EngineCalls(Protocol):
-    """What the list depends on; see ``engines.base.Engine``."""
+    """The properties of an engine on which ``changes`` depends; see ``engines.base.Engine``."""
 
     title: str
     start_calls: tuple[str, ...]
@@ -416,8 +414,12 @@ _TELL = Change(
 def changes(
     path: tuple[PathRow, ...], engine: EngineCalls, *, builds: bool, saves: bool, asks: bool
 ) -> tuple[Change, ...]:
-    """Of a whole deployment whose votes take this path. The flags: whether the service has a
-    build project, saves snapshots, and has checks that are functions."""
+    """List every mutating call of a successful deployment whose votes take this path. Tests compare
+    the list with a rehearsal's calls, with both engines.
+
+    The flags say whether the service has a build project, saves snapshots, and has checks that are
+    functions.
+    """
     kinds = dict.fromkeys(row.step.kind for row in path if row.step)
     raft = (f"raft:{kind}" for kind in kinds if kind not in OF_ECS)
     return (
@@ -439,13 +441,10 @@ def changes(
     )
 
 
-# A whole handover, seen from now: the next step, the path, what the end of each task would do, and
-# how it ends.
-
-
 @dataclass(frozen=True, slots=True)
 class PlanPreview:
-    """What ``quorumshift plan`` tells."""
+    """The result of ``quorumshift plan``: the next step, the path, the effect of losing each task,
+    and how the handover ends."""
 
     goal: Colour
     """The colour that should vote."""
@@ -456,7 +455,7 @@ class PlanPreview:
     plan: Plan
     """The next step and the path. If locks must be renewed first, the path that follows."""
     outlook: PredictedOutcome
-    """How a handover that is under way would go on."""
+    """How a running handover would continue."""
     forecast: tuple[TaskLosses, ...]
     """For each row of the path, what the end of each task would do."""
     ending: Verdict | None
@@ -475,9 +474,10 @@ class PlanPreview:
     irreversible: bool = False
     """Whether the deployment cannot be undone once the last old voter has left."""
     bake_minutes: int = 0
-    """With ECS: how long blue stays after its votes have gone, unless there is no way back."""
+    """With ECS: how long blue stays after its votes have moved, unless the deployment is
+    irreversible."""
     busy: str = ""
-    """If no deployment was asked about: the one that is under way."""
+    """The running deployment, if the plan was not requested for one."""
     changes: tuple[Change, ...] = ()
     """What the next deployment will change; empty while one is under way, or if none is safe."""
 

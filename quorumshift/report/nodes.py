@@ -88,21 +88,21 @@ class NodeRow:
     """One node, as operators see it."""
 
     name: str
-    """Its short name in this poll."""
+    """Its short name in this observation."""
     address: str
     """Its address."""
     task: str | None
-    """The ARN of its task; ``None``: the task has ended, or was told to stop."""
+    """The ARN of its task; ``None``: the task has stopped, or is stopping."""
     zone: str
     """Its task's availability zone; empty: not known."""
     standing: RaftRole
-    """Its place in the Raft cluster."""
+    """Its role in the Raft cluster."""
     leads: bool
     """Whether a majority follows it."""
     ready: bool
     """Whether its task runs and passes its health check."""
     stopping: bool
-    """Whether AWS has told its task to stop."""
+    """Whether AWS is stopping its task."""
     locked_until: float | None
     """When its lock ends, in epoch seconds; ``None``: it is not locked."""
     ours: bool

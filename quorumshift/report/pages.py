@@ -235,7 +235,7 @@ def _traffic_steps(steps: Sequence[TrafficStep]) -> str:
 def _asks(preview: Preview, pause: Pause, within: str) -> str:
     if pause.name not in preview.approve:
         return ""
-    return f"a person must approve it within {within}, before {pause.then}: `quorumshift approve`"
+    return f"it must be approved within {within}, before {pause.then}: `quorumshift approve`"
 
 
 def recovery_page(plan: RecoveryPlan) -> str:

@@ -101,7 +101,7 @@ MEANINGS = {
     "on": "goes on",
     "wait": "waits for ECS to replace it; after the settle deadline it turns back if it still may",
     "back": "turns back to blue",
-    "stuck": "stops until a person acts",
+    "stuck": "stops until the operator acts",
     "LOST": "the quorum is lost",
     "~": "it leads: an election comes first",
     ".": "no member, and not to be one: nothing changes",
@@ -250,9 +250,9 @@ def _why_imagined(prospect: PlanPreview) -> str:
 
 
 def _busy(prospect: PlanPreview) -> str:
-    """Without a deployment's id, the poll takes every task for one of the live tasks."""
+    """Explain that without a deployment's id every task counts as blue."""
     return (
-        f"Deployment {prospect.busy} is under way and this look was not for it (plan for it with "
+        f"Deployment {prospect.busy} is under way and this plan is not for it (plan for it with "
         f"--deployment={prospect.busy})"  # an id of ECS may begin with a hyphen
     )
 
@@ -260,7 +260,7 @@ def _busy(prospect: PlanPreview) -> str:
 def _unsafe(prospect: PlanPreview) -> str:
     home = prospect.outlook is PredictedOutcome.TURNS_BACK
     if prospect.plan.decision is PlanDecision.BLOCKED:
-        then = "turn back to blue" if home else "stop here, until a person acts"
+        then = "turn back to blue" if home else "stop here, until the operator acts"
         return f"Nothing is safe to do. A handover that is under way would {then}."
     seconds = prospect.policy.settle_deadline_seconds
     then = f"; after {seconds:g} s it would turn back to blue" if home else ""

@@ -157,6 +157,6 @@ def require_healthy(seen: HealthCheck, what: str) -> HealthCheck:
     if seen.verdict.decision is Decision.WAIT:
         raise ClusterUnsettled(
             f"{what}: the cluster did not settle before the deadline. {seen.verdict.sentence} "
-            "Find out why it does not, then start again."
+            "Find out why, then start again."
         )
     return seen

@@ -43,7 +43,7 @@ class StopResult:
     ``deed``: what was stopped.
     ``text``: what was done and what comes next, for the operator.
     ``deployment``: the id of the deployment, if there is one.
-    ``replaces``: the id of the one that the execution had stopped to make room, if it has none.
+    ``replaces``: the id of the deployment that the execution preempted, if it has none of its own.
     """
 
     deed: StopEffect

@@ -121,7 +121,7 @@ def test_a_look_for_no_deployment_while_one_runs_is_told(
     _, page, _ = run(capsys, "--observation", "-")
     head = " ".join(page.split("\n\n")[0].split("\n"))
     assert head.startswith(
-        "Deployment d-1 is under way and this look was not for it (plan for it with "
+        "Deployment d-1 is under way and this plan is not for it (plan for it with "
         f"--deployment=d-1){says}"
     )
 

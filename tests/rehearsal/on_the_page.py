@@ -49,7 +49,7 @@ def a_person_approves_and_then_stops(described: Path, told: Path) -> None:
     with told.open("w") as file, subprocess.Popen(command, stdout=file, stderr=file) as process:
         try:
             with opened(told) as page:
-                shows(page, "checks", "a person must approve it")
+                shows(page, "checks", "it needs an approval")
                 press(page, "Approve")
                 shows(page, "says", "Users move to green")
                 press(page, "Stop")

@@ -67,5 +67,5 @@ def test_what_cannot_be_undone_is_said_before_the_notes() -> None:
 def test_who_must_approve_it_is_said_before_the_traffic() -> None:
     page = preview_page(replace(PREVIEW, approve=("before-traffic", "before-handover")))
     assert page.index("traffic ") < page.index("within 15 minutes, before the votes move")
-    assert page.index("approval   a person must approve it") < page.index("traffic ")
+    assert page.index("approval   it must be approved") < page.index("traffic ")
     assert "approval" not in preview_page(PREVIEW)

@@ -188,3 +188,10 @@ def test_the_task_states_are_the_files(machine: str, names: tuple[str, ...]) -> 
 def test_a_ping_does_nothing(name: str) -> None:
     """There are no settings here, so any work would raise an error."""
     assert importlib.import_module(module(name)).handler(dict(PING), None) == {}
+
+
+def test_no_handler_imports_the_table_of_states() -> None:
+    """Lambda compiles every imported module at each cold start, and no handler needs this one."""
+    handlers = ", ".join(module(name) for name in FUNCTIONS)
+    program = f"import sys, {handlers}; sys.exit('quorumshift.states' in sys.modules)"
+    subprocess.run([sys.executable, "-c", program], check=True, cwd=ROOT)

@@ -12,8 +12,7 @@ from quorumshift.adapters.aws.stepfunctions.executions import (
     HandoverHistories,
     StepFunctionsExecutions,
 )
-from quorumshift.report.web.page import as_html
-from quorumshift.report.web.reading import read_page_model
+from quorumshift.report.web.page import as_html, read_page_model
 from quorumshift_rehearsal.deploying.execution import machine_arn
 
 if TYPE_CHECKING:

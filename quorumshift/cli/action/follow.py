@@ -46,7 +46,7 @@ _NOTHING_NAMED = (
 )
 
 
-class Following:
+class ExecutionFollower:
     """Follows one execution from its start to the job summary."""
 
     def __init__(self, request: Asked, environment: Mapping[str, str], log: JobLog) -> None:
@@ -210,7 +210,7 @@ def main() -> int:
     tracebacks_made_safe(job_line)
     log = JobLog(sys.stdout)
     try:
-        following = Following(asked(os.environ), os.environ, log)
+        following = ExecutionFollower(asked(os.environ), os.environ, log)
     except BadInput as error:
         log.error("quorumshift", str(error))
         return ExitCode.USAGE

@@ -219,8 +219,7 @@ def add_report(command: Any) -> None:
 
 
 def _report(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.report.web.page import as_html
-    from quorumshift.report.web.reading import read_page_model
+    from quorumshift.report.web.page import as_html, read_page_model
     from quorumshift.report.web.sharing import shared
 
     execution = service.execution(options.execution)

@@ -80,7 +80,7 @@ def _with_what_goes_on(service: Service, done: StopResult) -> StopResult:
                 return done
             if service.deployments.describe(other).undoes:
                 return done
-    except ObservationFailed as error:  # what was done must still be told
+    except ObservationFailed as error:  # what was done must still be reported
         text = f"{done.text}. It is not known whether another deployment is under way: {error}"
         return replace(done, text=text)
     text = (

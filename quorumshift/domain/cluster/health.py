@@ -147,6 +147,8 @@ def membership_problems(
     reasons = tuple(observation.unknown)
     if observation.membership is Membership.CONFIRMED or _allowed(observation, policy):
         return reasons
+    if observation.membership is Membership.UNKNOWN and reasons:  # they say why there is none
+        return reasons
     if observation.membership is Membership.INFERRED and limited_nodes(observation):
         return (*reasons, " ".join(explain_missing_list(observation, contract)))
     source = {

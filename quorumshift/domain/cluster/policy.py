@@ -5,8 +5,9 @@ transferred is asked of each node, not of the service.
 """
 
 from __future__ import annotations
-from dataclasses import dataclass
-from dataclasses import field
+
+from dataclasses import dataclass, field
+
 from quorumshift.domain.data import also_written_as
 
 

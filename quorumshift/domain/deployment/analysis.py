@@ -250,7 +250,9 @@ def has_passed(checks: Iterable[HookResult]) -> bool:
 
 def moved(analysis: Analysis, deployment: Deployment, at: float, waited: int) -> Analysis:
     """Update the analysis with the observed traffic. ``at``, ``waited``: as in ``Share``."""
-    shifted = deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING  # also if no weight is told
+    shifted = (
+        deployment.stage(HANDOVER_STAGE) is StageStatus.RUNNING
+    )  # also if no weight is reported
     percent, shares = _ALL if shifted else green_percent(deployment), analysis.shares
     if percent > max((share.percent for share in shares), default=0):
         return replace(analysis, shares=(*shares, Share(percent, at, at, waited)))

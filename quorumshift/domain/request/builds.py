@@ -55,7 +55,7 @@ def judge(build: BuildStatus, commit: str, waited: int, deadline: int) -> bool:
     if not build.image:
         raise _failed(
             build,
-            "it succeeded but did not tell the image; deploy the stack again to restore its "
+            "it succeeded but did not report the image; deploy the stack again to restore its "
             "buildspec",
         )
     return True

@@ -173,7 +173,8 @@ def _covers(entry: str, asked: str) -> bool:
 
 
 def lacking(needed: Mapping[str, str], variables: Mapping[str, str]) -> list[str]:
-    """The names of the ``needed`` variables that a container lacks, or has with another value."""
+    """Return the names of the ``needed`` environment variables that a container lacks, or has with
+    another value."""
     return [name for name, value in needed.items() if variables.get(name) != value]
 
 

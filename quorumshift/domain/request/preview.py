@@ -106,9 +106,9 @@ class Preview:
     ``termination_minutes``: how long blue stays after that.
     ``handover``: how the votes move, in a sentence.
     ``irreversible``: the revision that serves cannot read what the new one stores.
-    ``bake_minutes``: with ECS, how much longer blue stays, unless there is no way back.
-    ``approve``: where it waits for a person.
-    ``replaces``: the deployment under way that is stopped first; empty: none.
+    ``bake_minutes``: with ECS, how much longer blue stays, unless it cannot be rolled back.
+    ``approve``: where it waits for an approval.
+    ``replaces``: the running deployment that is preempted; empty: none.
     ``refusals``: why the deployment would be refused now.
     ``notes``: what else to know.
     ``warnings``: where it may differ from what was meant.

@@ -341,8 +341,8 @@ def _only_to_go_back(value: Mapping[str, Any], key: str, duty: str) -> None:
         )
     if value.get("whenBusy") == SKIP:
         raise InvalidRequest(
-            f"{key} and whenBusy skip: a person must {duty}, but skip is for schedules; keep one "
-            "of them"
+            f"{key} and whenBusy skip: the operator must {duty}, but skip is for schedules; "
+            "keep one of them"
         )
 
 

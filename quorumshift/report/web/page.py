@@ -6,9 +6,10 @@ import base64
 import hashlib
 from collections.abc import Callable, Iterable
 from importlib.resources import files
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.data import table
 from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.text import as_json
@@ -16,6 +17,14 @@ from quorumshift.report.findings import failures, short
 from quorumshift.report.record import facts, failure_of, record, titled, word, worth_a_line
 from quorumshift.report.timeline import Timeline, TimelineEntry
 from quorumshift.report.web.snapshots import SnapshotSeries
+
+if TYPE_CHECKING:
+    from quorumshift.adapters.aws.stepfunctions.executions import (
+        HandoverHistories,
+        StepFunctionsExecutions,
+    )
+    from quorumshift.domain.cluster.policy import Policy
+
 
 _ASSETS = files("quorumshift.report.web") / "assets"
 
@@ -132,3 +141,20 @@ def _shown(entry: TimelineEntry) -> dict[str, Any]:
     bad = entry.is_failure or entry.kind == "task"
     shown = {"at": round(entry.at, 2), "kind": word(entry), "text": entry.text}
     return {**shown, "bad": True} if bad else shown
+
+
+def read_page_model(
+    executions: StepFunctionsExecutions, handovers: HandoverHistories, arn: str, policy: Policy
+) -> PageModel:
+    """Read the histories of the execution ``arn`` and of its handovers."""
+    model = PageModel(policy)
+    for event in executions.history(arn):
+        model.take(event)
+    add_handovers(model, handovers)
+    return model
+
+
+def add_handovers(model: PageModel, handovers: HandoverHistories) -> None:
+    """Add the events of the deployment's handovers since the last call."""
+    if deployment := table(model.document, "deployment").get("id"):
+        model.take_handovers(handovers.news(str(deployment)))

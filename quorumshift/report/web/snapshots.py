@@ -65,7 +65,7 @@ class SnapshotSeries:
     ``noReturn`` is true of the step from which the quorum needs green.
     ``votes``: how far it is: ``{"goal", "done", "crossed", "refused"}``; ``done`` counts steps.
     ``turns``: where the handover changed its goal: ``{"done", "goal", "why"}``.
-    ``approval``: ``{"testUrl", "until"}`` while it waits for a person; empty afterwards.
+    ``approval``: ``{"testUrl", "until"}`` while it waits for an approval; empty afterwards.
     """
 
     def __init__(self, policy: Policy) -> None:
@@ -147,7 +147,7 @@ class SnapshotSeries:
         if stop and stop.get("progress") != "succeeded":  # else it was too late to stop it
             return "The deployment is being rolled back"
         if pause := waits_for_approval(document):
-            return f"Green waits for a person before {pause.then}: approve or reject it"
+            return f"Green waits for an approval before {pause.then}: approve or reject it"
         running = next((str(one["name"]) for one in known if one["status"] == "running"), "")
         if running == _VOTES_MOVE and self._says:
             return self._says

@@ -30,7 +30,7 @@ def test_an_image_is_there_or_is_waited_for() -> None:
         (replace(DONE, succeeded=False, phase="BUILD", said="exit 2"), r"\(phase BUILD\): exit 2"),
         (replace(DONE, commit="f" * 40), f"checked out {'f' * 40} instead of {COMMIT}"),
         (replace(DONE, commit=""), "an unknown commit"),
-        (replace(DONE, image=""), "did not tell the image"),
+        (replace(DONE, image=""), "did not report the image"),
     ],
 )
 def test_a_build_without_the_image_that_was_asked_for_has_failed(

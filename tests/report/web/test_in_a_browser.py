@@ -118,7 +118,7 @@ def test_a_report_of_what_still_ran_ends_when_it_was_written(page: Page, opened:
     [
         ("", "The votes move to green: promote g2", "Deployed"),
         (ROLLED_BACK, "Stops the deployment if it still runs", "Rolled back"),
-        (APPROVED, "Green waits for a person", "Deployed"),
+        (APPROVED, "Green waits for an approval", "Deployed"),
     ],
 )
 def test_a_deployment_while_it_runs(page: Page, schedule: str, seen: str, ends: str) -> None:
@@ -227,7 +227,7 @@ def test_a_person_approves(page: Page) -> None:
                 break
         which.append(str(view.model.document["deployment"]["id"]))
         page.goto(view.url)
-        shows(page, "says", "Green waits for a person")
+        shows(page, "says", "Green waits for an approval")
         assert page.locator("#trial a").get_attribute("href") == "https://lb.example:9090"
         looks = "all => all.map(one => getComputedStyle(one).color)"
         assert len(set(page.locator("#actions button").evaluate_all(looks))) == 3

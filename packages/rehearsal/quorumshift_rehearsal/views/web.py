@@ -12,8 +12,7 @@ from quorumshift.adapters.aws.stepfunctions.executions import (
     StepFunctionsExecutions,
 )
 from quorumshift.cli.live_page import LivePage
-from quorumshift.report.web.page import PageModel
-from quorumshift.report.web.reading import add_handovers
+from quorumshift.report.web.page import PageModel, add_handovers
 from quorumshift_rehearsal.deploying.execution import machine_arn
 from quorumshift_rehearsal.page import seconds
 from quorumshift_rehearsal.views.view import View

@@ -19,7 +19,7 @@ def test_the_question_and_the_answer_are_logged_as_every_release_reads_them() ->
     assert asked == HookResult(
         "AfterAllowTestTraffic",
         True,
-        "Fine. After that, a person must approve it: `quorumshift approve`.",
+        "Fine. After that, it needs an approval: `quorumshift approve`.",
         {"requests": 9, "asksForApproval": "hook-1"},
     )
     yes = answered(TRAFFIC, approved=True, who="ada")
