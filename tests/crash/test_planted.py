@@ -23,11 +23,11 @@ import quorumshift.domain.recovery.rollback
 import quorumshift.engines.codedeploy.groups
 import quorumshift.usecases.handover
 import quorumshift.usecases.hooks
+import quorumshift.usecases.watchdog
 import quorumshift.usecases.watching
 import tasks.hooks
 import tasks.notify_rolling_back
 import tasks.validate_request
-import tasks.watchdog
 import tests.crash.calls
 import tests.crash.world
 from quorumshift.adapters.aws.alarms import AlarmConfiguration
@@ -114,13 +114,13 @@ def nothing_asks_how_it_ended(patch: Patch) -> None:
         return rule(seen)
 
     patch.setattr("quorumshift.usecases.watching.assess_rollback", judge)
-    stop = quorumshift.usecases.watching.Watch.stop
+    stop = quorumshift.usecases.watching.DeploymentMonitor.stop
 
     def always_stopped(*given: Any) -> Any:
         was_running, rollout = stop(*given)
         return was_running, replace(rollout, progress=Progress.STOPPED)
 
-    patch.setattr("quorumshift.usecases.watching.Watch.stop", always_stopped)
+    patch.setattr("quorumshift.usecases.watching.DeploymentMonitor.stop", always_stopped)
 
 
 def what_passes_is_not_waited_for(patch: Patch) -> None:
@@ -130,7 +130,7 @@ def what_passes_is_not_waited_for(patch: Patch) -> None:
     patch.setattr(
         machines, "definition", lambda name: hasty if name == "deploy" else _definition(name)
     )
-    gather = quorumshift.usecases.watching.Watch._gather
+    gather = quorumshift.usecases.watching.DeploymentMonitor._gather
 
     def gathers(self: Any, *given: Any) -> Any:
         try:
@@ -138,7 +138,7 @@ def what_passes_is_not_waited_for(patch: Patch) -> None:
         except Transient as error:
             raise OSError(str(error)) from error
 
-    patch.setattr("quorumshift.usecases.watching.Watch._gather", gathers)
+    patch.setattr("quorumshift.usecases.watching.DeploymentMonitor._gather", gathers)
 
 
 _definition = machines.definition.__wrapped__
@@ -200,7 +200,7 @@ def the_way_back_shrinks(patch: Patch) -> None:
 def the_watchdog_looks_once(patch: Patch) -> None:
     """7: before the deployment has come to light."""
     patch.setattr(
-        tasks.watchdog,
+        quorumshift.usecases.watchdog,
         "find_deployment",
         lambda deployments, clock, execution, since, ended: deployments.of_execution(
             execution, since
