@@ -238,7 +238,7 @@ class BootstrapWorld(World):
         with (
             self._wired(),
             mock.patch(f"{adapter}.post", self._post),
-            mock.patch(f"{adapter}._at_once", lambda call, addresses: list(map(call, addresses))),
+            mock.patch(f"{adapter}.in_parallel", lambda call, each: list(map(call, each))),
         ):
             for fault in self._timed:
                 if not fault.api:

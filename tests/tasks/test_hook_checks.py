@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.adapters.grpc import GrpcProbe
+from quorumshift.adapters import grpc
+from quorumshift.adapters.http import split_url
 from quorumshift.config.checks import OwnCheck
 from quorumshift.ports.traffic import LoadSeen, Reply
 from tests.crash.scripted import B1, B2, B3, G1, G2, G3, GREEN
@@ -148,12 +149,12 @@ def test_what_only_the_listener_can_answer_waits_until_it_has_followed(world, si
 
 def test_grpc_target_groups_are_tried_with_grpc_through_the_listener(world, monkeypatch):
     called = []
-    monkeypatch.setattr(GrpcProbe, "_call", lambda _, where: called.append(where.geturl()) or b"")
+    monkeypatch.setattr(grpc, "stream", lambda *to: called.append(to[:3]) or ())
     world.configure(
         trial_grpc=True, trial_path="/a.B/C", websocket_path="", trial_listener_seconds=45
     )
     world.deploy(TRIAL)
-    assert (timed(world), called) == (("Succeeded", 45), [f"{LISTENER}/a.B/C"] * 9)
+    assert (timed(world), called) == (("Succeeded", 45), [split_url(f"{LISTENER}/a.B/C")] * 9)
 
 
 @pytest.mark.parametrize("digest", [DIGEST, f"sha256:{'4' * 64}", ""])
