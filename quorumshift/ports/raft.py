@@ -1,4 +1,4 @@
-"""The Raft cluster of a service, and the registry of its nodes."""
+"""The ports to a Raft cluster: membership changes, bootstrap, recovery and snapshots."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class RaftControl(Protocol):
     dialect: Capabilities
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
-        """Ask all addresses at once. Never raises for a node that does not answer."""
+        """Query all addresses at once. Never raises for an unreachable node."""
 
     def admit(self, address: str, via: Sequence[str]) -> None:
         """Make the node at ``address`` a learner."""
@@ -40,17 +40,17 @@ class RaftControl(Protocol):
 
 
 class CheckedRaft(RaftControl, Protocol):
-    """A Raft whose nodes a person tests one by one."""
+    """A Raft whose nodes ``raft check`` can test one by one."""
 
-    def silence(self, address: str) -> str:
-        """Why this node counts as silent; empty: it answers as it should."""
+    def why_unreachable(self, address: str) -> str:
+        """Return why this node counts as unreachable; empty: it responds as it should."""
 
 
 class MemberRestart(Protocol):
-    """What tasks offer for the day on which the quorum is lost (docs/recovery.md)."""
+    """Restarts a member after the quorum is lost (docs/recovery.md)."""
 
     def have_data(self, addresses: Sequence[str]) -> Mapping[str, bool | None]:
-        """Whether each task has a Raft member's data; ``None``: it does not say."""
+        """Whether each task has a Raft member's data; ``None``: it did not report."""
 
     def restart_alone(self, address: str, raft_id: str) -> None:
         """Have this member started again, on its data, as a cluster without other members. Returns
@@ -62,7 +62,7 @@ class MemberRestart(Protocol):
 
 
 class SnapshotSource(Protocol):
-    """Tells all data of a Raft cluster."""
+    """Reads all data of a Raft cluster."""
 
     def snapshot(self, address: str, seconds: float) -> Iterator[bytes]:
         """What the member at ``address`` has, piece by piece. After the last piece, size and hash
@@ -85,11 +85,8 @@ class SnapshotStore(Protocol):
         """What was saved there, piece by piece. Raises ``SnapshotFailed`` and ``Transient``."""
 
 
-# The bootstrap of a service's Raft cluster: its record, and the tasks' side of it.
-
-
 class BootstrapStore(Protocol):
-    """Keeps the one record. Both methods raise ``Transient``."""
+    """Stores a service's bootstrap record. Both methods raise ``Transient``."""
 
     def read(self) -> BootstrapRecord | None:
         """The record as the last successful write left it; ``None``: there was none."""
@@ -100,10 +97,10 @@ class BootstrapStore(Protocol):
 
 
 class BootstrapTasks(Protocol):
-    """What tasks offer on ``raft.bootstrap_port``. Neither method raises."""
+    """Calls the tasks on ``raft.bootstrap_port``. Neither method raises."""
 
     def statuses(self, addresses: Sequence[str]) -> Statuses:
-        """Ask all at once."""
+        """Query all addresses at once."""
 
     def send(self, record: BootstrapRecord, addresses: Sequence[str]) -> Sequence[str]:
         """Send the record to all at once. Returns a sentence for each that did not accept it."""

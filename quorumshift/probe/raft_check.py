@@ -139,7 +139,7 @@ class RaftCheck:
 
     def _silent(self) -> list[str]:
         """Why each node that does not answer as agreed does not."""
-        return [why for one in self._addresses if (why := self._raft.silence(one))]
+        return [why for one in self._addresses if (why := self._raft.why_unreachable(one))]
 
     def _ask_for_nobody(self, checks: Checklist, view: RaftView) -> None:
         """Ask each voter, so that those that do not lead are asked for a change, too. A learner
@@ -221,7 +221,7 @@ class RaftCheck:
         """What is wrong with a node that has just become a voter; empty: nothing."""
         member, report = _at(view, spare), view.reports.get(spare)
         if report is None:
-            return self._raft.silence(spare) or f"{spare} does not answer"
+            return self._raft.why_unreachable(spare) or f"{spare} does not answer"
         if member and member.raft_id != report.raft_id:
             return (
                 f"the leader lists it as {member.raft_id!r}, and the node itself says that it is "

@@ -1,5 +1,6 @@
-"""Changes of the members over HTTP: one node after another is asked, until one gives a definite
-answer. After a lost reply we look at the cluster before we raise anything.
+"""Sends a membership change over HTTP to one node after another, until one gives a definite answer.
+
+After a lost reply the change may have been made, so the cluster is observed before any error.
 """
 
 from __future__ import annotations
@@ -24,6 +25,8 @@ from quorumshift.servers.statuses import (
     voters_of,
 )
 
+LOOK_AGAIN = "Look again, then repeat the step"
+READ_THE_LOG = "Read that node's log, then plan anew"
 _FAILED = 500
 """From this HTTP status on, a node may have begun the change before it failed."""
 
@@ -49,7 +52,7 @@ class Change:
 
 
 class Changes(ABC):
-    """What every adapter that changes members over HTTP has in common."""
+    """The base of the clients that change members over HTTP."""
 
     @abstractmethod
     def observe(self, addresses: Sequence[str]) -> RaftView:
@@ -57,12 +60,12 @@ class Changes(ABC):
 
     @abstractmethod
     def _ask(self, address: str) -> NodeStatus | NoStatus:
-        """What the node says of itself."""
+        """Return the node's own status, or why there is none."""
 
-    def silence(self, address: str) -> str:
+    def why_unreachable(self, address: str) -> str:
         """See ``ports.CheckedRaft``."""
-        said = self._ask(address)
-        return said.why if isinstance(said, NoStatus) else ""
+        status = self._ask(address)
+        return status.why if isinstance(status, NoStatus) else ""
 
     @abstractmethod
     def _send(self, change: Change, address: str) -> JsonResponse:
@@ -70,7 +73,7 @@ class Changes(ABC):
 
     @abstractmethod
     def _is_done(self, change: Change, address: str, response: JsonResponse) -> bool:
-        """Whether the change is made. ``False``: this node could not tell, ask another one. Raises
+        """Whether the change is made. ``False``: this node cannot decide; try another. Raises
         ``ChangeRefused`` for a definite *no* and ``Transient`` for a definite *not yet*."""
 
     def _whom(self, via: Sequence[str]) -> Iterable[str]:
@@ -78,7 +81,7 @@ class Changes(ABC):
         return dict.fromkeys(via)
 
     def _make(
-        self, change: Change, via: Sequence[str], look_at: Sequence[str] | None = None
+        self, change: Change, via: Sequence[str], observe_at: Sequence[str] | None = None
     ) -> None:
         """Ask one node after another until one gives a definite answer."""
         seen: list[str] = []
@@ -101,7 +104,7 @@ class Changes(ABC):
             tried = "; ".join(seen) or "no address to ask"
             raise Transient(f"Cannot {change.what}: {tried}. {LOOK_AGAIN}")
         except QuorumshiftError:
-            if not (unclear and change.done(self.observe(look_at or via))):
+            if not (unclear and change.done(self.observe(observe_at or via))):
                 raise
 
     def _move_leadership(
@@ -122,17 +125,12 @@ class Changes(ABC):
         if votes and isinstance(silence := self._ask(target), NoStatus):
             raise Transient(stalls(what, silence.why))
         change = Change(what, path, body, lambda view: leader_of(view) == raft_id)
-        self._make(change, [leads_at], look_at=via)
-
-
-LOOK_AGAIN = "Look again, then repeat the step"
-
-READ_THE_LOG = "Read that node's log, then plan anew"
+        self._make(change, [leads_at], observe_at=via)
 
 
 def stalls(what: str, why: str) -> str:
-    """Why leadership is not moved to a node that does not answer. ``what``: the change, as a verb;
-    ``why``: what came instead of an answer."""
+    """Return why leadership is not moved to an unreachable node. ``what``: the change, as a verb;
+    ``why``: what came instead of a response."""
     return (
         f"Cannot {what}: {why}. A leader that does not answer would stop all writes; wait for the "
         "node or choose another one"
@@ -140,15 +138,15 @@ def stalls(what: str, why: str) -> str:
 
 
 def no_leader(view: RaftView) -> str:
-    """Why no leader can be asked."""
+    """Return why no leader can be reached."""
     _, address = find(leader_of(view), view)
-    silent = f"{address} leads and does not answer." if address else "No member leads."
-    return " ".join(view.unknown) or silent
+    reason = f"{address} leads and does not answer." if address else "No member leads."
+    return " ".join(view.unknown) or reason
 
 
 def refuse_if_leader(what: str, raft_id: str, view: RaftView) -> None:
-    """Before a removal: the member may have been elected since that was planned. Raises
-    ``ChangeRefused`` if it leads, and ``Transient`` if only others say so: it may have ended."""
+    """Refuse to remove a member that was elected after the removal was planned. Raises
+    ``ChangeRefused`` if it leads, and ``Transient`` if only others report so: it may be gone."""
     if leader_of(view) != raft_id:
         return
     report, _ = find(raft_id, view)
@@ -158,6 +156,6 @@ def refuse_if_leader(what: str, raft_id: str, view: RaftView) -> None:
 
 
 def shows(done: Callable[[tuple[RaftMember, ...]], bool]) -> Callable[[RaftView], bool]:
-    """Whether a view proves a change of the members. Only a confirmed list does: any other list may
-    be older than the change."""
+    """Return a test of whether a view proves a membership change. Only a confirmed list does: any
+    other may be older than the change."""
     return lambda view: view.membership is Membership.CONFIRMED and done(view.members)

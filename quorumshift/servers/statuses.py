@@ -38,8 +38,8 @@ def leader_of(view: RaftView) -> str | None:
 def find(raft_id: str | None, view: RaftView) -> tuple[Report | None, str]:
     """This member's report and address.
 
-    The address is where the node answers. A silent member has no report, and the address that the
-    member list gives; one that is no member has neither.
+    The address is where the node answers. An unreachable member has no report, and the address in
+    the member list. A non-member has neither.
     """
     for address, report in view.reports.items():
         if report.raft_id == raft_id:
@@ -48,7 +48,7 @@ def find(raft_id: str | None, view: RaftView) -> tuple[Report | None, str]:
 
 
 def own_list(address: str, because: str) -> str:
-    """The doubt about a member list that only one node told."""
+    """Return the warning about a member list that only one node reported."""
     return (
         f"The member list is what {address} knows, and may be out of date: no quorum confirmed it "
         f"({because})."
@@ -57,11 +57,11 @@ def own_list(address: str, because: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class NodeStatus:
-    """What one node said of itself.
+    """One node's own status.
 
     ``address``: where it answered.
     ``cluster``: the id of its cluster.
-    ``report``: how it stands in the cluster.
+    ``report``: its term, leader and log position.
     ``members``: the member list that it knows; ``None`` for a learner's, which may be out of date.
     """
 
@@ -73,11 +73,13 @@ class NodeStatus:
 
 @dataclass(frozen=True, slots=True)
 class NoStatus:
-    """``why``: the reason why a node counts as silent.
+    """Why a node counts as unreachable.
+
+    ``why``: the reason, for the operator.
     ``tls_at``: its address, if it only speaks TLS, and we do not.
     ``untrusted``: its address, if its certificate cannot be verified.
     ``refused``: the HTTP status with which it refuses everybody like us; 0: it did not.
-    ``denied``: its address, and what it says against our user, if it says nothing else.
+    ``denied``: its address and its error, if it only refuses our user.
     """
 
     why: str
@@ -90,11 +92,11 @@ class NoStatus:
 def with_addresses(
     members: Sequence[RaftMember], statuses: Sequence[NodeStatus]
 ) -> tuple[tuple[RaftMember, ...], tuple[str, ...]]:
-    """The members, with an IP address in place of each host name, and a doubt for each member whose
-    name cannot be replaced because it is silent: nobody can tell whether its task is gone. A node
-    that is asked at a port of its own may share its address, so it too is found by its id."""
+    """Return the members with IP addresses in place of host names, and a warning for each member
+    whose name stays because it is unreachable: nobody can tell whether its task is gone. A node
+    with a port of its own may share its address, so it too is found by its id."""
     where = {one.report.raft_id: one.address for one in statuses}
-    found, doubts = [], []
+    found, warnings = [], []
     for member in members:
         answers_at = where.get(member.raft_id, "")
         by_name = ip_address(member.address) is None
@@ -103,13 +105,13 @@ def with_addresses(
         elif answers_at and (by_name or has_port(answers_at)):
             member = replace(member, address=answers_at)
         elif by_name and not member.replica:
-            doubts.append(
+            warnings.append(
                 f"Member {member.raft_id} is listed at {member.address[:LONGEST_TEXT]!r}, which is "
                 "not an IP address, and does not answer. So nobody can tell whether its task is "
                 "gone. Bring it back, or remove it; list members by IP address."
             )
         found.append(member)
-    return tuple(found), tuple(doubts)
+    return tuple(found), tuple(warnings)
 
 
 def ip_address(host: str) -> str | None:
@@ -121,14 +123,14 @@ def ip_address(host: str) -> str | None:
 
 
 def reports(statuses: Sequence[NodeStatus]) -> dict[str, Report]:
-    """Reports by address. A removed member still tells its own id, and so does a new node that has
+    """Reports by address. A removed member still reports its own id, and so does a new node at
     the address of an old one."""
     return {one.address: one.report for one in statuses}
 
 
 def unasked(addresses: Sequence[str], refresh: Callable[[float], None]) -> RaftView | None:
-    """The view when no node can be asked; ``None``: they can. ``refresh``: gets the credentials for
-    so many seconds, as :meth:`~quorumshift.adapters.access.Access.refresh` does."""
+    """Return the view if no node can be queried; ``None``: they can. ``refresh``: gets the
+    credentials for so many seconds, as :meth:`~quorumshift.adapters.access.Access.refresh` does."""
     if not addresses:
         return RaftView((), Membership.UNKNOWN, {}, ("No address to ask.",))
     try:
@@ -142,19 +144,19 @@ def unasked(addresses: Sequence[str], refresh: Callable[[float], None]) -> RaftV
 
 
 def unconfirmed(
-    statuses: Sequence[NodeStatus], silent: Sequence[str], unworkable: tuple[str, ...]
+    statuses: Sequence[NodeStatus], unreachable: Sequence[str], unsupported: tuple[str, ...]
 ) -> RaftView:
-    """The view when no quorum confirmed a member list: the list of the node that is most up to
-    date, or none at all. ``silent``: why each of the other nodes does not count."""
+    """Return the view if no quorum confirmed a member list: the list of the most up-to-date node,
+    or none. ``unreachable``: why each of the other nodes does not count."""
     own = [(one.report.applied_index, one.report.term, one) for one in statuses if one.members]
-    because = "; ".join(silent) or "every node answered its status"
+    because = "; ".join(unreachable) or "every node answered its status"
     if not own:
         text = f"No voter told the member list ({because})."
-        return RaftView((), Membership.UNKNOWN, reports(statuses), (text,), unworkable)
+        return RaftView((), Membership.UNKNOWN, reports(statuses), (text,), unsupported)
     freshest = max(own, key=lambda entry: entry[:2])[2]
-    members, doubts = with_addresses(freshest.members or (), statuses)
-    doubts = (own_list(freshest.address, because), *doubts)
-    return RaftView(members, Membership.LOCAL, reports(statuses), doubts, unworkable)
+    members, warnings = with_addresses(freshest.members or (), statuses)
+    warnings = (own_list(freshest.address, because), *warnings)
+    return RaftView(members, Membership.LOCAL, reports(statuses), warnings, unsupported)
 
 
 def self_bootstrapped(statuses: Sequence[NodeStatus], hint: str = "") -> dict[str, str]:
@@ -189,15 +191,15 @@ def several_clusters(statuses: Sequence[NodeStatus], hint: str = "") -> str:
     )
 
 
-def tls_troubles(silent: Sequence[NoStatus]) -> Iterator[str]:
-    """What keeps us from every node, if it is TLS, and what to do: a sentence each."""
-    if secure := [one.tls_at for one in silent if one.tls_at]:
+def tls_troubles(unreachable: Sequence[NoStatus]) -> Iterator[str]:
+    """Yield a sentence, with its remedy, for each TLS problem that makes nodes unreachable."""
+    if secure := [one.tls_at for one in unreachable if one.tls_at]:
         yield (
             f"{', '.join(secure)} only speaks TLS, and was asked in plain HTTP. Set raft.tls to "
             '"verify-full", and name a secret with the authority (ca) that signs the nodes\' '
             "certificates in raft.secret."
         )
-    if untrusted := [one for one in silent if one.untrusted]:
+    if untrusted := [one for one in unreachable if one.untrusted]:
         yield (
             f"{untrusted[0].why}. The key ca in the nodes' secret (raft.secret) must hold the "
             "authority that signs the nodes' certificates, and these must name the node's address, "

@@ -57,7 +57,7 @@ class Nodes(MemoryRaft):
         MemoryClock(self.cluster).sleep(seconds)
         self.meanwhile()
 
-    def silence(self, address: str) -> str:
+    def why_unreachable(self, address: str) -> str:
         return self.silent.get(address, "")
 
     def observe(self, addresses: Sequence[str]) -> RaftView:

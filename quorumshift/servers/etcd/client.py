@@ -1,4 +1,4 @@
-"""Asks the etcds of one service, with TLS and a user where they want that.
+"""Sends requests to a service's etcd nodes, with TLS and a user where these are required.
 
 With authentication on, etcd refuses a request without a user, or with an old token, before it does
 anything. Then we sign in, and send the request again. Signing in needs a quorum, so
@@ -28,7 +28,7 @@ from quorumshift.domain.errors import SnapshotFailed, Transient
 
 _NO_USER = "user name is empty"
 _DENIED = ("permission denied", "user name not found")
-"""Said before we have signed in, too, if etcd wants certificates: it then looks for a user with a
+"""Also returned before we sign in, if etcd wants certificates: it then looks for a user with a
 certificate's name. The second is what 3.5.30 answers to a status."""
 _OLD_TOKEN = "invalid auth token"
 _NO_USERS = "authentication is not enabled"
@@ -67,8 +67,8 @@ class EtcdClient:
         self.port = port
         self._access = access or Access()
         self.speaks_tls = self._access.speaks_tls
-        self._doors: dict[str, None] = {}
-        """Where we could sign in."""
+        self._voters: dict[str, None] = {}
+        """The voters that have accepted us."""
         self._root_until: dict[tuple[str, str], float] = {}
         """User and certificate → until when they count as root."""
 
@@ -82,8 +82,8 @@ class EtcdClient:
         self._access.refresh(ahead)
 
     @contextlib.contextmanager
-    def for_one_look(self) -> Iterator[EtcdClient]:
-        """The same client, only to read with. It shakes hands with each node's gateway once."""
+    def for_one_observation(self) -> Iterator[EtcdClient]:
+        """Give a copy for reads only, which makes one TLS handshake with each gateway."""
         with contextlib.closing(ConnectionPool()) as pool:
             reader = copy.copy(self)
             reader._pool = pool if self.speaks_tls and self._wire is json_http else None
@@ -96,11 +96,11 @@ class EtcdClient:
         sign in first, it takes a few seconds more."""
         self.refresh()
         used = self._access.security
-        said = self._send(address, path, body, seconds, used)
-        if said.ok or not self.has_user or not _wants_user(said.message, used.token):
-            if said.ok and used.token and not said.body.get("isLearner"):
-                self._doors[address] = None
-            return said
+        response = self._send(address, path, body, seconds, used)
+        if response.ok or not self.has_user or not _wants_user(response.message, used.token):
+            if response.ok and used.token and not response.body.get("isLearner"):
+                self._voters[address] = None
+            return response
         refusal = self._sign_in(address, used)
         if refusal and _LEARNER in refusal.message:
             refusal = self._sign_in_elsewhere(used, refusal)
@@ -114,28 +114,28 @@ class EtcdClient:
         yield from self._wire.stream(address, self.port, path, seconds, self._access.security)
 
     def refusal(self, address: str, seconds: float) -> str | None:
-        """What the node says against our user; empty: nothing; ``None``: it did not answer. It is
-        asked for a key from its own memory, which costs no quorum and changes nothing."""
+        """Return the node's refusal of our user; empty: none; ``None``: it did not respond. The
+        test is a serializable read of one key, which needs no quorum and changes nothing."""
         try:
-            said = self.post(address, _RANGE, _ANY_KEY, seconds)
+            response = self.post(address, _RANGE, _ANY_KEY, seconds)
         except (NotSent, NoReply):
             return None
-        return said.message if refuses_us(said.message) else "" if said.ok else None
+        return response.message if refuses_us(response.message) else "" if response.ok else None
 
     def refusal_of_changes(self, address: str, seconds: float) -> str:
-        """What the node says if our user lacks the role root; empty: nothing. It is asked for the
-        list of roles, which only root may read. That changes nothing, but goes through the log, so
-        a yes is kept for some minutes."""
+        """Return the node's refusal if our user lacks the role root; empty: none. The test lists
+        the roles, which only root may do. That changes nothing, but goes through the log, so a
+        success is cached for some minutes."""
         who = (self._access.known.username, self._access.known.certificate)
         if not any(who) or time.monotonic() < self._root_until.get(who, 0.0):
             return ""
         try:
-            said = self.post(address, _ROLES, {}, seconds)
+            response = self.post(address, _ROLES, {}, seconds)
         except (NotSent, NoReply):
             return ""
-        if said.ok:
+        if response.ok:
             self._root_until[who] = time.monotonic() + _ROOT_SECONDS
-        return said.message if refuses_us(said.message) else ""
+        return response.message if refuses_us(response.message) else ""
 
     def _send(self, address: str, *request: Any) -> JsonResponse:
         more = {"pool": self._pool} if self._pool else {}
@@ -152,46 +152,46 @@ class EtcdClient:
         known = self._access.known
         user = {"name": known.username, "password": known.password}
         try:
-            said = self._send(address, _SIGN_IN, user, _SIGNS_IN_SECONDS, plain)
+            response = self._send(address, _SIGN_IN, user, _SIGNS_IN_SECONDS, plain)
         except NoReply as error:
             raise NotSent(
                 f"it runs, but did not sign us in, which needs a quorum: {error}"
             ) from None
-        if not said.ok and _NO_USERS not in said.message:
-            return said
-        self._access.security = replace(plain, token=str(said.body.get("token") or ""))
-        self._doors[address] = None
+        if not response.ok and _NO_USERS not in response.message:
+            return response
+        self._access.security = replace(plain, token=str(response.body.get("token") or ""))
+        self._voters[address] = None
         return None
 
     def _sign_in_elsewhere(self, used: Security, refusal: JsonResponse) -> JsonResponse | None:
-        """The same, at the voters that have let us in before. Who does not answer, or learns
-        itself, is forgotten. No further one is asked after the time of one sign-in."""
+        """Sign in at the voters that have accepted us before. One that is unreachable or a learner
+        is forgotten. No further one is tried after the time of one sign-in."""
         ends = time.monotonic() + _SIGNS_IN_SECONDS
-        for address in list(self._doors):
+        for address in list(self._voters):
             if time.monotonic() >= ends:
                 break
             try:
-                said = self._sign_in(address, used)
+                response = self._sign_in(address, used)
             except NotSent:
-                said = refusal
-            if said is None or _LEARNER not in said.message:
-                return said
-            self._doors.pop(address, None)
+                response = refusal
+            if response is None or _LEARNER not in response.message:
+                return response
+            self._voters.pop(address, None)
         return refusal
 
 
-def refuses_us(said: str) -> bool:
-    """Whether this is said against our user, or because we have none."""
-    return any(text in said for text in _REFUSALS)
+def refuses_us(error: str) -> bool:
+    """Whether this error refuses our user, or a request without one."""
+    return any(text in error for text in _REFUSALS)
 
 
-def lacks_token(said: str) -> bool:
-    """Whether a learner may have said this because no voter has given us a token that it knows."""
-    return _LEARNER in said or _OLD_TOKEN in said
+def lacks_token(error: str) -> bool:
+    """Whether this may be the error of a learner that does not know our token yet."""
+    return _LEARNER in error or _OLD_TOKEN in error
 
 
-def _wants_user(said: str, token: str) -> bool:
-    return any(text in said for text in (_NO_USER, _OLD_TOKEN, *(() if token else _DENIED)))
+def _wants_user(error: str, token: str) -> bool:
+    return any(text in error for text in (_NO_USER, _OLD_TOKEN, *(() if token else _DENIED)))
 
 
 # All data of an etcd cluster, as `etcdctl snapshot save` writes it.

@@ -11,11 +11,11 @@ How its server changes members (``server/etcdserver/server.go``, and seen on 3.5
   (docs/etcd.md); the path that the older ones need fits them too.
 - Only the leader can move leadership. It drops proposals until the move is done or an election
   timeout has passed, so we do not move it to a node that does not answer.
-- It removes its leader like any member, and writes then wait for an election. So we look first.
+- It removes its leader like any member, and writes then wait for an election. So we check first.
 
 ``ChangeRefused`` means *no*: only another change can make this one possible. ``Transient`` means
 *not yet*: a learner is catching up, a connection is too young, an election runs, or a reply was
-lost. After a lost reply we look at the cluster before we raise anything.
+lost. After a lost reply we observe the cluster before we raise anything.
 """
 
 from __future__ import annotations
@@ -52,10 +52,10 @@ class EtcdRaft(Changes):
     """A cluster of etcd members (implements :class:`~quorumshift.ports.RaftControl`).
 
     ``client``: asks them. ``timeout``: seconds for one call to one node; :meth:`observe` takes at
-    most two of them, however many nodes are silent, and a third when it tests the user's role.
+    most two of them, however many nodes are unreachable, and a third to test the user's role.
     To sign in takes up to three seconds more, at all voters at once. A learner that needs a new
     token comes after them. ``peer_port``: the same on every node.
-    ``max_learners``: how many learners they take, which no server tells.
+    ``max_learners``: how many learners they take, which no server reports.
     ``spare``: a node that will be admitted. If it brings its own port, only ``peer_port`` tells it
     from the other members at its address until it has started. ``spare_host``: how its peer URL
     spells that address; etcd does not join as ``localhost`` if it was admitted as ``127.0.0.1``.
@@ -162,7 +162,7 @@ _NOT_YET = {
     f"{LOOK_AGAIN}; if it stays so, find the voter that cannot be reached",
     "in sync with leader": "The learner has not started, or is still catching up. "
     f"{LOOK_AGAIN}; if it stays so, read that node's log",
-    "not enough started members": "A voter never started, or has not told its name yet. "
+    "not enough started members": "A voter never started, or has not published its name. "
     f"{LOOK_AGAIN}; if it stays so, start or remove the member without a name",
     "not leader": f"Another node leads now. {LOOK_AGAIN}",
 }
@@ -177,7 +177,7 @@ _NO = {
 
 
 def is_done(what: str, already: Sequence[str], address: str, response: JsonResponse) -> bool:
-    """Whether the change is made. ``False``: this node could not tell, ask another one.
+    """Whether the change is made. ``False``: this node cannot decide; try another.
 
     ``what``: the change, as a verb. ``already``: error texts that mean that it was made before.
     Raises ``ChangeRefused`` for a definite *no* and ``Transient`` for a definite *not yet*.
@@ -201,7 +201,7 @@ def is_done(what: str, already: Sequence[str], address: str, response: JsonRespo
 
 def _lists_members(response: JsonResponse) -> bool:
     """A change of members is answered with the new list. A transfer of leadership is not, so the
-    caller has to look."""
+    caller has to observe the cluster."""
     try:
         return bool(read_members(response.body))
     except ValueError:

@@ -1,4 +1,4 @@
-"""One look at all etcds: what each node says of itself, and the member list as a quorum knows it.
+"""Observes an etcd cluster: each node's status, and the member list as a quorum knows it.
 
 How etcd's server behaves, and what this adapter makes of it:
 
@@ -16,12 +16,18 @@ How etcd's server behaves, and what this adapter makes of it:
 from __future__ import annotations
 
 import copy
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from dataclasses import replace
 
-from quorumshift.adapters.connection import Closed, NoReply, NotSent, Untrusted, speaks_tls
+from quorumshift.adapters.connection import (
+    Closed,
+    Deadline,
+    NoReply,
+    NotSent,
+    Untrusted,
+    speaks_tls,
+)
 from quorumshift.adapters.http import COMMON_NAME, NO_PAGE, JsonResponse
 from quorumshift.domain.cluster.observation import Membership, RaftMember, RaftView
 from quorumshift.servers.etcd.client import EtcdClient, lacks_token, refuses_us
@@ -47,10 +53,16 @@ from quorumshift.servers.statuses import (
 _JOIN_HINT = "; correct --initial-cluster-state"
 _STATUS = "/v3/maintenance/status"
 _LIST = "/v3/cluster/member/list"
+_NEED_GRPC = {
+    NO_PAGE: "The nodes have no JSON gateway.",
+    COMMON_NAME: "With authentication on, etcd's JSON gateway refuses every client "
+    "whose certificate has a common name.",
+}
+"""etcd's error in plain text → what it means."""
 
 
 class EtcdNodes:
-    """The etcds of a service. ``timeout``: seconds for one call to one node."""
+    """Queries a service's nodes. ``timeout``: seconds for one call to one node."""
 
     def __init__(self, client: EtcdClient, timeout: float, peers: Peers | None = None) -> None:
         self._peers = peers
@@ -60,72 +72,74 @@ class EtcdNodes:
     def observe(self, addresses: Sequence[str]) -> RaftView:
         """Ask all addresses at once, then read the member list through a quorum.
 
-        Never raises. The report of a node that founded a cluster of its own is left out. If the
+        Never raises. The report of a node that bootstrapped its own cluster is left out. If the
         nodes belong to several clusters in any other way, the member list is unknown, because
         nobody can tell which cluster is the service's.
         """
         asked = tuple(dict.fromkeys(addresses))
         if (view := unasked(asked, self._client.refresh)) is not None:
             return view
-        with self._client.for_one_look() as reader:
+        with self._client.for_one_observation() as reader:
             nodes = copy.copy(self)
             nodes._client = reader
-            return nodes._look(asked)
+            return nodes._observe(asked)
 
-    def _look(self, asked: Sequence[str]) -> RaftView:
+    def _observe(self, asked: Sequence[str]) -> RaftView:
         with ThreadPoolExecutor(max_workers=len(asked)) as pool:
             answers = list(pool.map(self.ask, asked))
             answers = list(pool.map(self._ask_again, asked, answers))
         statuses = [answer for answer in answers if isinstance(answer, EtcdStatus)]
-        silent = [answer for answer in answers if isinstance(answer, NoStatus)]
+        unreachable = [answer for answer in answers if isinstance(answer, NoStatus)]
         apart = self_bootstrapped(statuses, _JOIN_HINT)
         statuses = [one for one in statuses if one.address not in apart]
         if len({one.cluster for one in statuses}) > 1:
-            doubt = several_clusters(statuses, _JOIN_HINT)
-            return RaftView((), Membership.UNKNOWN, reports(statuses), (doubt,))
-        statuses, strange = _without_strange(statuses)
-        silent += strange
+            warning = several_clusters(statuses, _JOIN_HINT)
+            return RaftView((), Membership.UNKNOWN, reports(statuses), (warning,))
+        statuses, refusing = _without_refusing(statuses)
+        unreachable += refusing
         confirmed = self._confirmed([one.address for one in statuses if one.confirms])
         if confirmed is not None:
             statuses = [self._with_role_tested(one) for one in statuses]
-        limits = unworkable(
-            statuses, silent, confirmed=confirmed is not None, has_user=self._client.has_user
+        limits = unsupported(
+            statuses, unreachable, confirmed=confirmed is not None, has_user=self._client.has_user
         )
         if confirmed is None:
             return replace(
-                unconfirmed(statuses, [one.why for one in silent], limits), other_cluster=apart
+                unconfirmed(statuses, [one.why for one in unreachable], limits), other_cluster=apart
             )
-        members, doubts = with_addresses(confirmed, statuses)
-        return RaftView(members, Membership.CONFIRMED, reports(statuses), doubts, limits, apart)
+        members, warnings = with_addresses(confirmed, statuses)
+        return RaftView(members, Membership.CONFIRMED, reports(statuses), warnings, limits, apart)
 
-    def _with_role_tested(self, said: EtcdStatus) -> EtcdStatus:
-        """A user who may read need not be one who may change members. The leader is asked."""
-        if said.refusal != "" or said.report.leader != said.report.raft_id:
-            return said
-        return replace(said, refusal=self._client.refusal_of_changes(said.address, self._timeout))
+    def _with_role_tested(self, status: EtcdStatus) -> EtcdStatus:
+        """Test at the leader whether our user may change members, and not only read."""
+        if status.refusal != "" or status.report.leader != status.report.raft_id:
+            return status
+        return replace(
+            status, refusal=self._client.refusal_of_changes(status.address, self._timeout)
+        )
 
-    def _ask_again(self, address: str, said: EtcdStatus | NoStatus) -> EtcdStatus | NoStatus:
-        """A learner may have been asked before any voter had signed us in."""
-        early = isinstance(said, NoStatus) and lacks_token(said.why)
-        return self.ask(address) if early else said
+    def _ask_again(self, address: str, status: EtcdStatus | NoStatus) -> EtcdStatus | NoStatus:
+        """Query a learner again if it was queried before any voter had signed us in."""
+        early = isinstance(status, NoStatus) and lacks_token(status.why)
+        return self.ask(address) if early else status
 
     def ask(self, address: str) -> EtcdStatus | NoStatus:
-        """What the node says of itself, or why it counts as silent."""
-        deadline = time.monotonic() + self._timeout
+        """Return the node's own status, or why it counts as unreachable."""
+        deadline = Deadline(self._timeout)
         try:
             status = self.post(address, _STATUS, {})
             if not status.ok:
-                said = (address, status.message) if refuses_us(status.message) else ("", "")
-                return NoStatus(f"{address} answered {status}", denied=said)
+                denied = (address, status.message) if refuses_us(status.message) else ("", "")
+                return NoStatus(f"{address} answered {status}", denied=denied)
             learner = bool(status.body.get("isLearner"))
-            members = None if learner else self._members(address, _left(deadline), False)
-            refusal = "" if learner else self._client.refusal(address, _left(deadline))
+            members = None if learner else self._members(address, deadline.remaining(), False)
+            refusal = "" if learner else self._client.refusal(address, deadline.remaining())
             return read_status(address, status.body, members, refusal=refusal)
         except Untrusted as error:
             return NoStatus(f"{address}: {error}", untrusted=address)
         except Closed as error:
             plain = not self._client.speaks_tls
-            tls = plain and speaks_tls(address, self._client.port, _left(deadline))
+            tls = plain and speaks_tls(address, self._client.port, deadline.remaining())
             return NoStatus(f"{address}: {error}", tls_at=address if tls else "")
         except (NotSent, NoReply, ValueError) as error:
             return NoStatus(f"{address}: {error}")
@@ -141,8 +155,8 @@ class EtcdNodes:
         return self._client.post(address, path, body, seconds or self._timeout)
 
     def peer_scheme(self, addresses: Sequence[str]) -> str:
-        """``https`` if the members speak TLS with each other, ``http`` if not. If no node tells the
-        member list, they are taken to do as with clients."""
+        """``https`` if the members speak TLS with each other, ``http`` if not. If no node returns
+        the member list, they are assumed to do as with clients."""
         for address in addresses:
             try:
                 listed = self.post(address, _LIST, {"linearizable": False})
@@ -178,7 +192,7 @@ class EtcdNodes:
             return None
 
 
-def _without_strange(
+def _without_refusing(
     statuses: Sequence[EtcdStatus],
 ) -> tuple[list[EtcdStatus], list[NoStatus]]:
     """Take out the nodes that refuse our user though others accept it. etcd 3.5.0 to 3.5.4 does so
@@ -188,41 +202,29 @@ def _without_strange(
     if not any(one.refusal == "" for one in voters):
         return list(statuses), []
     why = "refuses our user, and others accept it: start its etcd again"
-    strange = [NoStatus(f"{one.address} {why} ({one.refusal!r})") for one in refuse]
-    return [one for one in statuses if one not in refuse], strange
+    refusing = [NoStatus(f"{one.address} {why} ({one.refusal!r})") for one in refuse]
+    return [one for one in statuses if one not in refuse], refusing
 
 
-def _left(deadline: float) -> float:
-    """The seconds that are left, and never none: the node has answered, so one more question gets a
-    chance."""
-    return max(deadline - time.monotonic(), 0.01)
-
-
-# Kinds of etcd clusters that this adapter cannot work with. People are told before a deployment
-# changes anything.
-
-
-_NEED_GRPC = {
-    NO_PAGE: "The nodes have no JSON gateway.",
-    COMMON_NAME: "With authentication on, etcd's JSON gateway refuses every client "
-    "whose certificate has a common name.",
-}
-"""What etcd answers, in plain text → what that means."""
-
-
-def unworkable(
-    statuses: Sequence[EtcdStatus], silent: Sequence[NoStatus], *, confirmed: bool, has_user: bool
+def unsupported(
+    statuses: Sequence[EtcdStatus],
+    unreachable: Sequence[NoStatus],
+    *,
+    confirmed: bool,
+    has_user: bool,
 ) -> tuple[str, ...]:
-    """A sentence for each limit that this cluster meets: what was seen, and what to do.
+    """Return a sentence, with its remedy, for each trait of this cluster that is unsupported.
 
     ``confirmed``: a quorum has confirmed the member list. ``has_user``: there is one to sign in.
     """
     denied = [(one.address, one.refusal) for one in statuses if one.refusal]
     if not statuses:  # from 3.5.28 on even a status needs a user
-        denied = [one.denied for one in silent if one.denied[1]]
+        denied = [one.denied for one in unreachable if one.denied[1]]
     found = list(_refusals(denied, has_user))
     voters = [one for one in statuses if not one.report.learns]
-    old = [f"{one.address} ({one.version or 'it told none'})" for one in voters if not one.confirms]
+    old = [
+        f"{one.address} ({one.version or 'it reported none'})" for one in voters if not one.confirms
+    ]
     if old and not confirmed:
         least = ".".join(map(str, OLDEST))
         found.append(
@@ -231,17 +233,17 @@ def unworkable(
             f"{least} or newer first, one node at a time, as etcd's documentation says."
         )
     if not statuses:
-        found += tls_troubles(silent)
+        found += tls_troubles(unreachable)
         for sign, why in _NEED_GRPC.items():
-            if any(sign in one.why for one in silent):
+            if any(sign in one.why for one in unreachable):
                 found.append(f"{why} Set raft.grpc = true, and deploy the stacks again.")
     return tuple(found)
 
 
 def _refusals(denied: Sequence[tuple[str, str]], has_user: bool) -> Iterator[str]:
-    """``denied``: addresses, and what each node says against our user."""
-    for text in dict.fromkeys(said for _, said in denied):
-        who = ", ".join(address for address, said in denied if said == text)
+    """Yield a sentence for each refusal of our user. ``denied``: address and error text."""
+    for text in dict.fromkeys(error for _, error in denied):
+        who = ", ".join(address for address, error in denied if error == text)
         if not has_user:
             yield (
                 f"{who} asked for a user: authentication is on in this etcd cluster, and without a "

@@ -34,11 +34,11 @@ _REMEDIES = {
 
 @dataclass(frozen=True, slots=True)
 class EtcdStatus(NodeStatus):
-    """What one etcd said of itself.
+    """One etcd node's own status.
 
     ``version``: of etcd.
-    ``refusal``: what it says against our user, or because we have none; empty: nothing; ``None``:
-    it did not say.
+    ``refusal``: its refusal of our user, or of a request without one; empty: none; ``None``:
+    it did not respond.
     """
 
     version: str = ""
@@ -111,13 +111,13 @@ def read_members(body: Mapping[str, Any], peers: Peers | None = None) -> tuple[R
         raft_id = _number(entry.get("ID")) if host else 0
         if not host or not raft_id:
             raise ValueError("a member without id or peer URL")
-        standing = RaftRole.LEARNER if entry.get("isLearner") else RaftRole.VOTER
-        replica = standing is RaftRole.LEARNER and _REPLICA in str(entry.get("name"))
+        role = RaftRole.LEARNER if entry.get("isLearner") else RaftRole.VOTER
+        replica = role is RaftRole.LEARNER and _REPLICA in str(entry.get("name"))
         address = ip_address(host) or host
         if peers:
             peer = (LOCALHOST if host == "localhost" else address, url.port)
             address = peers.get(peer, address)
-        members.append(RaftMember(str(raft_id), address, standing, replica))
+        members.append(RaftMember(str(raft_id), address, role, replica))
     return tuple(members)
 
 

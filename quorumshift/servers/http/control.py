@@ -1,7 +1,7 @@
-"""A service that is asked about its Raft over HTTP: the contract is ``docs/raft-over-http.yaml``.
+"""Observes and changes a team's own Raft through the API in ``docs/raft-over-http.yaml``.
 
-If a leader does not say that a quorum has confirmed it, we confirm the member list ourselves. After
-the leader has told it, the voters in it are asked again. If a quorum of them still follows it in
+If a leader does not report a quorum's confirmation, we confirm the member list ourselves. After
+the leader has sent it, its voters are queried again. If a quorum of them still follows it in
 its term, nobody else can have led when it answered: another leader would have needed a vote of one
 of them, in a higher term, and terms never go back (dissertation, sections 3.3 and 3.4). The term
 alone is not enough: by default openraft may elect a second leader in the same term.
@@ -14,7 +14,6 @@ counts only then.
 from __future__ import annotations
 
 import http.client
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
@@ -26,6 +25,7 @@ from quorumshift.adapters.connection import (
     LOCALHOST,
     LONGEST_TEXT,
     Closed,
+    Deadline,
     NoReply,
     NotSent,
     Untrusted,
@@ -70,6 +70,26 @@ from quorumshift.servers.statuses import (
 )
 
 STATUS, MEMBERS, LEADER = "/raft/status", "/raft/members", "/raft/leader"
+ROLES = {
+    "voter": RaftRole.VOTER,
+    "learner": RaftRole.LEARNER,
+    "replica": RaftRole.LEARNER,
+    "witness": RaftRole.VOTER,
+}
+UNKNOWN_CALLS = (
+    http.client.NOT_FOUND,
+    http.client.METHOD_NOT_ALLOWED,
+    http.client.NOT_IMPLEMENTED,
+)
+"""Such a node does not know the call."""
+STRANGERS = (http.client.UNAUTHORIZED, http.client.FORBIDDEN)
+"""Such a node does not know us."""
+TOKEN = (
+    "Correct the token in the nodes' secret (raft.secret); `quorumshift raft check` takes it from "
+    "QUORUMSHIFT_RAFT_TOKEN"
+)
+_DONE = range(200, 300)
+_NOT_YET = (http.client.TOO_EARLY, http.client.TOO_MANY_REQUESTS, http.client.SERVICE_UNAVAILABLE)
 
 
 class HttpRaft(Changes):
@@ -78,7 +98,7 @@ class HttpRaft(Changes):
     ``port``: the same on every node.
     ``access``: how the nodes let us in; ``None``: they let everybody in, over plain HTTP.
     ``timeout``: seconds for one call to one node; :meth:`observe` takes at most two of them,
-    however many nodes are silent.
+    however many nodes are unreachable.
     ``dialect``: what the service's Raft can do.
     """
 
@@ -102,24 +122,24 @@ class HttpRaft(Changes):
         asked = tuple(dict.fromkeys(addresses))
         if (view := unasked(asked, self._access.refresh)) is not None:
             return view
-        ends = time.monotonic() + 2 * self._timeout
+        deadline = Deadline(2 * self._timeout)
         answers = self._ask_all(asked, self._timeout)
         statuses = [answer for answer in answers if isinstance(answer, HttpStatus)]
-        silent = [answer for answer in answers if isinstance(answer, NoStatus)]
+        unreachable = [answer for answer in answers if isinstance(answer, NoStatus)]
         apart = self_bootstrapped(statuses)
         statuses = [one for one in statuses if one.address not in apart]
-        limits = () if statuses else (*tls_troubles(silent), *_refusals(silent))
-        limits += tuple(_unfit_shapes(statuses))
+        limits = () if statuses else (*tls_troubles(unreachable), *_refusals(unreachable))
+        limits += tuple(_unsupported(statuses))
         if len({one.cluster for one in statuses}) > 1:
-            doubt = several_clusters(statuses)
-            return RaftView((), Membership.UNKNOWN, reports(statuses), (doubt,), limits, apart)
-        why = [one.why for one in silent]
-        for leader in self._leaders(statuses, ends):
-            no = self._why_not(leader, statuses, ends)
+            warning = several_clusters(statuses)
+            return RaftView((), Membership.UNKNOWN, reports(statuses), (warning,), limits, apart)
+        why = [one.why for one in unreachable]
+        for leader in self._leaders(statuses, deadline):
+            no = self._why_not(leader, statuses, deadline)
             if not no:
-                listed, doubts = with_addresses(leader.members or (), statuses)
-                told = reports([one for one in statuses if not _runs_ahead(one, leader)])
-                return RaftView(listed, Membership.CONFIRMED, told, doubts, limits, apart)
+                listed, warnings = with_addresses(leader.members or (), statuses)
+                reported = reports([one for one in statuses if not _runs_ahead(one, leader)])
+                return RaftView(listed, Membership.CONFIRMED, reported, warnings, limits, apart)
             why.append(no)
         return replace(unconfirmed(statuses, why, limits), other_cluster=apart)
 
@@ -164,10 +184,10 @@ class HttpRaft(Changes):
         with ThreadPoolExecutor(max_workers=max(1, len(addresses))) as pool:
             return list(pool.map(lambda one: self._status(one, seconds), addresses))
 
-    def _leaders(self, statuses: Sequence[HttpStatus], ends: float) -> Iterator[HttpStatus]:
-        """Who says that it leads, the highest term first. A node that was removed may be in a
-        higher term than its cluster, and name nobody. Last come leaders that others name, and that
-        were not asked."""
+    def _leaders(self, statuses: Sequence[HttpStatus], deadline: Deadline) -> Iterator[HttpStatus]:
+        """Yield the nodes that claim to lead, the highest term first. A removed node may be in a
+        higher term than its cluster, and name no leader. Last come the leaders that others name
+        and that were not queried."""
         leads = [one for one in statuses if one.report.leader == one.report.raft_id]
         yield from sorted(leads, key=lambda one: one.report.term, reverse=True)
         known = {one.report.raft_id for one in statuses}
@@ -178,15 +198,17 @@ class HttpRaft(Changes):
             and (listed := _addresses(one).get(one.report.leader or ""))
         }
         clusters = {one.cluster for one in statuses}
-        for one in self._ask_all(sorted(named), left(ends)):
+        for one in self._ask_all(sorted(named), deadline.remaining()):
             ours = isinstance(one, HttpStatus) and one.cluster in clusters
             if ours and one.report.leader == one.report.raft_id:
                 yield one
 
-    def _why_not(self, leader: HttpStatus, statuses: Sequence[HttpStatus], ends: float) -> str:
+    def _why_not(
+        self, leader: HttpStatus, statuses: Sequence[HttpStatus], deadline: Deadline
+    ) -> str:
         """Why this leader's member list does not count; empty: it does. A quorum must have
         confirmed it, or a quorum of the voters that it names must follow it in its term after it
-        has told them."""
+        has sent the list."""
         if not leader.settled:
             return f"{leader.address} leads, and says that its list is not committed"
         if leader.confirmed is not None:
@@ -196,7 +218,7 @@ class HttpRaft(Changes):
         where = _addresses(leader) | {one.report.raft_id: one.address for one in statuses}
         follow = {
             one.report.raft_id
-            for one in self._ask_all([where[one] for one in sorted(voters)], left(ends))
+            for one in self._ask_all([where[one] for one in sorted(voters)], deadline.remaining())
             if isinstance(one, HttpStatus)
             and (one.cluster, one.report.term) == (leader.cluster, leader.report.term)
             and one.report.leader == leader.report.raft_id
@@ -210,34 +232,34 @@ class HttpRaft(Changes):
         return self._status(address, self._timeout)
 
     def _status(self, address: str, seconds: float) -> HttpStatus | NoStatus:
-        """What the node says of itself, or why it counts as silent."""
-        ends = time.monotonic() + seconds
+        """Return the node's own status, or why it counts as unreachable."""
+        deadline = Deadline(seconds)
         try:
             return self._with_ports(self._read(address, seconds))
         except Untrusted as error:
             return NoStatus(f"{address}: {error}", untrusted=address)
         except Closed as error:
             plain = not self._access.speaks_tls
-            tls = plain and speaks_tls(address, self._port, left(ends))
+            tls = plain and speaks_tls(address, self._port, deadline.remaining())
             return NoStatus(f"{address}: {error}", tls_at=address if tls else "")
         except (NotSent, NoReply, ValueError) as error:
             return NoStatus(f"{address}: {error}")
 
-    def _with_ports(self, said: HttpStatus | NoStatus) -> HttpStatus | NoStatus:
+    def _with_ports(self, status: HttpStatus | NoStatus) -> HttpStatus | NoStatus:
         """A member list has no ports. Add the known ones, so that a follower leads to its
         leader."""
-        if isinstance(said, HttpStatus) and has_port(said.address):
-            self._own_ports[said.report.raft_id] = said.address
-        if not (self._own_ports and isinstance(said, HttpStatus) and said.members):
-            return said
+        if isinstance(status, HttpStatus) and has_port(status.address):
+            self._own_ports[status.report.raft_id] = status.address
+        if not (self._own_ports and isinstance(status, HttpStatus) and status.members):
+            return status
         members = tuple(
             replace(one, address=self._own_ports.get(one.raft_id, one.address))
-            for one in said.members
+            for one in status.members
         )
-        return replace(said, members=members)
+        return replace(status, members=members)
 
     def _read(self, address: str, seconds: float) -> HttpStatus | NoStatus:
-        """The same. Raises ``NotSent``, ``NoReply`` and ``ValueError``."""
+        """Request and parse the status. Raises ``NotSent``, ``NoReply`` and ``ValueError``."""
         response = self._call("GET", address, STATUS, {}, seconds)
         if not response.ok:
             refuses = response.status in (*STRANGERS, *UNKNOWN_CALLS)
@@ -247,7 +269,7 @@ class HttpRaft(Changes):
         return read_status(address, response.body)
 
     def _whom(self, via: Sequence[str]) -> Iterator[str]:
-        """Those, and in the end the leader that they name."""
+        """Yield the addresses in ``via``, and last the leader that they name."""
         yield from (asked := dict.fromkeys(via))
         view = self.observe(via)
         _, leads_at = find(leader_of(view), view)
@@ -271,15 +293,10 @@ class HttpRaft(Changes):
 def _runs_ahead(one: HttpStatus, confirmed: HttpStatus) -> bool:
     """Whether this voter stands for election while a quorum stays with its leader. Without a
     pre-vote, one that is cut off raises its term for ever (dissertation, section 9.6). That would
-    look like an election that never ends, so it counts as silent."""
+    look like an election that never ends, so it counts as unreachable."""
     report = one.report
     votes = report.raft_id in voters_of(confirmed.members or ())
     return votes and report.leader is None and report.term > confirmed.report.term
-
-
-def left(ends: float) -> float:
-    """The seconds until then, and never none."""
-    return max(ends - time.monotonic(), 0.01)
 
 
 def _addresses(status: NodeStatus) -> dict[str, str]:
@@ -291,8 +308,8 @@ def _member(raft_id: str) -> str:
     return f"{MEMBERS}/{quote(raft_id, safe='')}"
 
 
-def _unfit_shapes(statuses: Sequence[HttpStatus]) -> Iterator[str]:
-    """What the nodes tell of that no handover is safe with, and what to do."""
+def _unsupported(statuses: Sequence[HttpStatus]) -> Iterator[str]:
+    """Yield a sentence, with its remedy, for each trait that makes a handover unsafe."""
     if several := [one.address for one in statuses if one.groups > 1]:
         yield (
             f"There are several Raft groups on {', '.join(several)}. A handover moves the votes of "
@@ -308,52 +325,26 @@ def _unfit_shapes(statuses: Sequence[HttpStatus]) -> Iterator[str]:
         )
 
 
-def _refusals(silent: Sequence[NoStatus]) -> tuple[str, ...]:
-    """What every node refuses, and what to do."""
-    if any(one.refused in STRANGERS for one in silent):
-        why = next(one.why for one in silent if one.refused in STRANGERS)
+def _refusals(unreachable: Sequence[NoStatus]) -> tuple[str, ...]:
+    """Return why the nodes refuse the status call, with the remedy."""
+    if any(one.refused in STRANGERS for one in unreachable):
+        why = next(one.why for one in unreachable if one.refused in STRANGERS)
         return (f"{why}. {TOKEN}.",)
-    if unknown := [one.why for one in silent if one.refused]:
+    if unknown := [one.why for one in unreachable if one.refused]:
         return (
-            f"{unknown[0]}: it does not know {STATUS}. The dialect http needs the calls in "
+            f"{unknown[0]}: it does not know {STATUS}. The kind http needs the calls in "
             "docs/raft-over-http.yaml on raft.port; `quorumshift raft check` tests them.",
         )
     return ()
 
 
-# The answers of a service that speaks the contract in `docs/raft-over-http.yaml`.
-#
-# Whatever does not fit raises `ValueError` that says what is wrong, for the person who writes the
-# service.
-
-
-ROLES = {
-    "voter": RaftRole.VOTER,
-    "learner": RaftRole.LEARNER,
-    "replica": RaftRole.LEARNER,
-    "witness": RaftRole.VOTER,
-}
-UNKNOWN_CALLS = (
-    http.client.NOT_FOUND,
-    http.client.METHOD_NOT_ALLOWED,
-    http.client.NOT_IMPLEMENTED,
-)
-"""Such a node does not know the call."""
-STRANGERS = (http.client.UNAUTHORIZED, http.client.FORBIDDEN)
-"""Such a node does not know us."""
-TOKEN = (
-    "Correct the token in the nodes' secret (raft.secret); `quorumshift raft check` takes it from "
-    "QUORUMSHIFT_RAFT_TOKEN"
-)
-_DONE = range(200, 300)
-_NOT_YET = (http.client.TOO_EARLY, http.client.TOO_MANY_REQUESTS, http.client.SERVICE_UNAVAILABLE)
-
-
 @dataclass(frozen=True, slots=True)
 class HttpStatus(NodeStatus):
-    """``settled``: whether the configuration that it tells is committed, as far as it knows.
+    """A node's status in this API.
+
+    ``settled``: whether the configuration that it reports is committed, as far as it knows.
     ``confirmed``: whether a quorum has confirmed to this node, during the request, that it leads;
-    ``None``: the service does not tell.
+    ``None``: the service does not report it.
     ``groups``: of how many Raft groups the node is a member.
     ``witnesses``: addresses of the members that vote without the data."""
 
@@ -364,14 +355,14 @@ class HttpStatus(NodeStatus):
 
 
 def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
-    """Read what a member says of itself. Raises ``ValueError``, also for a node that is none
-    yet."""
+    """Parse a member's status. Raises ``ValueError`` that tells the service's author what is
+    wrong, also for a node that is no member yet."""
     members = _members(body, local=endpoint(address)[0] == LOCALHOST)
     if not members:
         raise ValueError("it knows no members: it waits to be admitted, or has just been")
     raft_id = _text(body, "id")
-    standings = {one.raft_id: one.role for one in members}
-    learns = standings.get(raft_id) is RaftRole.LEARNER
+    roles = {one.raft_id: one.role for one in members}
+    learns = roles.get(raft_id) is RaftRole.LEARNER
     leader = body.get("leader")
     report = Report(
         raft_id=raft_id,
@@ -418,10 +409,10 @@ def _members(body: Mapping[str, Any], *, local: bool) -> tuple[RaftMember, ...]:
 
 
 def _alarms(body: Mapping[str, Any]) -> tuple[str, ...]:
-    told = body.get("alarms", [])
-    if not isinstance(told, list):
+    reported = body.get("alarms", [])
+    if not isinstance(reported, list):
         raise ValueError("`alarms` is not a list")
-    return tuple(str(one)[:LONGEST_TEXT] for one in told)
+    return tuple(str(one)[:LONGEST_TEXT] for one in reported)
 
 
 def _text(body: Mapping[str, Any], key: str) -> str:
@@ -439,7 +430,7 @@ def _number(body: Mapping[str, Any], key: str) -> int:
 
 
 def is_done(change: Change, address: str, response: JsonResponse) -> bool:
-    """Whether the change is made. ``False``: this node could not tell, ask another one.
+    """Whether the change is made. ``False``: this node cannot decide; try another.
 
     Raises ``ChangeRefused`` for a definite *no* and ``Transient`` for a definite *not yet*.
     """

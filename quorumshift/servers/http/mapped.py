@@ -2,19 +2,18 @@
 
 Its answers are put into the words of the contract, and confirmed in the same way. Such an API has
 promised nothing about changes: a repetition may do harm, and 200 may only mean *begun*. So a change
-is sent only if a confirmed look shows that it is due, and is made when the next look shows it.
+is sent only if a confirmed view shows that it is due, and is made when the next view shows it.
 """
 
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.parse import urlsplit
 
 from quorumshift.adapters.access import Access
-from quorumshift.adapters.connection import LONGEST_TEXT, NoReply, NotSent
+from quorumshift.adapters.connection import LONGEST_TEXT, Deadline, NoReply, NotSent
 from quorumshift.domain.cluster.observation import Membership, RaftView
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import (
@@ -31,7 +30,6 @@ from quorumshift.servers.http.control import (
     UNKNOWN_CALLS,
     HttpRaft,
     HttpStatus,
-    left,
     read_status,
 )
 from quorumshift.servers.statuses import NoStatus, find, ip_address, leader_of, voters_of
@@ -93,18 +91,18 @@ class MappedRaft(HttpRaft):
             ) from None
         try:
             response = self._call(method, leader, path, body, self._timeout)
-            status, said = response.status, f"{leader} answered {response} to {method} {path}"
+            status, outcome = response.status, f"{leader} answered {response} to {method} {path}"
         except (NotSent, NoReply) as error:
-            status, said = 0, f"{leader}: {error}"
+            status, outcome = 0, f"{leader}: {error}"
         if _shows(self.observe([*via, leader]), kind, whom):
             return
         if status in STRANGERS:
-            raise ChangeRefused(f"Cannot {what}: {said}. {TOKEN}")
+            raise ChangeRefused(f"Cannot {what}: {outcome}. {TOKEN}")
         if status in UNKNOWN_CALLS:
-            raise ChangeRefused(f"Cannot {what}: {said}. Correct raft.http.{kind}")
+            raise ChangeRefused(f"Cannot {what}: {outcome}. Correct raft.http.{kind}")
         if self._api.means_never(status):
-            raise ChangeRefused(f"Cannot {what}: {said}. {READ_THE_LOG}")
-        raise Transient(f"Cannot {what}: {said}, and the cluster does not show it. {LOOK_AGAIN}")
+            raise ChangeRefused(f"Cannot {what}: {outcome}. {READ_THE_LOG}")
+        raise Transient(f"Cannot {what}: {outcome}, and the cluster does not show it. {LOOK_AGAIN}")
 
     def _newcomer(self, address: str) -> tuple[str, str]:
         """Id and address of a node that is no member. Raises ``Transient``."""
@@ -137,17 +135,17 @@ class MappedRaft(HttpRaft):
                 f"Cannot {what}: another member has the address {address} too. Name the member "
                 f"with {{id}} in raft.http.{kind}"
             )
-        if kind != "remove" and (why := self.silence(address)):
+        if kind != "remove" and (why := self.why_unreachable(address)):
             behind = f"Cannot {what}: it is not known to be in sync ({why}). {LOOK_AGAIN}"
             raise Transient(stalls(what, why) if kind == "transfer" else behind)
         return raft_id, address
 
     def _read(self, address: str, seconds: float) -> HttpStatus | NoStatus:
-        ends, api = time.monotonic() + seconds, self._api
+        deadline, api = Deadline(seconds), self._api
         paths = {fact: api.path(fact) for fact in FACTS if fact in api.table}
         answers = {}
         for path in dict.fromkeys(paths.values()):
-            response = self._call("GET", address, path, {}, left(ends))
+            response = self._call("GET", address, path, {}, deadline.remaining())
             if not response.ok:
                 refused = response.status if response.status in STRANGERS else 0
                 return NoStatus(f"{address} answered {response} to GET {path}", refused=refused)
@@ -157,9 +155,9 @@ class MappedRaft(HttpRaft):
 
 
 def as_agreed(api: AdminApi, address: str, facts: Mapping[str, Any]) -> dict[str, Any]:
-    """The status of the contract, from what the node at ``address`` told. Raises ``ValueError``.
+    """The status of the contract, from what the node at ``address`` sent. Raises ``ValueError``.
 
-    What the API does not tell is made up, to be read only: the list then never counts as committed.
+    What the API does not send is made up, to be read only: the list then never counts as committed.
     """
     if not isinstance(facts["members"], list):
         raise ValueError("raft.http.members points at no list")
@@ -192,14 +190,14 @@ def as_agreed(api: AdminApi, address: str, facts: Mapping[str, Any]) -> dict[str
     }
 
 
-def _committed(told: Any, applied: Any) -> bool:
-    """``told``: yes or no, or the index of the configuration. hashicorp/raft tells 0 for every
+def _committed(value: Any, applied: Any) -> bool:
+    """``value``: yes or no, or the index of the configuration. hashicorp/raft sends 0 for every
     configuration (``GetConfiguration().Index()``, seen with 1.1.2), so that proves nothing."""
-    if isinstance(told, bool):
-        return told
-    if not (isinstance(told, int) and told > 0):
+    if isinstance(value, bool):
+        return value
+    if not (isinstance(value, int) and value > 0):
         raise ValueError("raft.http.committed points at neither true, false, nor an index above 0")
-    return isinstance(applied, int) and told <= applied
+    return isinstance(applied, int) and value <= applied
 
 
 def _shows(view: RaftView, kind: str, whom: str) -> bool:
@@ -215,21 +213,21 @@ def _shows(view: RaftView, kind: str, whom: str) -> bool:
 def _votes(api: AdminApi, members: Sequence[Any]) -> list[Any]:
     """What ``member_votes`` points at in each member. Go's ``omitempty`` and proto3 leave out
     ``false``. But a wrong pointer finds nothing either, so another member must have ``true``."""
-    told, missing = [], None
+    value, missing = [], None
     for one in members:
         try:
-            told.append(api.pick("member_votes", one))
+            value.append(api.pick("member_votes", one))
         except ValueError as error:
-            told.append(False)
+            value.append(False)
             missing = error
-    if missing and not any(one is True for one in told):
+    if missing and not any(one is True for one in value):
         raise missing
-    return told
+    return value
 
 
-def _role(told: Any) -> str:
+def _role(value: Any) -> str:
     """A word that is not known is an error: a voter must never be taken for a learner."""
-    word = str(told).lower()
+    word = str(value).lower()
     if word not in _ROLES:
         raise ValueError(
             f"raft.http.member_votes points at {word[:LONGEST_TEXT]!r}, which is none of "
@@ -238,16 +236,16 @@ def _role(told: Any) -> str:
     return _ROLES[word]
 
 
-def _host(told: Any) -> str:
+def _host(value: Any) -> str:
     """Of an address, with or without scheme and port."""
-    text = str(told)
+    text = str(value)
     host = ip_address(text) or urlsplit(text if "//" in text else f"//{text}").hostname or text
     return ip_address(host) or host
 
 
-def _name(told: Any) -> Any:
-    return str(told) if type(told) is int else told
+def _name(value: Any) -> Any:
+    return str(value) if type(value) is int else value
 
 
-def _number(told: Any) -> Any:
-    return int(told) if isinstance(told, str) and re.fullmatch("[0-9]+", told) else told
+def _number(value: Any) -> Any:
+    return int(value) if isinstance(value, str) and re.fullmatch("[0-9]+", value) else value

@@ -62,8 +62,8 @@ class Snaketron(ServerKind):
         """Return the table in which the nodes register; ``None`` if each reports its own id."""
         if settings.discovery != FROM_DATABASE:
             return None
+        from quorumshift.servers.snaketron.postgres import DatabaseSecret
         from quorumshift.servers.snaketron.registry import PostgresRegistry
-        from quorumshift.servers.snaketron.secret import DatabaseSecret
 
         return PostgresRegistry(
             DatabaseSecret(aws("secretsmanager"), settings.database_secret),

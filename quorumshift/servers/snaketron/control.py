@@ -31,7 +31,7 @@ from quorumshift.servers.snaketron.view import NodeRegistry, NodeStatus, Snaketr
 from quorumshift.servers.statuses import find, leader_of, voters_of
 
 _LOOK_EVERY = 0.05
-"""Seconds between two looks whether leadership has moved."""
+"""Seconds between two checks whether leadership has moved."""
 
 # The reasons in a node's reply. The first contract has one fixed reason, `Not the leader`; after
 # any other, its nodes retry the change themselves. The extension adds the few that we must tell
@@ -76,9 +76,9 @@ class _Change:
 class _Tries:
     """What came of the requests for one change.
 
-    ``seen``: the answers, for people.
-    ``unclear``: the change may have been made although nobody said so.
-    ``elsewhere``: a node said that it does not lead.
+    ``seen``: the responses, for the error message.
+    ``unclear``: the change may have been made although no node confirmed it.
+    ``elsewhere``: a node replied that it does not lead.
     ``lacking``: addresses of the nodes that do not know the call.
     """
 
@@ -92,7 +92,7 @@ class SnaketronRaft:
     """A cluster of SnakeTron nodes (implements :class:`~quorumshift.ports.RaftControl`).
 
     ``port``: of gRPC, the same on every node. ``timeout``: seconds for one call to one node;
-    :meth:`observe` takes at most that long, however many nodes are silent, plus the time to read
+    :meth:`observe` takes at most that long, however many nodes are down, plus the time to read
     the registry. ``registry``: the table of servers. It has the ids of nodes that do not tell
     theirs, and the nodes that it lists as alive are asked too. ``None``: every node must speak the
     extension.
@@ -110,7 +110,7 @@ class SnaketronRaft:
     def observe(self, addresses: Sequence[str]) -> RaftView:
         """Ask all addresses, and those of the registry, at once.
 
-        A silent node, or a registry that cannot be read now, is not an error: the view's
+        An unreachable node, or a registry that cannot be read now, is not an error: the view's
         ``unknown`` says so. Raises ``MissingResource`` when the registry does.
         """
         return self._nodes(addresses).observe()
@@ -192,8 +192,8 @@ def _until_done(nodes: SnaketronNodes, change: _Change, at: str) -> None:
 
 
 def _expect_answer(nodes: SnaketronNodes, address: str, what: str) -> None:
-    if isinstance(silence := nodes.ask(address), str):
-        raise Transient(stalls(what, silence))
+    if isinstance(status := nodes.ask(address), str):
+        raise Transient(stalls(what, status))
 
 
 def _id_of(nodes: SnaketronNodes, address: str, what: str) -> str:
@@ -240,7 +240,7 @@ def _make(
 
 
 def _ask(nodes: SnaketronNodes, change: _Change, whom: Sequence[str], tries: _Tries) -> bool:
-    """Whether a node said that it is done. ``tries`` keeps all other answers."""
+    """Whether a node confirmed the change. ``tries`` keeps all other answers."""
     for address in whom:
         try:
             reply = nodes.change(address, change.call)
@@ -271,7 +271,7 @@ class Meaning(Enum):
 
     ``DONE``: the change is made.
     ``ELSEWHERE``: this node cannot make it; ask another one.
-    ``UNKNOWN``: look at the cluster to see whether it was made.
+    ``UNKNOWN``: observe the cluster to see whether it was made.
     """
 
     DONE = auto()

@@ -11,14 +11,70 @@ import contextlib
 import socket
 import ssl
 import struct
+from dataclasses import dataclass, field
 from types import TracebackType
 from typing import Any
 
 import pg8000.native
 
+from quorumshift.adapters.aws.secrets import JsonSecret
 from quorumshift.adapters.connection import Deadline, DeadlineReader
 from quorumshift.domain.errors import MissingResource, QuorumshiftError, Transient
-from quorumshift.servers.snaketron.secret import Credentials
+
+_KEYS = ("host", "port", "username", "password", "dbname")
+
+
+@dataclass(frozen=True, slots=True)
+class Credentials:
+    """The database's secret, in the form of Amazon RDS: a JSON object with these keys."""
+
+    host: str
+    port: int
+    username: str
+    password: str = field(repr=False)
+    dbname: str
+
+
+class DatabaseSecret:
+    """``name``: of the secret, or its ARN. Each call reads the secret again, so that a new password
+    is used at once."""
+
+    def __init__(self, secretsmanager: Any, name: str) -> None:
+        self._secret = JsonSecret(
+            secretsmanager,
+            name,
+            whose="the database's secret",
+            key="database.secret",
+            content=", ".join(_KEYS),
+        )
+
+    def __call__(self) -> Credentials:
+        """What the secret says now. Raises ``MissingResource`` if it cannot be read or lacks a key;
+        the error never quotes the secret."""
+        secret = self._secret
+        values = secret.read()
+        missing = [key for key in _KEYS if values.get(key) in (None, "")]
+        if missing:
+            managed = "host" in missing and "password" not in missing
+            secret.refuse(
+                f"lacks {', '.join(missing)}",
+                f"write a JSON object with {secret.content} into it"
+                + ("; a secret that RDS manages by itself has no host" if managed else ""),
+            )
+        return Credentials(
+            host=secret.text(values, "host"),
+            port=self._port(values),
+            username=secret.text(values, "username"),
+            password=secret.text(values, "password"),
+            dbname=secret.text(values, "dbname"),
+        )
+
+    def _port(self, values: dict[str, Any]) -> int:
+        given = str(values["port"])
+        if not (given.isascii() and given.isdigit() and 0 < int(given) < 65536):
+            self._secret.refuse("has a port that is not a number from 1 to 65535", "RDS uses 5432")
+        return int(given)
+
 
 APPLICATION = "quorumshift"
 _ASK_FOR_TLS = struct.pack("!ii", 8, 80877103)
@@ -155,8 +211,8 @@ class _Wire:
         self._connection.close()
 
 
-# What can go wrong with a database, in our own words: what another try may cure, and what a person
-# must mend.
+# What can go wrong with a database, in our own words: what another try may cure, and what the
+# operator must mend.
 
 
 _MOST_TEXT = 200
@@ -173,13 +229,13 @@ _ADVICE_OF_CLASS = {
     "25": "servers must be a table, or a view that only reads",
     "28": "allow the secret's user to connect; on `no encryption` set database.tls = verify-full",
 }
-_FOR_A_PERSON = frozenset({"0A", "22", "25", "26", "28", "34", "3D", "3F", "42"})
+_PERMANENT = frozenset({"0A", "22", "25", "26", "28", "34", "3D", "3F", "42"})
 """Classes of SQLSTATE that another try does not cure. Some of the others: 08 connection, 40
 conflict, 53 too many connections, 55 lock, 57 timeout, shutting down or starting up, 58 disk."""
 
 
 class SignInRefused(Exception):
-    """User and password were not accepted. The text is for people."""
+    """User and password were not accepted. The text is for the operator."""
 
 
 def translated(
@@ -224,16 +280,16 @@ def translated(
             )
 
 
-def _of_server(where: str, said: dict[str, Any]) -> QuorumshiftError | SignInRefused:
-    code = str(said.get("C") or "")
-    text = f"{str(said.get('M') or 'no message')[:_MOST_TEXT]}, {code or 'no code'}"
+def _of_server(where: str, fields: dict[str, Any]) -> QuorumshiftError | SignInRefused:
+    code = str(fields.get("C") or "")
+    text = f"{str(fields.get('M') or 'no message')[:_MOST_TEXT]}, {code or 'no code'}"
     if code == _WRONG_PASSWORD:
         return SignInRefused(
             f"{where} did not accept the user and password of its secret, also after the secret "
             "was read again; correct them there, or wait until their rotation has ended, then "
             "start again"
         )
-    if code[:2] in _FOR_A_PERSON:
+    if code[:2] in _PERMANENT:
         advice = _ADVICE.get(code) or _ADVICE_OF_CLASS.get(code[:2])
         return MissingResource(
             f"{where} refused to tell which servers are alive ({text}); "

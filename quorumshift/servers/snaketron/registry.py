@@ -12,8 +12,7 @@ from typing import Any
 from quorumshift.adapters.connection import Deadline
 from quorumshift.config.keys import TLS
 from quorumshift.domain.errors import InvalidConfiguration, MissingResource
-from quorumshift.servers.snaketron.postgres import Session, SignInRefused, translated
-from quorumshift.servers.snaketron.secret import Credentials
+from quorumshift.servers.snaketron.postgres import Credentials, Session, SignInRefused, translated
 from quorumshift.servers.snaketron.view import Registered, Server
 
 VERIFY_FULL, OFF = TLS
@@ -148,9 +147,9 @@ def registered(rows: Iterable[Row], port: int) -> Registered:
     unknown = []
     for row in sorted(rows, key=lambda row: row.id):
         address = _ip(row.ip_address)
-        doubt = _doubt(row, address, port)
-        if address is None or doubt is not None:
-            unknown.append(f"server {row.id} of the table servers {doubt}")
+        problem = _problem(row, address, port)
+        if address is None or problem is not None:
+            unknown.append(f"server {row.id} of the table servers {problem}")
             continue
         if (older := newest.get(address)) is not None:
             unknown.append(
@@ -163,7 +162,7 @@ def registered(rows: Iterable[Row], port: int) -> Registered:
     return Registered(tuple(servers), tuple(unknown))
 
 
-def _doubt(row: Row, address: str | None, port: int) -> str | None:
+def _problem(row: Row, address: str | None, port: int) -> str | None:
     """Why this row cannot be used, and what to do."""
     if address is None:
         seen = f"has the ip_address {row.ip_address!r}, which is not an IP address"

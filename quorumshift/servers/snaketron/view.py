@@ -1,4 +1,9 @@
-"""Asks all nodes for their status, and combines the answers into one view of the cluster.
+"""Queries all nodes for their status, and combines the responses into one view of the cluster.
+
+If the leader speaks the extension and a quorum confirmed its member list, that list counts. A
+leader that speaks the first contract has no list: then we take the list of another node, or infer
+one from the nodes that respond. The leader is found by its id, because followers leave its address
+empty.
 
 proto3 leaves out a field with its default value: an empty ``leader_id`` means that the node knows
 no leader, an empty ``node_id`` that it speaks the first contract. A status that does not fit raises
@@ -31,22 +36,29 @@ from quorumshift.servers.snaketron import relay
 from quorumshift.servers.snaketron.relay import Call, ChangeReply
 from quorumshift.servers.statuses import own_list, voters_of
 
+LEARNS = 10
+"""A starting node requests its promotion when it is fewer entries behind than this."""
+_HINTS = {
+    "UNAVAILABLE": "its Raft has not started",
+    UNIMPLEMENTED: "it does not know the call: it is not SnakeTron, or another version of it",
+}
+
 
 @dataclass(frozen=True, slots=True)
 class NodeStatus:
-    """What one node said of itself.
+    """One node's own status.
 
     ``address``: where it answered.
-    ``raft_id``: its own id; empty if it did not tell it.
+    ``raft_id``: its own id; empty if it did not report it.
     ``extended``: it speaks the extension of the contract.
-    ``leads``: it says that it is the leader.
+    ``leads``: it claims to be the leader.
     ``leader``: the id of the leader that it knows.
     ``term``: its Raft term.
     ``last_index``: the end of its log.
     ``applied_index``: the last log entry that it has applied.
-    ``members``: the member list that it knows; empty if it did not tell it.
+    ``members``: the member list that it knows; empty if it did not report it.
     ``confirmed``: it leads, and a quorum confirmed ``members`` after we asked.
-    ``connections``: players connected to it; ``None`` if it cannot say.
+    ``connections``: players connected to it; ``None`` if it cannot count them.
     """
 
     address: str
@@ -63,7 +75,7 @@ class NodeStatus:
 
     @property
     def fresh(self) -> tuple[int, int]:
-        """The greater one is more up to date."""
+        """A sort key: the greater, the more up to date."""
         return self.term, self.applied_index
 
     def report(self, raft_id: str) -> Report:
@@ -110,8 +122,8 @@ def _members(listed: Iterable[pb.RaftMember]) -> tuple[RaftMember, ...]:
         raft_id = _id(entry.node_id)
         if not raft_id:
             raise ValueError(f"the member at {entry.grpc_addr!r} has no id")
-        standing = RaftRole.LEARNER if entry.is_learner else RaftRole.VOTER
-        members.append(RaftMember(raft_id, _host(raft_id, entry.grpc_addr), standing))
+        role = RaftRole.LEARNER if entry.is_learner else RaftRole.VOTER
+        members.append(RaftMember(raft_id, _host(raft_id, entry.grpc_addr), role))
     if len({member.raft_id for member in members}) < len(members):
         raise ValueError("two members have the same id")
     return tuple(members)
@@ -134,20 +146,18 @@ def _host(raft_id: str, grpc_addr: str) -> str:
         ) from None
 
 
-# The table of servers, which knows the Raft ids of nodes that do not tell theirs.
-#
-# The row of a dead server counts as alive for half a minute after its last heartbeat, and a new
-# node may have its address by then. So a row is only believed if the node itself does not tell its
-# id. A row that a node contradicts is a doubt.
-
-
 @dataclass(frozen=True, slots=True)
 class Table:
-    """``servers``: the rows of servers that are alive. ``doubts``: what could not be read, one
-    sentence each."""
+    """The table of servers, which has the Raft ids of nodes that do not report theirs.
+
+    The row of a dead server counts as alive for half a minute after its last heartbeat, and a new
+    node may have its address by then. So a row counts only if the node reports no id itself.
+
+    ``servers``: the rows of live servers. ``warnings``: what could not be read, one sentence each.
+    """
 
     servers: tuple[Server, ...] = ()
-    doubts: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
 
     def ids(self, address: str) -> tuple[str, ...]:
         """The Raft ids in the rows of this address."""
@@ -179,20 +189,10 @@ def read_table(registry: NodeRegistry | None) -> Table:
     try:
         read = registry.servers()
     except Transient as error:
-        return Table(doubts=(f"The table of servers could not be read: {str(error).rstrip('.')}.",))
+        return Table(
+            warnings=(f"The table of servers could not be read: {str(error).rstrip('.')}.",)
+        )
     return Table(read.servers, read.unknown)
-
-
-# The view of the cluster that all answers together give: members, how sure they are, and reports.
-#
-# If the leader speaks the extension and a quorum confirmed its member list, we believe the list. A
-# leader that speaks the first contract has no list: then we take the list of another node, or piece
-# one together from who answers. The leader is found by its id, because followers leave its address
-# empty.
-
-
-LEARNS = 10
-"""A starting node asks for its promotion when it is fewer entries behind than this."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -200,16 +200,16 @@ class Round:
     """What all nodes answered at one time.
 
     ``statuses``: of the nodes that answered.
-    ``silent``: address of every other node → why it has no usable status.
+    ``unreachable``: address of every other node → why it has no usable status.
     ``table``: the table of servers.
     """
 
     statuses: Sequence[NodeStatus]
-    silent: dict[str, str]
+    unreachable: dict[str, str]
     table: Table
 
     def raft_id(self, one: NodeStatus) -> str:
-        """A node's id: its own word, or else the table's. Empty if neither has it."""
+        """A node's id: as it reports it, or else the table's. Empty if neither has it."""
         return one.raft_id or self.table.raft_id(one.address)
 
     @property
@@ -222,27 +222,27 @@ class Round:
     def because(self) -> str:
         """Why a member list is not confirmed."""
         why = [f"{one.address} leads and could not confirm it" for one in self.leaders]
-        return "; ".join([*why, *self.silent.values()]) or "no node leads"
+        return "; ".join([*why, *self.unreachable.values()]) or "no node leads"
 
 
 def view_of(answers: Round) -> RaftView:
     """The view. Its ``unknown`` is empty when the first contract is the only reason why the member
     list is not confirmed."""
-    members, membership, doubts = _listed(answers)
-    doubts = (
-        *answers.table.doubts,
-        *doubts,
+    members, membership, warnings = _listed(answers)
+    warnings = (
+        *answers.table.warnings,
+        *warnings,
         *answers.table.contradicted(answers.statuses),
         *_same_ids(answers),
         *_unlisted_leaders(answers, members),
     )
-    return RaftView(members, membership, _reports(answers, members), doubts)
+    return RaftView(members, membership, _reports(answers, members), warnings)
 
 
 def _listed(
     answers: Round,
 ) -> tuple[tuple[RaftMember, ...], Membership, tuple[str, ...]]:
-    """The member list, how it was learnt, and the doubts about it."""
+    """The member list, how it was learnt, and the warnings about it."""
     confirmed = [one for one in answers.statuses if one.confirmed and one.members]
     if confirmed:
         return max(confirmed, key=lambda one: one.fresh).members, Membership.CONFIRMED, ()
@@ -250,49 +250,49 @@ def _listed(
     if any(not one.extended for one in answers.leaders):
         if own is not None:
             return own.members, Membership.INFERRED, ()
-        return _pieced(answers)
+        return _inferred(answers)
     if own is not None:
         return own.members, Membership.LOCAL, (own_list(own.address, answers.because),)
     text = f"No node told the member list ({answers.because})."
     return (), Membership.UNKNOWN, (text,)
 
 
-def _pieced(
+def _inferred(
     answers: Round,
 ) -> tuple[tuple[RaftMember, ...], Membership, tuple[str, ...]]:
     """The members of a cluster that speaks the first contract, pieced together from who answers.
 
     Every living node joined by itself, and votes unless it is still catching up. A node that speaks
     the extension does not join by itself: it waits outside and has no term. If it had one, it would
-    have told the list.
+    have sent the list.
     """
-    members, doubts = [], []
+    members, warnings = [], []
     for one in answers.statuses:
         if one.extended:
             if one.term:
-                doubts.append(
+                warnings.append(
                     f"{one.address} (node {one.raft_id}) does not tell whether it votes. Wait "
                     "until it knows the member list."
                 )
             continue
         if not (raft_id := answers.raft_id(one)):
             rows = ", ".join(answers.table.ids(one.address)) or "none"
-            doubts.append(
+            warnings.append(
                 f"{one.address} answers, but its Raft id is not known: its version does not tell "
                 f"it, and the table of servers has these ids for that address: {rows}. Wait until "
                 "the table has exactly one."
             )
             continue
         learns = one.last_index - one.applied_index >= LEARNS
-        standing = RaftRole.LEARNER if learns else RaftRole.VOTER
-        members.append(RaftMember(raft_id, one.address, standing))
-    doubts += [
+        role = RaftRole.LEARNER if learns else RaftRole.VOTER
+        members.append(RaftMember(raft_id, one.address, role))
+    warnings += [
         f"The table of servers lists {address} as alive, but nobody knows whether it votes: {why}. "
         "Wait until it answers, or until its last heartbeat is 30 s old."
-        for address, why in answers.silent.items()
+        for address, why in answers.unreachable.items()
         if answers.table.ids(address)
     ]
-    return tuple(members), Membership.INFERRED, tuple(doubts)
+    return tuple(members), Membership.INFERRED, tuple(warnings)
 
 
 def _reports(answers: Round, members: Sequence[RaftMember]) -> dict[str, Report]:
@@ -308,7 +308,7 @@ def _reports(answers: Round, members: Sequence[RaftMember]) -> dict[str, Report]
 
 
 def _unlisted_leaders(answers: Round, members: Sequence[RaftMember]) -> list[str]:
-    """A doubt for each node that leads and is not in the member list."""
+    """Return a warning for each node that leads and is not in the member list."""
     known = {member.raft_id for member in members}
     return [
         f"{one.address} leads (node {one.raft_id}, term {one.term}), but is not in the other "
@@ -320,7 +320,7 @@ def _unlisted_leaders(answers: Round, members: Sequence[RaftMember]) -> list[str
 
 
 def _same_ids(answers: Round) -> list[str]:
-    """A doubt for each id that several nodes claim."""
+    """Return a warning for each id that several nodes claim."""
     ids = Counter(one.raft_id for one in answers.statuses if one.raft_id)
     texts = []
     for raft_id in (raft_id for raft_id, count in ids.items() if count > 1):
@@ -330,15 +330,6 @@ def _same_ids(answers: Round) -> list[str]:
             "out which of them it is, and stop the other one."
         )
     return texts
-
-
-# Asks all nodes at once for their status.
-
-
-_HINTS = {
-    "UNAVAILABLE": "its Raft has not started",
-    UNIMPLEMENTED: "it does not know the call: it is not SnakeTron, or another version of it",
-}
 
 
 class SnaketronNodes:
@@ -362,19 +353,21 @@ class SnaketronNodes:
         return read_table(self._registry)
 
     def observe(self) -> RaftView:
-        """Ask all at once. Silent nodes cost one timeout together."""
+        """Query all at once. Unreachable nodes cost one timeout together."""
         rows = (row.address for row in self.table.servers)
         asked = tuple(dict.fromkeys((*self.via, *rows)))
         if not asked:
-            return RaftView((), Membership.UNKNOWN, {}, (*self.table.doubts, "No address to ask."))
+            return RaftView(
+                (), Membership.UNKNOWN, {}, (*self.table.warnings, "No address to ask.")
+            )
         answers = in_parallel(self.ask, asked)
         statuses = [answer for answer in answers if isinstance(answer, NodeStatus)]
-        silent = {
+        unreachable = {
             address: answer
             for address, answer in zip(asked, answers, strict=True)
             if isinstance(answer, str)
         }
-        return view_of(Round(statuses, silent, self.table))
+        return view_of(Round(statuses, unreachable, self.table))
 
     def ask(self, address: str) -> NodeStatus | str:
         """The node's status, or why there is none."""
@@ -389,11 +382,11 @@ class SnaketronNodes:
             return f"{address} sent a status that cannot be used ({error})"
 
     def rows(self, address: str) -> str:
-        """What the table says about this address, for a person."""
+        """Describe the table's rows of this address."""
         if self._registry is None:
             return "there is no table of servers"
         ids = ", ".join(self.table.ids(address)) or "none"
-        return " ".join(self.table.doubts) or f"ids in the table of servers: {ids}"
+        return " ".join(self.table.warnings) or f"ids in the table of servers: {ids}"
 
     def change(self, address: str, call: Call) -> ChangeReply:
         """Ask one node for a change. Raises ``NotSent``, ``NoReply`` or ``Declined``."""
@@ -401,7 +394,7 @@ class SnaketronNodes:
 
 
 def declined(address: str, error: Declined) -> str:
-    """A gRPC status other than OK, for a person."""
+    """Describe a gRPC status other than OK."""
     hint = f" ({_HINTS[error.code]})" if error.code in _HINTS else ""
     return f"{address} answered {error.code} {str(error)[:LONGEST_TEXT]!r}{hint}"
 

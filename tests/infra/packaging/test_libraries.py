@@ -146,7 +146,7 @@ def test_every_locked_package_has_a_wheel_for_lambda() -> None:
             seen.add(name)
             wanted += [each["name"] for each in packages[name].get("dependencies", [])]
             assert any(map(runs_on_lambda, packages[name]["wheels"])), name
-    assert seen >= {"grpclib", "multidict", "pg8000", "protobuf"}
+    assert seen >= {"h2", "hpack", "pg8000", "protobuf"}
 
 
 def runs_on_lambda(wheel: dict[str, Any]) -> bool:

@@ -50,7 +50,7 @@ BOTOCORE = (
     *("awscrt", "certifi", "zstandard"),  # which it takes where they are
 )
 LIBRARIES = (
-    *("google", "grpclib", "h2", "hpack", "hyperframe", "multidict"),
+    *("google", "h2", "hpack", "hyperframe"),
     *("pg8000", "scramp", "asn1crypto", "dateutil", "six"),
     *("certifi", "uvloop"),  # which they take where they are
 )

@@ -206,7 +206,7 @@ def test_what_takes_too_long_is_not_tried_again(address: str) -> None:
         connection.sendall(b"HTTP/1.1 200 X\r\nContent-Length: 9999\r\n\r\n" + message(DATA, 5))
         connection.recv(1)  # until the other side has had enough
 
-    too_slow = pytest.raises(SnapshotFailed, match="was not complete after 1 s")
+    too_slow = pytest.raises(SnapshotFailed, match="had not sent all its data after 1 s")
     with listening(address, slowly), too_slow:
         list(SOURCE.snapshot(address, 1))
 

@@ -181,12 +181,14 @@ def test_what_is_left_out_is_false_only_beside_a_true(
     which may be the voter's."""
     del state["config"]["peers"][0]["voter"]
     state["config"]["peers"][1]["voter"] = other
-    assert f"member_votes is '{pointer}'" in mapped(member_votes=pointer).silence(nodes.at[0])
+    assert f"member_votes is '{pointer}'" in mapped(member_votes=pointer).why_unreachable(
+        nodes.at[0]
+    )
 
 
 def test_an_unknown_role_is_not_guessed(nodes: Nodes, state: dict[str, Any]) -> None:
     state["config"]["peers"][1]["voter"] = "Witness"
-    assert "member_votes points at 'witness'" in mapped().silence(nodes.at[0])
+    assert "member_votes points at 'witness'" in mapped().why_unreachable(nodes.at[0])
 
 
 @pytest.mark.usefixtures("state")

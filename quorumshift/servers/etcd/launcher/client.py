@@ -71,7 +71,7 @@ class Members:
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """What a member says of itself; ``leader`` is ``None`` when it knows none."""
+    """A member's own status; ``leader`` is ``None`` when it knows none."""
 
     raft_id: str
     cluster: str
@@ -122,9 +122,12 @@ class Gateway:
     async def send(self, address: str, head: wire.Head, body: bytes) -> Any:
         """As :meth:`post`, with these very headers."""
         try:
-            async with self._connections.exchange(address, head.with_body(body)) as (said, reader):
-                answer = await wire.read_body(said, reader, _BODY_BYTES)
-            if said.target == "200":
+            async with self._connections.exchange(address, head.with_body(body)) as (
+                response,
+                reader,
+            ):
+                answer = await wire.read_body(response, reader, _BODY_BYTES)
+            if response.target == "200":
                 return json.loads(answer)
         except (*wire.BROKEN, ValueError) as error:
             raise Refused(f"{address} does not answer: {error}") from None
@@ -134,7 +137,7 @@ class Gateway:
             raise Unauthenticated(f"{address} answered {reason!r}")
         if error.get("code") == _INVALID_ARGUMENT:
             raise Invalid(reason)
-        raise Declined(f"{address} answered {said.target}: {reason}")
+        raise Declined(f"{address} answered {response.target}: {reason}")
 
     async def call(
         self, address: str, path: str, body: bytes, seconds: float, method: str = "POST"
@@ -149,27 +152,27 @@ class Gateway:
     async def status(self, address: str, seconds: float) -> Status:
         """Ask one member about itself; it needs no quorum to answer."""
         with _expected(address):
-            told = await self.call(address, "/v3/maintenance/status", b"{}", seconds)
-            leader = told.get("leader", "0")
+            parsed = await self.call(address, "/v3/maintenance/status", b"{}", seconds)
+            leader = parsed.get("leader", "0")
             return Status(
-                raft_id=told["header"]["member_id"],
-                cluster=told["header"]["cluster_id"],
-                term=int(told.get("raftTerm", 0)),
+                raft_id=parsed["header"]["member_id"],
+                cluster=parsed["header"]["cluster_id"],
+                term=int(parsed.get("raftTerm", 0)),
                 leader=None if leader == "0" else leader,
-                index=int(told.get("raftIndex", 0)),
-                applied=int(told.get("raftAppliedIndex", 0)),
-                learner=told.get("isLearner", False),
+                index=int(parsed.get("raftIndex", 0)),
+                applied=int(parsed.get("raftAppliedIndex", 0)),
+                learner=parsed.get("isLearner", False),
             )
 
     async def members(self, address: str, seconds: float, *, confirmed: bool = False) -> Members:
         """The member list as this member has it, or ``confirmed`` by a quorum."""
         body = b'{"linearizable":true}' if confirmed else b"{}"
         with _expected(address):
-            told = await self.call(address, "/v3/cluster/member/list", body, seconds)
+            parsed = await self.call(address, "/v3/cluster/member/list", body, seconds)
             return Members(
-                told_by=told["header"]["member_id"],
-                term=int(told["header"].get("raft_term", 0)),
-                members=tuple(_member(each) for each in told["members"]),
+                told_by=parsed["header"]["member_id"],
+                term=int(parsed["header"].get("raft_term", 0)),
+                members=tuple(_member(each) for each in parsed["members"]),
             )
 
 
@@ -183,21 +186,21 @@ def _expected(address: str) -> Iterator[None]:
         raise Declined(f"{address} does not answer as etcd does: {error!r}") from None
 
 
-def _member(told: Any) -> Member:
+def _member(parsed: Any) -> Member:
     return Member(
-        raft_id=told["ID"],
-        name=told.get("name", ""),
-        address=urlsplit(told["peerURLs"][0]).hostname or "",
-        learner=told.get("isLearner", False),
+        raft_id=parsed["ID"],
+        name=parsed.get("name", ""),
+        address=urlsplit(parsed["peerURLs"][0]).hostname or "",
+        learner=parsed.get("isLearner", False),
     )
 
 
 def _error(answer: bytes) -> dict[str, Any]:
     try:
-        said = json.loads(answer)
+        response = json.loads(answer)
     except ValueError:
         return {"error": answer[:200].decode(errors="replace")}
-    return said if isinstance(said, dict) else {"error": str(said)[:200]}
+    return response if isinstance(response, dict) else {"error": str(response)[:200]}
 
 
 # Who leads and who is a member, as this task last learnt it.

@@ -14,8 +14,8 @@ from typing import Any
 
 import pg8000.native
 
+from quorumshift.servers.snaketron.postgres import Credentials
 from quorumshift.servers.snaketron.registry import PostgresRegistry
-from quorumshift.servers.snaketron.secret import Credentials
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.database.server import Database
 from tests.servers.etcd import strangers

@@ -12,7 +12,7 @@ from moto import mock_aws
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.domain.errors import MissingResource, Transient
-from quorumshift.servers.snaketron.secret import Credentials, DatabaseSecret
+from quorumshift.servers.snaketron.postgres import Credentials, DatabaseSecret
 from tests.adapters.aws.api import Api, refusal
 from tests.adapters.aws.loopback import session
 

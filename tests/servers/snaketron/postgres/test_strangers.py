@@ -12,8 +12,7 @@ import pytest
 
 from awsstage.core.block import take_block
 from quorumshift.domain.errors import MissingResource, Transient
-from quorumshift.servers.snaketron.postgres import translated
-from quorumshift.servers.snaketron.secret import Credentials
+from quorumshift.servers.snaketron.postgres import Credentials, translated
 from tests.servers.snaketron.postgres.bench import instead, message, refusal, registry, saying
 
 CREDENTIALS = Credentials("10.0.0.9", 5432, "snaketron", "hunter2", "snaketron")
