@@ -204,7 +204,7 @@ def test_a_version_that_answers_from_memory_confirms_nothing(version: str) -> No
     with told("http://{at}:2380", version=version) as (address, view):
         assert view.membership is Membership.LOCAL
         (limit,) = view.unsupported
-        assert f"below 3.5: {address} ({version or 'it told none'})" in limit
+        assert f"below 3.5: {address} ({version or 'it reported none'})" in limit
         assert assess(joined(view, address), POLICY).decision is Decision.ABORT
 
 
