@@ -12,7 +12,6 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 from quorumshift import registry
-from quorumshift.config.keys import VERIFY_FULL
 
 if TYPE_CHECKING:
     from quorumshift.adapters.access import Access
@@ -115,6 +114,7 @@ class Wiring:
     def access(self) -> Access:
         from quorumshift.adapters.access import Access, NodeCredentials
         from quorumshift.adapters.aws.secrets import NodeSecret
+        from quorumshift.config.keys import VERIFY_FULL
 
         settings = self.settings
         secret = settings.raft_secret
