@@ -215,7 +215,7 @@ def test_a_person_approves(page: Page) -> None:
     service: Any = SimpleNamespace(
         configuration=configuration,
         names=None,
-        handovers=SimpleNamespace(news=lambda _: []),
+        handover_histories=SimpleNamespace(news=lambda _: []),
         deployments=SimpleNamespace(active=lambda: which[-1]),
         approver=SimpleNamespace(decide=decide),
     )
