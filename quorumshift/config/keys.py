@@ -33,6 +33,7 @@ VARIABLE = r"[A-Za-z_][A-Za-z0-9_]*"
 _SECRET_NAME = r"[A-Za-z0-9/_+=.@!-]{1,512}"
 SECRET = rf"{_SECRET_NAME}|arn:aws[a-z-]*:secretsmanager:[a-z0-9-]+:\d{{12}}:secret:{_SECRET_NAME}"
 """The name or the ARN of a secret."""
+PEER_PORT = 2380
 PORT = {"least": 1, "most": 65535}
 _PATH = r"/[A-Za-z0-9._~/:@+,;=%-]*(\?[A-Za-z0-9._~/:@+,;=&%-]+)?"
 PATH = {"pattern": _PATH, "allowed": "a path that starts with /, with its query if it has one"}

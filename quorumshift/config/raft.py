@@ -16,6 +16,7 @@ from quorumshift.config.keys import (
     DISCOVERIES,
     OPTIONAL,
     OPTIONAL_SECRET,
+    PEER_PORT,
     PORT,
     TLS,
     TLS_OFF,
@@ -54,7 +55,7 @@ class Raft:
     port: int = key(2379, **PORT)
     """Where a node reports its Raft status. It may equal ``service.port``; then whoever reaches the
     load balancer reaches the membership API too."""
-    peer_port: int = key(2380, **PORT)
+    peer_port: int = key(PEER_PORT, **PORT)
     """Where the nodes talk to each other."""
     recovery_port: int = key(0, least=0, most=65535)
     """Where a task can be asked to restart its member (docs/recovery.md); 0: nowhere."""

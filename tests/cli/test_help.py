@@ -12,7 +12,7 @@ from quorumshift.domain.deployment.strategy import parse_strategy
 
 WITHOUT_A_RESULT = {"init", "synth", "package", "complete", "schema"}
 """They write files or a script, so they have no form of the result."""
-SLOW = ("boto3", "botocore", "rich", "quorumshift.config", "quorumshift_rehearsal")
+SLOW = ("boto3", "botocore", "rich", "quorumshift.config.raft", "quorumshift_rehearsal")
 SLOW_FOR_THE_LIST = (*SLOW, "dataclasses", "importlib.metadata", "quorumshift.cli.commands")
 """Half of what the list of commands took was these three."""
 

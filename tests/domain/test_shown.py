@@ -9,7 +9,15 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from quorumshift.domain.text import as_json, job_data, job_line, markdown, one_line, page
+from quorumshift.domain.text import (
+    as_json,
+    comma_list,
+    job_data,
+    job_line,
+    markdown,
+    one_line,
+    page,
+)
 
 SOME = "a\x1b[31mb\x9b2J\x7f\u202ec\ud800\u2066"
 SHOWN = r"a\x1b[31mb\x9b2J\x7f\u202ec\ud800\u2066"
@@ -92,3 +100,10 @@ def test_markdown_is_text() -> None:
     assert markdown("a|b `c` [d](e) <f> @g & \x1b") == (
         "a\\|b \\`c\\` \\[d\\](e) &lt;f> &#64;g &amp; \\\\x1b"
     )
+
+
+# Names in a sentence.
+
+
+def test_a_list_without_names_says_none() -> None:
+    assert (comma_list(["b1", "b2"]), comma_list([])) == ("b1, b2", "none")

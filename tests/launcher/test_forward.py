@@ -12,7 +12,7 @@ import json
 import pytest
 
 from quorumshift.launcher import wire
-from quorumshift.servers.etcd.launcher.client import Gateway, Leader, View
+from quorumshift.servers.etcd.launcher.client import Gateway, Leader, NoAnswer, View
 from quorumshift.servers.etcd.launcher.proxy import Forwarder
 from tests.launcher.tasks import b64, call, get, launched, put
 
@@ -122,3 +122,30 @@ def test_other_writes_are_never_repeated_and_reads_always(fleet):
     assert forwarded(fleet, "stays", applied=False, path="/v3/kv/deleterange") == 503
     assert get(etcd, "stays") == "x"
     assert forwarded(fleet, "stays", applied=False, path="/v3/kv/range") == 200
+
+
+# The launcher's client beside servers that are no etcd.
+
+
+@pytest.mark.parametrize(
+    "answer",
+    [
+        wire.json_response(200, {}),
+        wire.json_response(200, []),
+        wire.json_response(400, {"code": 3, "error": "no"}),
+        b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n<html>",
+        b"SSH-2.0-OpenSSH\r\n",
+    ],
+)
+@pytest.mark.parametrize("call", [Gateway.status, Gateway.members])
+def test_a_strange_answer_is_no_answer(call, answer):
+    async def stranger(reader, writer):
+        await wire.read_body(await wire.read_head(reader), reader, 100)
+        writer.write(answer)
+
+    async def ask():
+        async with await wire.serve("127.0.0.1", 0, stranger) as server:
+            await call(Gateway(server.sockets[0].getsockname()[1]), "127.0.0.1", 60)
+
+    with pytest.raises(NoAnswer):
+        asyncio.run(ask())

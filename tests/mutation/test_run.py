@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from difflib import unified_diff
 
 from mutation.run import Choice
+from mutation.since import new_lines
 from mutation.sites import mutants
 from mutation.traces import Traces
 
@@ -24,3 +26,11 @@ def test_a_survivor_meets_the_quick_files_first() -> None:
     choice = Choice(Traces(seconds, {"zero.py": {1: list(seconds)}}), thorough=True)
     _, (mutant, *_) = mutants("zero.py", "LEAST = 0\n")
     assert choice.tests(mutant) == ["test_zero.py::a", "quick.py::a", "slow.py::a", "slow.py::b"]
+
+
+# Which lines `make mutants ARGS='--since COMMIT'` takes.
+
+
+def test_lines_that_were_changed_or_added_count_and_none_for_a_removed_one() -> None:
+    diff = unified_diff(list("abcdefg"), list("aXcefYZg"), n=0, lineterm="")
+    assert new_lines("\n".join(diff)) == {2, 6, 7}

@@ -7,7 +7,7 @@ from typing import Any
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.report.nodes import count_line, lock_remarks, node_rows, node_table
+from quorumshift.report.nodes import Nodes, count_line, lock_remarks, node_rows, node_table
 from tests.domain.strategies import fleet
 
 
@@ -81,3 +81,19 @@ def test_it_is_said_why_new_tasks_do_not_vote_yet() -> None:
 
 def _assumed() -> Node:
     return Node("green-1", Colour.GREEN, RaftRole.NON_MEMBER, "green-1", ready=True)
+
+
+# Short names over several looks.
+
+
+def test_no_two_nodes_have_one_name() -> None:
+    """Though a blue task gets the address of a green one, and another green task starts."""
+    first = fleet(1, 3)
+    names = Nodes(first)
+    blue, one, two, three = first.nodes
+    reused = replace(one, colour=Colour.BLUE)
+    names = Nodes(replace(first, nodes=(blue, reused, two, three)), names)
+    another = replace(three, address="another")
+    seen = replace(first, nodes=(blue, reused, two, three, another))
+    names = Nodes(seen, names)
+    assert [names[node.address] for node in seen.nodes] == ["b1", "b2", "g2", "g3", "g4"]

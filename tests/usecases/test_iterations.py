@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 from collections.abc import Callable
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
@@ -12,14 +13,17 @@ from quorumshift.domain.cluster.observation import Colour, Task, quorum
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.deployment.budgets import UNPAUSED_ITERATIONS, least_pause
-from quorumshift.domain.deployment.progress import Progress
+from quorumshift.domain.deployment.budgets import MOST_EARLY, UNPAUSED_ITERATIONS, least_pause
+from quorumshift.domain.deployment.poll import DeploymentObservation
+from quorumshift.domain.deployment.progress import Deployment, Progress
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import LONGEST_SECONDS, Step, StepKind
+from quorumshift.domain.recovery.rollback import RollbackDecision
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
+from quorumshift.usecases.watching import PollIntervals, RollbackStatus
 from tests.domain.strategies import NO_LEARNERS, NO_TRANSFER
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
@@ -444,3 +448,19 @@ def test_no_tolerance_is_spent_that_a_voter_has_used_up_since_the_look(
     refused = handover.act(planned, look, DEPLOYMENT).refused
     assert refused == f"{dead} answered before, and does not answer now"
     assert not service.stopping
+
+
+# How the waits between two looks are counted.
+
+
+@pytest.mark.parametrize(
+    "look",
+    [
+        RollbackStatus(RollbackDecision.WAIT, "", 0, None, None, None),
+        DeploymentObservation(0.0, 0, 3600, Deployment("d-1", Progress.RUNNING)),
+    ],
+)
+def test_only_as_many_waits_count_as_short_as_the_history_has_room_for(look: Any) -> None:
+    for _ in range(MOST_EARLY + 1):
+        look = PollIntervals(poll_seconds=30, deadline_seconds=3600, saved=29).counted(look, 0)
+    assert look.waited == MOST_EARLY + 30

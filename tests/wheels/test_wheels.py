@@ -5,6 +5,7 @@ from __future__ import annotations
 import filecmp
 import shutil
 import subprocess
+import sys
 import zipfile
 from pathlib import Path
 
@@ -110,3 +111,16 @@ def test_the_constructs_are_found(whole: Installed) -> None:
     ]
     ran = subprocess.run(command, cwd=whole.folder, capture_output=True, text=True, check=False)
     assert "quorumshift.cdk.Deployments" in ran.stdout, ran.stderr
+
+
+# The interpreter that every target makes its environment for.
+
+
+SCRIPT = Path(__file__).parents[2] / "scripts/which_python.py"
+
+
+@pytest.mark.parametrize("asked", ["python3", sys.executable])
+def test_whoever_is_asked_names_one_that_works(asked: str) -> None:
+    named = subprocess.run([asked, SCRIPT], capture_output=True, text=True, check=True).stdout
+    told = [named.strip(), "-c", "import sys, sqlite3, ssl; print(sys.version_info >= (3, 11))"]
+    assert subprocess.run(told, capture_output=True, text=True, check=True).stdout == "True\n"

@@ -8,9 +8,6 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift import starter
-from quorumshift.adopt.drafting import draft, draft_of
-from quorumshift.adopt.obstacles import refuse_unsupported, to_do
-from quorumshift.adopt.running_service import short_name
 from quorumshift.cli.errors import ExitCode, add_debug, ended
 from quorumshift.cli.output import put_out
 from quorumshift.cli.service import default_configuration, tell
@@ -62,6 +59,9 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _run(options: argparse.Namespace) -> int:
+    from quorumshift.adopt.drafting import draft
+    from quorumshift.adopt.running_service import short_name
+
     target = Path(options.config)
     if options.server and options.from_service:
         raise InvalidRequest("--server describes a new service; leave --from-service out")
@@ -100,7 +100,10 @@ def _unreadable(file: Path, left: tuple[str, ...]) -> tuple[str, ...]:
 
 def _from_service(options: argparse.Namespace) -> tuple[str, tuple[str, ...]]:
     from quorumshift.adapters.aws.account import Account, readable_errors
+    from quorumshift.adopt.drafting import draft_of
+    from quorumshift.adopt.obstacles import refuse_unsupported, to_do
     from quorumshift.adopt.reading import read_running_service
+    from quorumshift.adopt.running_service import short_name
     from quorumshift.names import Names
 
     found = _SERVICE.fullmatch(options.from_service.strip())

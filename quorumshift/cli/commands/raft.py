@@ -13,8 +13,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from quorumshift import registry
 from quorumshift.cli.errors import ExitCode, add_debug, ended, say
 from quorumshift.cli.signals import answer_with
-from quorumshift.config.keys import OPTIONAL
-from quorumshift.config.raft import Raft
+from quorumshift.config.keys import OPTIONAL, PEER_PORT
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import InvalidRequest, MissingResource
 
@@ -116,7 +115,7 @@ def _add_what_to_change(verb: Any) -> None:
         "--peer-port",
         type=int,
         metavar="PORT",
-        default=Raft().peer_port,
+        default=PEER_PORT,
         help="with --spare: its port for peers, as in raft.peer_port (default: %(default)d)",
     )
     verb.add_argument(
@@ -168,6 +167,8 @@ def _kinds() -> dict[str, ServerKind]:
 
 def _refuse_misplaced(options: argparse.Namespace) -> None:
     """Raise ``InvalidRequest`` for an option that has no meaning beside the others."""
+    from quorumshift.config.raft import Raft
+
     if options.spare and not options.change:
         raise InvalidRequest("--spare needs --change, because the node is admitted and removed")
     if options.max_learners < 1:

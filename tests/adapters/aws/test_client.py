@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
+from typing import Any
+
 import botocore.exceptions
 import botocore.session
 import pytest
 
+from quorumshift.adapters.aws.account import Account, readable_errors
 from quorumshift.adapters.aws.client import Client
-from quorumshift.domain.errors import Transient
+from quorumshift.config import load
+from quorumshift.domain.errors import ObservationFailed, Transient
+from quorumshift.names import Names
+from quorumshift_rehearsal.samples import ETCD
 from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.loopback import PAGE, Reply, client, serving
 
 
 def test_a_client_is_built_on_first_use_and_once() -> None:
@@ -43,3 +52,144 @@ def test_what_does_not_pass_keeps_awss_words() -> None:
     api = Api("sns", publish=refusal("AuthorizationErrorException", status=403))
     with pytest.raises(botocore.exceptions.ClientError, match="AuthorizationErrorException"):
         Client(lambda: api).publish(Message="a")
+
+
+# Which region and which credentials a command uses.
+
+
+NAMES = load(ETCD.configuration).names
+SESSION = "arn:aws:iam::123456789012:user/ada"
+
+
+@pytest.fixture(autouse=True)
+def profile(tmp_path, monkeypatch):
+    (tmp_path / "config").write_text(
+        f"[profile p]\nregion = sa-east-1\nlogin_session = {SESSION}\n"
+    )
+    monkeypatch.setenv("AWS_CONFIG_FILE", str(tmp_path / "config"))
+    monkeypatch.setenv("AWS_LOGIN_CACHE_DIRECTORY", str(tmp_path))
+    token = {"accessKeyId": "ADA", "secretAccessKey": "s", "sessionToken": "t", "accountId": "1"}
+    token["expiresAt"] = "2999-01-01T00:00:00Z"
+    cached = tmp_path / f"{hashlib.sha256(SESSION.encode()).hexdigest()}.json"
+    rest = dict.fromkeys(("refreshToken", "dpopKey", "clientId"), "x")
+    cached.write_text(json.dumps({"accessToken": token, **rest}))
+    return cached
+
+
+@pytest.mark.parametrize(
+    ("option", "region", "default", "used"),
+    [
+        ("us-west-2", "eu-west-1", "eu-north-1", "us-west-2"),
+        (None, "eu-west-1", "eu-north-1", "eu-west-1"),
+        (None, "", "eu-north-1", "eu-north-1"),
+        (None, "", "", "sa-east-1"),
+    ],
+)
+def test_the_order_of_regions(monkeypatch, option, region, default, used):
+    monkeypatch.setenv("AWS_REGION", region)
+    monkeypatch.setenv("AWS_DEFAULT_REGION", default)
+    account = Account(NAMES, option, "p")
+    assert account.region == account.client("ecs").meta.region_name == used
+
+
+def test_a_profile_of_aws_login_signs_requests():
+    sts = Account(NAMES, None, "p").client("sts")
+    assert "ADA" in sts.generate_presigned_url(ClientMethod="get_caller_identity")
+
+
+def test_a_login_that_is_gone_names_the_command(profile):
+    profile.unlink()
+    with pytest.raises(ObservationFailed, match="run `aws login` again"):
+        Account(NAMES, None, "p").client("sts")
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_profile_that_windows_saved_is_explained(tmp_path, encoding):
+    (tmp_path / "config").write_text("[profile p]\nregion = sa-east-1\n", encoding)
+    with pytest.raises(ObservationFailed, match="byte-order mark"):
+        Account(NAMES, None, "p").client("ecs")
+
+
+# Something between us and AWS answers in its place: that is no answer.
+
+
+XHTML = Reply(b"<?xml version='1.0'?><html xmlns='http://www.w3.org/1999/xhtml'><body/></html>")
+CUT = Reply(b'{"deployments": ["d-1"')
+NOTHING = Reply(b"")
+LOGIN = Reply(PAGE.body, 302, {"Location": "http://login.example", "Content-Type": "text/html"})
+FORBIDDEN = Reply(PAGE.body, 403, {"Content-Type": "text/html"})
+CALLS: list[tuple[str, str, dict[str, Any]]] = [
+    ("codedeploy", "list_deployments", {}),  # json
+    ("logs", "get_log_events", {"logGroupName": "g", "logStreamName": "s"}),
+    ("cloudwatch", "describe_alarms", {}),
+    ("sns", "publish", {"TopicArn": "arn:aws:sns:us-east-1:1:t", "Message": "m"}),  # query
+    ("elbv2", "describe_listeners", {"LoadBalancerArn": "arn:lb"}),
+    ("ec2", "describe_subnets", {}),  # ec2
+    ("lambda", "invoke", {"FunctionName": "f", "Payload": b"{}"}),  # rest-json, a stream
+    ("lambda", "get_function", {"FunctionName": "f"}),  # rest-json
+]
+
+
+FUNCTIONS_OWN = ("invoke", (XHTML, CUT, NOTHING))
+"""What a function answers is for its caller to read; only a page of HTML is none of its."""
+
+
+@pytest.mark.parametrize(
+    ("service", "operation", "parameters", "reply"),
+    [
+        (*call, reply)
+        for call in CALLS
+        for reply in (PAGE, XHTML, CUT, NOTHING, LOGIN, FORBIDDEN)
+        if not (call[1] == FUNCTIONS_OWN[0] and reply in FUNCTIONS_OWN[1])
+    ],
+)
+def test_a_strangers_answer_is_transient(
+    service: str, operation: str, parameters: dict[str, Any], reply: Reply
+) -> None:
+    with serving(lambda *_: reply) as url, pytest.raises(Transient, match="try again"):
+        getattr(client(service, url), operation)(**parameters)
+
+
+def test_what_answered_is_quoted_and_not_at_length() -> None:
+    with serving(lambda *_: PAGE) as url, pytest.raises(Transient) as raised:
+        client("codedeploy", url).list_deployments()
+    assert "not AWS answered ListDeployments (HTTP 200, text/html: '<!DOCTYPE" in str(raised.value)
+    assert len(str(raised.value)) < 300
+
+
+def test_a_command_prints_one_line() -> None:
+    with (
+        serving(lambda *_: PAGE) as url,
+        pytest.raises(ObservationFailed, match="something that is not AWS answered"),
+        readable_errors(Names("sample")),
+    ):
+        client("sts", url).get_caller_identity()
+
+
+def test_an_answer_without_what_is_read_from_it_is_transient() -> None:
+    with serving(lambda *_: Reply(b"{}")) as url:
+        answer = client("codedeploy", url).get_deployment(deploymentId="d-1")
+    with pytest.raises(Transient, match="answer to get_deployment has no deploymentInfo"):
+        answer["deploymentInfo"]
+
+
+def test_a_query_services_answer_without_its_wrapper_is_transient() -> None:
+    with (
+        serving(lambda *_: Reply(b"<PublishResponse/>")) as url,
+        pytest.raises(Transient, match="cannot be read"),
+    ):
+        client("sns", url).publish(TopicArn="arn:aws:sns:us-east-1:1:t", Message="m")
+
+
+def test_an_operation_that_answers_nothing_may_answer_nothing() -> None:
+    with serving(lambda *_: NOTHING) as url:
+        client("logs", url).create_log_stream(logGroupName="g", logStreamName="s")
+
+
+def test_awss_own_refusals_pass() -> None:
+    refused = Reply(b'{"__type": "DeploymentDoesNotExistException", "message": "no"}', 400)
+    with (
+        serving(lambda *_: refused) as url,
+        pytest.raises(Exception, match="DeploymentDoesNotExistException"),
+    ):
+        client("codedeploy", url).get_deployment(deploymentId="d-1")

@@ -2,7 +2,17 @@
 
 from __future__ import annotations
 
-from quorumshift.domain.deployment.progress import HookResult, answers_that_count, at_step, given_at
+import pytest
+
+from quorumshift.domain.deployment.progress import (
+    Deployment,
+    HookResult,
+    Progress,
+    answers_that_count,
+    at_step,
+    given_at,
+    overtaken,
+)
 
 
 def answer(green: float, reason: str, *, passed: bool = True) -> HookResult:
@@ -32,3 +42,25 @@ def test_only_a_no_replaces_a_yes_that_was_logged_as_unsent() -> None:
 def test_a_logged_answer_tells_its_step() -> None:
     logged = HookResult("AllowTraffic", True, "", {"greenPercent": 10})
     assert (given_at(logged, 10), given_at(logged, 20)) == (True, False)
+
+
+# To which rollout votes and locks belong.
+
+
+@pytest.mark.parametrize(
+    ("progress", "another", "says"),
+    [
+        (Progress.RUNNING, "", ""),
+        (Progress.RUNNING, "d-9", ""),
+        (Progress.STOPPED, "", ""),
+        (Progress.FAILED, "", ""),
+        (Progress.SUCCEEDED, "", "d-1 has succeeded: there is nothing to go back to."),
+        (Progress.STOPPED, "d-9", "d-9 is under way: votes and locks belong to it."),
+        (Progress.FAILED, "d-9", "d-9 is under way: votes and locks belong to it."),
+        (Progress.SUCCEEDED, "d-9", "d-9 is under way: votes and locks belong to it."),
+    ],
+)
+def test_votes_belong_to_a_rollout_until_it_succeeds_or_another_starts(
+    progress: Progress, another: str, says: str
+) -> None:
+    assert overtaken(Deployment("d-1", progress), another) == says

@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.deployment.approval import (
     HANDOVER,
     TRAFFIC,
@@ -10,8 +15,19 @@ from quorumshift.domain.deployment.approval import (
     approval_of,
     asking,
     asking_for_handover,
+    is_final,
+    may_be_final,
+    must_go_on,
 )
-from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.deployment.progress import (
+    Deployment,
+    DeploymentStage,
+    HookResult,
+    Progress,
+    StageStatus,
+)
+from quorumshift.domain.execution_state import DeployState
+from tests.domain.cluster_builder import cluster
 
 
 def test_the_question_and_the_answer_are_logged_as_every_release_reads_them() -> None:
@@ -33,3 +49,76 @@ def test_so_are_those_before_the_handover() -> None:
     assert asked.evidence == {"asksForHandover": "hook-2", "until": 1000}
     assert approval_of((asked, yes)) == Approval(HANDOVER, "hook-2", yes, 1000)
     assert approval_of((asked, yes), TRAFFIC) == approval_of(()) == Approval(TRAFFIC)
+
+
+# From which moment an irreversible deployment cannot be undone.
+
+
+GREEN = ("g1", "g2", "g3")
+
+
+def rollout(stage: StageStatus) -> Deployment:
+    stages = (DeploymentStage("AfterAllowTraffic", stage),)
+    return Deployment("d-1", Progress.RUNNING, stages, irreversible=True)
+
+
+@pytest.mark.parametrize(
+    ("stage", "voters", "final"),
+    [
+        (StageStatus.PENDING, ("b1", "b2", "b3"), False),
+        (StageStatus.RUNNING, ("b1", "b2", "b3"), False),
+        (StageStatus.RUNNING, ("b3", *GREEN), False),
+        (StageStatus.RUNNING, (), False),
+        (StageStatus.RUNNING, GREEN, True),
+        (StageStatus.DONE, GREEN, True),
+        (StageStatus.FAILED, GREEN, False),
+    ],
+)
+def test_it_is_final_once_the_last_old_voter_has_left(
+    stage: StageStatus, voters: tuple[str, ...], final: bool
+) -> None:
+    seen = cluster(green=GREEN, voters=voters)
+    assert is_final(rollout(stage), seen) is final
+    assert not is_final(replace(rollout(stage), irreversible=False), seen)
+    assert not is_final(replace(rollout(stage), progress=Progress.STOPPED), seen)
+
+
+def test_while_the_votes_move_an_unknown_voter_may_be_an_old_one() -> None:
+    moving = rollout(StageStatus.RUNNING)
+    assert not is_final(moving, None)
+    for membership in (Membership.LOCAL, Membership.UNKNOWN):
+        seen = cluster(green=GREEN, voters=GREEN, membership=membership)
+        assert not is_final(moving, seen)
+        assert is_final(rollout(StageStatus.DONE), seen)
+
+
+def test_the_same_revision_again_can_always_be_undone() -> None:
+    def is_irreversible(data):
+        return DeployState.read(data).irreversible
+
+    request = {"deploymentConfig": "any", "irreversible": True}
+    declared = {"request": request, "revision": {"from": "a:1", "to": "a:2"}}
+    assert is_irreversible(declared)
+    assert not is_irreversible({**declared, "revision": {"from": "a:2", "to": "a:2"}})
+    assert not is_irreversible({**declared, "request": {}})
+    assert not is_irreversible({**declared, "revision": None})
+    assert not is_irreversible({})
+
+
+@pytest.mark.parametrize("irreversible", [True, False])
+def test_what_the_engine_does_not_stop_any_more_is_final(irreversible: bool) -> None:
+    ending = Deployment("d-1", Progress.RUNNING, irreversible=irreversible, unstoppable=True)
+    assert may_be_final(ending)
+    assert is_final(ending, None)
+
+
+def test_it_must_go_on_if_too_few_blue_tasks_are_seen_after_the_handover() -> None:
+    seen = cluster(green=GREEN, voters=GREEN)
+    nodes = (replace(one, task=None) if one.address in ("b1", "b2") else one for one in seen.nodes)
+    few = replace(seen, nodes=tuple(nodes))
+    done = replace(rollout(StageStatus.DONE), irreversible=False)
+    assert must_go_on(done, few)
+    assert not must_go_on(done, seen)
+    assert not must_go_on(done, None)
+    assert not must_go_on(replace(done, stages=()), few)
+    assert not must_go_on(replace(done, progress=Progress.STOPPED), few)

@@ -3,17 +3,25 @@
 from __future__ import annotations
 
 import re
+from pathlib import Path
 
 import pytest
 
 from quorumshift.domain.deployment.approval import HANDOVER, PAUSES, TRAFFIC
 from quorumshift.domain.deployment.marks import (
     LONGEST_DESCRIPTION,
+    TAG,
+    Suspension,
     build_mark,
     describe,
+    make_room,
     mark_for,
     read_mark,
+    read_suspensions,
+    suspended,
 )
+from quorumshift.domain.deployment.progress import HookResult
+from tests.adapters.aws.api import model
 
 ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/sample:12"
 
@@ -88,3 +96,43 @@ def test_words_of_a_newer_version_are_kept_apart(words: str) -> None:
     assert (mark.execution, mark.revision, mark.over) == ("123456789abc", 12, 11)
     assert (mark.irreversible, mark.approve) == (True, (TRAFFIC.name,))
     assert mark.unread == ("fast", "zone=b")
+
+
+# What is logged for a rollout that is stopped to make room.
+
+
+def test_it_names_the_execution_to_follow_also_if_nobody_is_known_to_have_asked() -> None:
+    reason = "the execution two deploys image v2 instead"
+    assert make_room("two", "", "image v2") == HookResult(
+        "Continue", False, reason, {"execution": "two"}
+    )
+
+
+# The record of how scaling was suspended before a rollout.
+
+
+def test_every_part_that_aws_can_suspend_is_recorded_and_read_back() -> None:
+    parts = model("application-autoscaling").shape_for("SuspendedState").members
+    record = Suspension("d-1", suspended(dict.fromkeys(parts, True)))
+    assert (record.before, record.text()) == (set(parts), "before:ios")
+    assert read_suspensions({record.key(): record.text()}) == {"d-1": record}
+
+
+@pytest.mark.parametrize(
+    "tags", [{"d-1": "before:i"}, *({f"{TAG}d-1": text} for text in ("", "is", "before:x"))]
+)
+def test_what_somebody_else_wrote_there_is_no_record(tags: dict[str, str]) -> None:
+    assert read_suspensions(tags) == {}
+
+
+def test_the_record_stands_in_the_documented_tag() -> None:
+    page = Path(__file__).parents[3] / "docs" / "operations.md"
+    assert f"`{Suspension('<deployment>').key()}`" in page.read_text(encoding="utf-8")
+    tags = {"team": "a", f"{TAG}d-1": "before:", f"{TAG}d-2": "before:"}
+    assert read_suspensions(tags) == {"d-1": Suspension("d-1"), "d-2": Suspension("d-2")}
+
+
+def test_only_what_was_suspended_before_and_still_is_stays_suspended() -> None:
+    assert Suspension("d-1", frozenset({"in", "out"})).after(frozenset({"out", "scheduled"})) == {
+        "out"
+    }

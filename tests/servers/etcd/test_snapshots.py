@@ -9,6 +9,7 @@ import json
 import socket
 import subprocess
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -46,7 +47,8 @@ def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdBench]:
     with contextlib.closing(EtcdBench(tmp_path_factory.mktemp("etcd"), size=1)) as bench:
         until(bench, "a write", lambda: bench.write("first", "one", bench.voters[0]))
         for number in range(18):  # of a megabyte each: more than two parts for S3
-            assert bench.write(f"key-{number}", "v" * 1_000_000, bench.voters[0])
+            write = partial(bench.write, f"key-{number}", "v" * 1_000_000, bench.voters[0])
+            until(bench, "a large write", write)
         yield bench
 
 

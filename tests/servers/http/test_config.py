@@ -5,9 +5,12 @@ from __future__ import annotations
 import tomllib
 
 import pytest
+from openapi_spec_validator import validate
 
 from quorumshift.servers.http.config import _FORMS, PAGE, AdminApi
+from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
 from tests.config.files import ROOT
+from tests.servers.http.contract import document
 
 EXAMPLE = (ROOT / "examples" / "admin-apis" / "complete.toml").read_text()
 COMPLETE: dict[str, str] = tomllib.loads(EXAMPLE)["raft"]["http"]
@@ -84,3 +87,18 @@ def test_only_listed_statuses_mean_never() -> None:
 
 def test_another_path_and_an_id_that_is_a_number_are_no_mistakes() -> None:
     assert list(api(cluster="/other#/x", remove='POST /out {"id": {id}}').mistakes()) == []
+
+
+# The page is an OpenAPI document, and has just the calls that we make.
+
+
+def test_the_page_is_openapi_and_names_each_call() -> None:
+    validate(document())
+    calls = {(method, path) for path, item in document()["paths"].items() for method in item}
+    assert calls - {("parameters", path) for path in document()["paths"]} == {
+        ("get", STATUS),
+        ("post", MEMBERS),
+        ("delete", f"{MEMBERS}/{{id}}"),
+        ("post", f"{MEMBERS}/{{id}}/promote"),
+        ("post", LEADER),
+    }
