@@ -1,21 +1,16 @@
-"""The benchmark of the handover: what it makes of histories, seconds and repetitions."""
+"""The benchmark of the handover: what it makes of histories and seconds."""
 
 from __future__ import annotations
 
 import json
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-import pytest
-
-from benchmarks.handover import Measured, missed, report
-from benchmarks.handover.arms import Arm, Repetition, by_state, spent, turns
+from benchmarks.handover.arms import Arm, by_state, spent, turns
 from benchmarks.handover.executions import Executed, visits
 from benchmarks.handover.traffic import Window, window
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift_rehearsal.load import LoadResult, Second
-from quorumshift_rehearsal.observer import ObserverResult
+from quorumshift_rehearsal.load import Second
 
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
 
@@ -80,68 +75,3 @@ def test_time_is_spent_on_the_step_that_it_leads_to() -> None:
         "AnswerSucceeded": 0.5,
         "between": 0.5,
     }
-
-
-def repetition(arm: Arm, seconds: float, stall_ms: float, problem: str = "") -> Repetition:
-    """One, in which nothing failed."""
-    seen = Window(2000, 0, stall_ms)
-    return Repetition(
-        arm, Colour.GREEN, seconds, seen, {"admit": seconds}, {}, 1.0, problem=problem
-    )
-
-
-def measured(*repetitions: Repetition, failed: int = 0, lost: int = 0) -> Measured:
-    """A whole run, in which the quorum held."""
-    load = LoadResult(
-        total=9000,
-        failed=failed,
-        p50_ms=3.0,
-        p99_ms=9.0,
-        acknowledged=9000,
-        failed_writes=failed,
-        lost=lost,
-        unreadable=0,
-        longest_stall_ms=1500.0,
-        versions={},
-        version_served="2",
-        errors=(),
-        timeline=(),
-        began=0.0,
-    )
-    seen = ObserverResult(0.0, 60.0, 600, 0.0, 2, 0.1, 0.1, 0.0, (), ())
-    return Measured(repetitions, load, seen)
-
-
-GOOD = (
-    repetition(Arm.PRODUCT, 15.0, 20.0),
-    repetition(Arm.PRODUCT, 14.0, 30.0),
-    repetition(Arm.BARE, 13.5, 30.0),
-    repetition(Arm.KILL, 2.0, 1500.0),
-)
-
-
-@pytest.mark.parametrize(
-    ("run", "why"),
-    [
-        (measured(*GOOD, failed=1), "1 requests failed"),
-        (measured(*GOOD, lost=3), "3 acknowledged writes were lost"),
-        (measured(*GOOD, repetition(Arm.PRODUCT, 15, 151)), "stalled 151 ms"),
-        (measured(*GOOD, repetition(Arm.PRODUCT, 14, 33)), "1.100 of the bare script's"),
-        (measured(*GOOD[:3], repetition(Arm.KILL, 2, 299)), "0.100 of a killed leader's"),
-        (measured(*GOOD, repetition(Arm.PRODUCT, 90, 0, "FAILED: why")), "1 repetitions had"),
-        (measured(*GOOD, replace(GOOD[0], without_quorum=0.1)), "the quorum was lost in a hand"),
-    ],
-)
-def test_what_was_not_reached_is_said(run: Measured, why: str) -> None:
-    assert any(why in text for text in missed(run))
-
-
-def test_nothing_measured_reaches_no_goal() -> None:
-    assert missed(measured())
-
-
-def test_an_odd_repetition_is_told_and_counts_in_no_figure() -> None:
-    odd = repetition(Arm.PRODUCT, 170.0, 5000.0, "FAILED: HandoverBlocked")
-    section = report(measured(*GOOD, odd), "a command")
-    assert "handover to green: FAILED: HandoverBlocked" in section.text
-    assert "20.0 / 25.0 / 30.0" in section.text

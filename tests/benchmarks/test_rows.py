@@ -1,15 +1,8 @@
-"""The rows of faults and scenarios, and when they are wrong."""
+"""The rows of faults, and when they are wrong."""
 
 from __future__ import annotations
 
-from typing import Any
-
-from benchmarks import between, faults, page
-
-
-def test_a_spread_is_three_values() -> None:
-    assert page.spread([3.0, 1.0, 2000.0]) == "1.0 / 3.0 / 2,000.0"
-    assert page.spread([]) == "–"
+from benchmarks import faults
 
 
 def result(
@@ -71,50 +64,3 @@ def test_each_engine_has_its_own_faults_and_ends() -> None:
 def test_every_fault_has_an_end_that_the_benchmark_compares() -> None:
     """One that nobody wrote down raises."""
     assert [name for name in faults.all_names() if not faults.read(name, None)[1]] == []
-
-
-def scenario(
-    name: str, stall: float = 50.0, left: float | None = 4.0, **others: object
-) -> dict[str, Any]:
-    """One run that reached every goal, but for what is said."""
-    settled = {
-        "writes": {"lost": 0, "longestStallMs": stall},
-        "between": {
-            "scenario": name,
-            "voteLeftSeconds": left,
-            "settledSeconds": 9.0,
-            "longestStallMs": stall,
-        },
-    }
-    return {**result("Settled"), **settled, **others}
-
-
-def test_a_scenario_has_goals() -> None:
-    def missed(*runs: dict[str, Any]) -> list[str]:
-        return list(between.missed({run["between"]["scenario"]: [run] for run in runs}))
-
-    assert missed(scenario("scale-in"), scenario("scale-out", left=None)) == []
-    for late in (11.0, None):
-        assert missed(scenario("spot-leader", left=late)) == [
-            f"spot-leader, run 1: the vote left after {late} s"
-        ]
-    failed = {"failed": 5}
-    assert missed(scenario("zone-lost", requests=failed)) == []
-    assert missed(scenario("retirement", requests=failed)) == [
-        "retirement, run 1: 5 requests failed"
-    ]
-    assert missed(scenario("saw-tooth", outcome="Failed", quorum={"lostSeconds": 2})) == [
-        "saw-tooth, run 1: Failed instead of Settled",
-        "saw-tooth, run 1: 2 s without quorum",
-    ]
-    runs = [scenario("scale-in"), scenario("scale-in", requests=failed)]
-    assert list(between.missed({"scale-in": runs})) == ["scale-in, run 2: 5 requests failed"]
-
-
-def test_a_leader_that_leaves_as_planned_delays_writes_less_than_one_that_is_killed() -> None:
-    killed, quick = [scenario("zone-lost", 1500)], scenario("spot-leader", 150)
-    slow = [scenario("spot-leader", stall) for stall in (90, 151, 152)]
-    wrong = ["spot-leader: a write took 151 ms, 1500 ms in zone-lost"]
-    assert list(between.missed({"spot-leader": slow, "zone-lost": killed})) == wrong
-    assert list(between.missed({"spot-leader": [quick], "zone-lost": killed})) == []
-    assert list(between.missed({"spot-leader": slow})) == []

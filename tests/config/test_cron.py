@@ -45,16 +45,18 @@ from quorumshift.config.cron import check_cron
         ("0 4 * * ? * *", "six fields"),
     ],
 )
-def test_what_scheduler_refuses_is_refused_with_its_rule(fields: str, says: str) -> None:
+@pytest.mark.parametrize("read", [check_cron, read_cron])
+def test_what_scheduler_refuses_is_refused_with_its_rule(read, fields: str, says: str) -> None:
     with pytest.raises(ValueError, match=r"^must ") as caught:
-        check_cron(f"cron({fields})")
+        read(f"cron({fields})")
     assert says in str(caught.value)
 
 
 @pytest.mark.parametrize("text", ["", "rate(5 minutes)", "cron", "cron(0 4 * * ? *", "0 4 * * ? *"])
-def test_what_is_no_cron_is_refused(text: str) -> None:
+@pytest.mark.parametrize("read", [check_cron, read_cron])
+def test_what_is_no_cron_is_refused(read, text: str) -> None:
     with pytest.raises(ValueError, match="six fields"):
-        check_cron(text)
+        read(text)
 
 
 _PARTS = "* ? 0 1 5 7 12 31 59 60 1970 2199 JAN FRI L W 1-5 9-3 */2 0/60"

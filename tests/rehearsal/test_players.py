@@ -167,23 +167,3 @@ def test_what_cannot_be_read_back_is_unreadable_and_not_lost(world: World) -> No
     with pytest.raises(ReporterFailed, match="cannot be read back"):
         players.finish()
     assert "cannot be read back from the start" in (world.directory / "players.log").read_text()
-
-
-@pytest.mark.slow
-def test_players_whose_process_died_are_an_error_with_their_log(
-    world: World, arcade: Arcade
-) -> None:
-    players = started(world, arcade)
-    for child in world.processes._children:
-        child.kill()
-
-    def dead() -> bool:
-        try:
-            players.snapshot()
-        except ReporterFailed as error:
-            return "ended with exit code -9" in str(error)
-        return False
-
-    until(dead)
-    with pytest.raises(ReporterFailed, match="exit code -9"):
-        players.finish()

@@ -1,4 +1,4 @@
-"""``cron(…)`` as EventBridge Scheduler reads it, and refuses it."""
+"""``cron(…)`` as EventBridge Scheduler reads it."""
 
 from __future__ import annotations
 
@@ -7,50 +7,6 @@ from datetime import date, time, timedelta
 import pytest
 
 from awsstage.eventbridge.cron import Cron, Days, read_cron
-
-
-@pytest.mark.parametrize(
-    ("fields", "says"),
-    [
-        ("0 4 1 * * *", "day of the month (field 3) or a day of the week (field 5)"),
-        ("0 4 ? * ? *", "EventBridge Scheduler refuses both, and neither"),
-        ("0 4 * * MON-FRI *", "not '*' and 'MON-FRI'"),
-        ("99 99 * * ? *", "0 to 59 as minutes (field 1), not '99'"),
-        ("0 24 * * ? *", "0 to 23 as hours (field 2)"),
-        ("0 4 0 * ? *", "1 to 31 as days of the month (field 3)"),
-        ("0 4 32 * ? *", "1 to 31 as days of the month"),
-        ("0 4 1 13 ? *", "1 to 12 or JAN to DEC as months (field 4)"),
-        ("0 4 ? * 0 *", "1 to 7 or SUN to SAT as days of the week (field 5)"),
-        ("0 4 ? * MONDAY *", "1 to 7 or SUN to SAT"),
-        ("0 4 * * ? 1969", "1970 to 2199 as years (field 6)"),
-        ("0 4 * * ? 2200", "1970 to 2199"),
-        ("? 4 * * ? *", "minutes (field 1), not '?'"),
-        ("0/0 4 * * ? *", "step by 1 to 59"),
-        ("0/60 4 * * ? *", "step by 1 to 59"),
-        ("*/x 4 * * ? *", "step by 1 to 59"),
-        ("0, 4 * * ? *", "minutes (field 1), not '0,'"),
-        ("*,5 4 * * ? *", "minutes (field 1), not '*,5'"),
-        ("0 -4 * * ? *", "hours (field 2), not '-4'"),
-        ("30-10 4 * * ? *", "smaller number"),
-        ("0 4 ? * FRI-MON *", "two ranges with a comma"),
-        ("0 4 L-3 * ? *", "days of the month"),
-        ("0 4 W * ? *", "days of the month"),
-        ("0 4 ? * 3#6 *", "1st to the 5th"),
-        ("0 4 ? * 3#1,6#3 *", "1st to the 5th"),
-        ("0 4 * * ?", "six fields"),
-        ("0 4 * * ? * *", "six fields"),
-    ],
-)
-def test_what_scheduler_refuses_is_refused_with_its_rule(fields: str, says: str) -> None:
-    with pytest.raises(ValueError, match=r"^must ") as caught:
-        read_cron(f"cron({fields})")
-    assert says in str(caught.value)
-
-
-@pytest.mark.parametrize("text", ["", "rate(5 minutes)", "cron", "cron(0 4 * * ? *", "0 4 * * ? *"])
-def test_what_is_no_cron_is_refused(text: str) -> None:
-    with pytest.raises(ValueError, match="six fields"):
-        read_cron(text)
 
 
 @pytest.mark.parametrize(

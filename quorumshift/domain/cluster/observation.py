@@ -254,12 +254,6 @@ class ClusterObservation:
         """The node at ``address``, if there is one."""
         return next((node for node in self.nodes if node.address == address), None)
 
-    def by_raft_id(self, raft_id: str | None) -> Node | None:
-        """The node whose member has this Raft id, if there is one."""
-        if raft_id is None:
-            return None
-        return next((node for node in self.nodes if node.raft_id == raft_id), None)
-
 
 def quorum(voters: int) -> int:
     """How many of ``voters`` must agree: ⌊n/2⌋ + 1 (dissertation, section 3.1)."""

@@ -104,10 +104,10 @@ class TestCombine:
             assert [(n.address, n.stopping) for n in seen.nodes] == [(at, True) for at in nodes]
             assert seen.unknown == ()
 
-    def test_nodes_are_found_by_address_and_by_raft_id(self) -> None:
+    def test_nodes_are_found_by_address(self) -> None:
         seen = combine(at=1.0, tasks=[self.blue], desired=1, view=view(self.member))
-        assert seen.node("a") == seen.by_raft_id("id-a") == seen.nodes[0]
-        assert seen.node("b") is seen.by_raft_id("id-b") is seen.by_raft_id(None) is None
+        assert seen.node("a") == seen.nodes[0]
+        assert seen.node("b") is None
 
 
 def task(address: str, number: int = 1) -> Task:
