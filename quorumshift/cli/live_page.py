@@ -20,9 +20,10 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qs, urlsplit
 
 from quorumshift.cli.service import Service, somebody, tell
+from quorumshift.domain.data import table
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, Pause
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError
-from quorumshift.report.findings import node_by_node, table, waits_for_approval
+from quorumshift.report.findings import node_by_node, waits_for_approval
 from quorumshift.report.web.page import as_html
 
 if TYPE_CHECKING:
@@ -275,7 +276,7 @@ class WebView:
 
     def show(self, execution: Execution) -> None:
         """Publish what the model has received since the last call."""
-        from quorumshift.report.web.reading import add_handovers
+        from quorumshift.report.web.page import add_handovers
 
         self._execution, model = execution, self.model
         add_handovers(model, self._service.handover_histories)

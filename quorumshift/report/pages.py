@@ -11,7 +11,8 @@ from quorumshift.domain.deployment.approval import HANDOVER, HANDOVER_MINUTES, T
 from quorumshift.domain.deployment.marks import unread_text
 from quorumshift.domain.deployment.progress import TrafficStep
 from quorumshift.domain.deployment.strategy import risk_of_baking
-from quorumshift.domain.messages.execution import ExecutionResult, execution_page
+from quorumshift.domain.messages.console import execution_page
+from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.messages.notice import voter_lines
 from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.lone_restart import RecoveryPlan
@@ -234,7 +235,7 @@ def _traffic_steps(steps: Sequence[TrafficStep]) -> str:
 def _asks(preview: Preview, pause: Pause, within: str) -> str:
     if pause.name not in preview.approve:
         return ""
-    return f"a person must approve it within {within}, before {pause.then}: `quorumshift approve`"
+    return f"it must be approved within {within}, before {pause.then}: `quorumshift approve`"
 
 
 def recovery_page(plan: RecoveryPlan) -> str:

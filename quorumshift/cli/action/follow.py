@@ -23,10 +23,11 @@ from quorumshift.cli.action.aws_cli import CallFailed, History, call, register
 from quorumshift.cli.action.request import Asked, BadInput, asked
 from quorumshift.cli.errors import ExitCode, code_of, tracebacks_made_safe
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.data import table
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.recovery.rollback import names_of_handovers
 from quorumshift.domain.text import job_line, markdown, one_line, page
-from quorumshift.report.findings import Document, node_by_node, table, texts
+from quorumshift.report.findings import Document, node_by_node, texts
 from quorumshift.report.github import JobLog, as_markdown
 from quorumshift.report.record import record, titled
 from quorumshift.report.timeline import Timeline
@@ -45,7 +46,7 @@ _NOTHING_NAMED = (
 )
 
 
-class Following:
+class ExecutionFollower:
     """Follows one execution from its start to the job summary."""
 
     def __init__(self, request: Asked, environment: Mapping[str, str], log: JobLog) -> None:
@@ -212,7 +213,7 @@ def main() -> int:
     tracebacks_made_safe(job_line)
     log = JobLog(sys.stdout)
     try:
-        following = Following(asked(os.environ), os.environ, log)
+        following = ExecutionFollower(asked(os.environ), os.environ, log)
     except BadInput as error:
         log.error("quorumshift", str(error))
         return ExitCode.USAGE

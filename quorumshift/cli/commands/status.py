@@ -16,8 +16,8 @@ from quorumshift.cli.service import (
     tell,
     with_service,
 )
+from quorumshift.domain.data import table
 from quorumshift.domain.errors import ObservationFailed, QuorumshiftError
-from quorumshift.report.findings import table
 from quorumshift.report.wrapping import width
 
 if TYPE_CHECKING:
@@ -219,8 +219,7 @@ def add_report(command: Any) -> None:
 
 
 def _report(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.report.web.page import as_html
-    from quorumshift.report.web.reading import read_page_model
+    from quorumshift.report.web.page import as_html, read_page_model
     from quorumshift.report.web.sharing import shared
 
     execution = service.execution(options.execution)

@@ -5,7 +5,6 @@ It never says where. Cluster, service and deployment group only come from the co
 
 from __future__ import annotations
 
-import difflib
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -307,6 +306,8 @@ def _text(value: Mapping[str, Any], key: str, longest: int, where: str = "") -> 
 def _refuse_unknown(value: Mapping[str, Any], allowed: tuple[str, ...], where: str) -> None:
     for key in value:
         if key not in allowed:
+            import difflib  # only here: most functions import this module
+
             near = difflib.get_close_matches(key, allowed)
             hint = f"did you mean {near[0]}? " if near and near[0] not in _WEAKENING else ""
             raise InvalidRequest(
@@ -349,8 +350,8 @@ def _only_to_go_back(value: Mapping[str, Any], key: str, duty: str) -> None:
         )
     if value.get("whenBusy") == SKIP:
         raise InvalidRequest(
-            f"{key} and whenBusy skip: a person must {duty}, but skip is for schedules; keep one "
-            "of them"
+            f"{key} and whenBusy skip: the operator must {duty}, but skip is for schedules; "
+            "keep one of them"
         )
 
 

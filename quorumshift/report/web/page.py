@@ -6,15 +6,26 @@ import base64
 import hashlib
 from collections.abc import Callable, Iterable
 from importlib.resources import files
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult, execution_page
+from quorumshift.domain.data import table
+from quorumshift.domain.messages.console import execution_page
+from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.text import as_json
+from quorumshift.report.findings import node_by_node
 from quorumshift.report.findings import failures, node_by_node, short, table
 from quorumshift.report.record import facts, failure_of, record, titled, word, worth_a_line
 from quorumshift.report.timeline import Timeline, TimelineEntry
 from quorumshift.report.web.snapshots import SnapshotSeries
+
+if TYPE_CHECKING:
+    from quorumshift.adapters.aws.stepfunctions.executions import (
+        HandoverHistories,
+        StepFunctionsExecutions,
+    )
+    from quorumshift.domain.cluster.policy import Policy
+
 
 _ASSETS = files("quorumshift.report.web") / "assets"
 
@@ -133,3 +144,21 @@ def _shown(entry: TimelineEntry) -> dict[str, Any]:
     bad = entry.is_failure or entry.kind == "task"
     shown = {"at": round(entry.at, 2), "kind": word(entry), "text": entry.text}
     return {**shown, "bad": True} if bad else shown
+
+
+def read_page_model(
+    executions: StepFunctionsExecutions, handovers: HandoverHistories, arn: str, policy: Policy
+) -> PageModel:
+    """Read the histories of the execution ``arn`` and of its handovers."""
+    model = PageModel(policy)
+    for event in executions.history(arn):
+        model.take(event)
+    add_handovers(model, handovers)
+    return model
+
+
+def add_handovers(model: PageModel, handovers: HandoverHistories) -> None:
+    """Add the events of the deployment's handovers since the last call."""
+    deployment = table(model.document, "deployment").get("id")
+    if deployment and not node_by_node(model.document):
+        model.take_handovers(handovers.news(str(deployment)))
