@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorumshift import registry
 from quorumshift.config.keys import STATIC
-from quorumshift.domain.request.revisions import lacking
+from quorumshift.domain.request.images import lacking
 
 if TYPE_CHECKING:
     from quorumshift.config.settings import Settings

@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.data import from_json, to_json
-from quorumshift.domain.deployment.marks import ROOM_SECONDS, build_mark, mark_for
+from quorumshift.domain.deployment.budgets import ROOM_SECONDS
+from quorumshift.domain.deployment.marks import build_mark, mark_for
 from quorumshift.domain.deployment.marks import make_room as preempted_by
 from quorumshift.domain.deployment.poll import DeploymentDecision, embedded, poll_metrics
 from quorumshift.domain.errors import (

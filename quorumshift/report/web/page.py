@@ -13,8 +13,7 @@ from quorumshift.domain.data import table
 from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.text import as_json
-from quorumshift.report.findings import node_by_node
-from quorumshift.report.findings import failures, node_by_node, short, table
+from quorumshift.report.findings import failures, node_by_node, short
 from quorumshift.report.record import facts, failure_of, record, titled, word, worth_a_line
 from quorumshift.report.timeline import Timeline, TimelineEntry
 from quorumshift.report.web.snapshots import SnapshotSeries

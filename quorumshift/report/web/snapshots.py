@@ -6,49 +6,39 @@ stays small.
 """
 
 from __future__ import annotations
+
 from collections.abc import Mapping
-from quorumshift.domain.cluster.health import assess
-from quorumshift.domain.cluster.health import lag_of
-from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.cluster.observation import Node
-from quorumshift.domain.cluster.observation import RaftRole
+from typing import Any
+
+from quorumshift.domain.cluster.health import assess, lag_of
+from quorumshift.domain.cluster.observation import ClusterObservation, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.data import from_json
-from quorumshift.domain.data import table
-from quorumshift.domain.data import to_json
-from quorumshift.domain.deployment.approval import HOOK_MINUTES
-from quorumshift.domain.deployment.approval import TRAFFIC
+from quorumshift.domain.data import from_json, table, to_json
+from quorumshift.domain.deployment.approval import HOOK_MINUTES, TRAFFIC
 from quorumshift.domain.handover.locks import is_locked
-from quorumshift.domain.handover.memory import Iteration
-from quorumshift.domain.handover.memory import IterationDecision
-from quorumshift.domain.handover.memory import StepResult
+from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import PathRow
-from quorumshift.domain.messages.execution import Event
-from quorumshift.domain.messages.execution import EventType
-from quorumshift.report.findings import Document
-from quorumshift.report.findings import alarms
-from quorumshift.report.findings import approval
-from quorumshift.report.findings import node_by_node
-from quorumshift.report.findings import nodes
-from quorumshift.report.findings import rollout
-from quorumshift.report.findings import sides
-from quorumshift.report.findings import stages
-from quorumshift.report.findings import steps
-from quorumshift.report.findings import texts
-from quorumshift.report.findings import traffic
-from quorumshift.report.findings import verdict
-from quorumshift.report.findings import waits_for
-from quorumshift.report.findings import waits_for_approval
+from quorumshift.domain.messages.execution import Event, EventType
+from quorumshift.report.findings import (
+    Document,
+    alarms,
+    approval,
+    node_by_node,
+    nodes,
+    rollout,
+    sides,
+    stages,
+    steps,
+    texts,
+    traffic,
+    verdict,
+    waits_for,
+    waits_for_approval,
+)
 from quorumshift.report.nodes import Nodes
 from quorumshift.report.plan import step_text
-from quorumshift.states import ACT
-from quorumshift.states import OBSERVE
-from quorumshift.states import PLAN
-from quorumshift.states import POLLING_COMMENTS
-from quorumshift.states import STATES
-from quorumshift.states import WAITS
-from typing import Any
+from quorumshift.states import ACT, OBSERVE, PLAN, POLLING_COMMENTS, STATES, WAITS
 
 STAGES_SAY = {
     "BeforeInstall": "The Raft cluster is checked, and its votes are locked",

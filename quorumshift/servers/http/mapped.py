@@ -6,38 +6,33 @@ is sent only if a confirmed view shows that it is due, and is made when the next
 """
 
 from __future__ import annotations
-from collections.abc import Mapping
-from collections.abc import Sequence
-from quorumshift.adapters.access import Access
-from quorumshift.adapters.connection import Deadline
-from quorumshift.adapters.connection import LONGEST_TEXT
-from quorumshift.adapters.connection import NoReply
-from quorumshift.adapters.connection import NotSent
-from quorumshift.domain.cluster.observation import Membership
-from quorumshift.domain.cluster.observation import RaftView
-from quorumshift.domain.errors import ChangeRefused
-from quorumshift.domain.errors import Transient
-from quorumshift.servers.changes import LOOK_AGAIN
-from quorumshift.servers.changes import READ_THE_LOG
-from quorumshift.servers.changes import no_leader
-from quorumshift.servers.changes import refuse_if_leader
-from quorumshift.servers.changes import stalls
-from quorumshift.servers.http.config import AdminApi
-from quorumshift.servers.http.config import FACTS
-from quorumshift.servers.http.control import HttpRaft
-from quorumshift.servers.http.control import HttpStatus
-from quorumshift.servers.http.control import STRANGERS
-from quorumshift.servers.http.control import TOKEN
-from quorumshift.servers.http.control import UNKNOWN_CALLS
-from quorumshift.servers.http.control import read_status
-from quorumshift.servers.statuses import NoStatus
-from quorumshift.servers.statuses import find
-from quorumshift.servers.statuses import ip_address
-from quorumshift.servers.statuses import leader_of
-from quorumshift.servers.statuses import voters_of
+
+import re
+from collections.abc import Mapping, Sequence
 from typing import Any
 from urllib.parse import urlsplit
-import re
+
+from quorumshift.adapters.access import Access
+from quorumshift.adapters.connection import LONGEST_TEXT, Deadline, NoReply, NotSent
+from quorumshift.domain.cluster.observation import Membership, RaftView
+from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.servers.changes import (
+    LOOK_AGAIN,
+    READ_THE_LOG,
+    no_leader,
+    refuse_if_leader,
+    stalls,
+)
+from quorumshift.servers.http.config import FACTS, AdminApi
+from quorumshift.servers.http.control import (
+    STRANGERS,
+    TOKEN,
+    UNKNOWN_CALLS,
+    HttpRaft,
+    HttpStatus,
+    read_status,
+)
+from quorumshift.servers.statuses import NoStatus, find, ip_address, leader_of, voters_of
 
 _ROLES = {
     **dict.fromkeys(("true", "voter"), "voter"),

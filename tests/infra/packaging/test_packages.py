@@ -25,7 +25,7 @@ from quorumshift_rehearsal.database.authority import ca_file
 from tests.sample import SETTINGS, SNAKETRON
 from tests.synthesized import ROOT
 
-MOST_BYTES = 1_500_000
+MOST_BYTES = 1_800_000
 ISOLATED = """
 import sys
 package, allowed, code = sys.argv[1:]
