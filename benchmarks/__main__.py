@@ -28,6 +28,7 @@ from benchmarks import (
     packages,
     page,
     planner,
+    rolling,
     verify,
 )
 from benchmarks.handover.arms import Arm
@@ -64,11 +65,12 @@ def _options() -> argparse.Namespace:
     parser.add_argument(
         "--runs",
         type=int,
-        help="rehearsals (default 10), handovers (default 50), or of each scenario (default 1 to "
-        "20)",
+        help="rehearsals (default 10), handovers (default 50), rolling deployments (default 20), "
+        "or of each scenario (default 1 to 20)",
     )
     parser.add_argument("--kills", type=int, default=10, help="of leaders (default 10)")
     parser.add_argument("--bare", type=int, default=6, help="bare scripts (default 6)")
+    parser.add_argument("--nine", type=int, default=2, help="deployments of nine nodes (default 2)")
     parser.add_argument("--quiet", type=int, default=6, help="times with nothing done (default 6)")
     parser.add_argument(
         "--pace",
@@ -78,7 +80,9 @@ def _options() -> argparse.Namespace:
         f"is {handover.SPEED:g})",
     )
     parser.add_argument(
-        "--match", default="", help="only faults (a regular expression) or scenarios of this name"
+        "--match",
+        default="",
+        help="only faults (a regular expression), scenarios or shapes of this name",
     )
     parser.add_argument("--jobs", type=int, default=2, help="faults side by side (default 2)")
     parser.add_argument(
@@ -266,6 +270,13 @@ def scenarios(options: argparse.Namespace) -> Section:
     return between.measure(options.match, options.runs, "make bench ARGS='--only between'")
 
 
+def rolling_deployments(options: argparse.Namespace) -> Section:
+    """Rolling deployments of each shape in a row, beside a bare script."""
+    runs, bare, nine = options.runs or 20, options.bare, options.nine
+    command = f"make bench ARGS='--only rolling --runs {runs} --bare {bare} --nine {nine}'"
+    return rolling.measure(options.match, runs, bare, nine, command)
+
+
 def week(_options: argparse.Namespace) -> Section:
     """What a week costs in which nothing happens, in virtual time."""
     seen = quiet_week()
@@ -295,6 +306,7 @@ SECTIONS = {
     "peers": peers,
     "faults": all_faults,
     "between": scenarios,
+    "rolling": rolling_deployments,
     "week": week,
 }
 

@@ -38,7 +38,9 @@ READY = {"command": ["CMD", "test", "-e", "ready"], "retries": 10, "startPeriod"
 """A health check that passes once the task's disk has a file ``ready``."""
 
 
-def define(service, entrypoint=(sys.executable, "-c", SERVER), env=None, role="", **container):
+def define(
+    service, entrypoint=(sys.executable, "-c", SERVER), env=None, role="", volumes=(), **container
+):
     """Register a task definition that runs ``entrypoint``; its ARN."""
     tag = uuid.uuid4().hex[:8]
     image = images.push_program(service.world, service.name, tag, entrypoint, env or {})
@@ -48,6 +50,7 @@ def define(service, entrypoint=(sys.executable, "-c", SERVER), env=None, role=""
         networkMode="awsvpc",
         cpu="256",
         memory="512",
+        volumes=list(volumes),
         containerDefinitions=[{"name": "app", "image": image, "portMappings": ports, **container}],
         **({"taskRoleArn": role} if role else {}),
     )["taskDefinition"]["taskDefinitionArn"]

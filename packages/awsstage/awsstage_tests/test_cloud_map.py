@@ -11,6 +11,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.cloudmap.hosts import resolver_variables, write_hosts
+from awsstage.lambdas.code import packed
 from awsstage.testing.service import engine, service, until
 from awsstage_tests.programs import READY, define, disk, inside, launch, started
 from awsstage_tests.test_cloudformation import att, create, ref, resource
@@ -183,3 +184,20 @@ def test_a_private_name_without_a_record_does_not_exist(resolve):
 def test_a_program_s_own_sitecustomize_still_runs(resolve, tmp_path):
     (tmp_path / "sitecustomize.py").write_text("import sys; sys.customized = True")
     assert resolve("sys.customized") is True
+
+
+@pytest.mark.slow
+def test_a_function_in_the_vpc_resolves_the_names(service, registry, role):
+    (task,) = launch(service, define(service), serviceRegistries=registry())
+    name, client = f"nodes.{service.name}.test", service.world.client("lambda")
+    until(lambda: service.engine.resolve(name))
+    code = f"import socket\ndef handler(event, context): return {lookup(name)}"
+    client.create_function(
+        FunctionName=service.name,
+        Role=role,
+        Runtime="python3.12",
+        Handler="code_.handler",
+        Code={"ZipFile": packed({"code_.py": code})},
+        VpcConfig={"SubnetIds": [service.subnets()[0]["SubnetId"]], "SecurityGroupIds": []},
+    )
+    assert json.load(client.invoke(FunctionName=service.name)["Payload"]) == [task.address]

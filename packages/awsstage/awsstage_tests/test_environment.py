@@ -25,6 +25,7 @@ FUNCTION = SimpleNamespace(
     run_time="python3.13",
     code_sha_256="",
     environment_vars={},
+    vpc_config=None,
 )
 
 

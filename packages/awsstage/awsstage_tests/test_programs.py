@@ -13,7 +13,7 @@ from awsstage.cloudmap.hosts import write_etc
 from awsstage.ecr import images
 from awsstage.ecs.tasks import health
 from awsstage.testing.service import engine, service, until
-from awsstage_tests.programs import READY, SERVER, alive, define, disk, inside, launch
+from awsstage_tests.programs import READY, SERVER, alive, define, disk, inside, launch, started
 
 __all__ = ["engine", "service"]
 
@@ -231,3 +231,20 @@ def test_localhost_in_a_health_command_s_url_is_the_task(world):
     command = ["CMD", "wget", "http://localhost:80/", "http://localhost.example/"]
     check = health.health_check(world, {"command": command}, "127.0.0.9")
     assert check.command == ("wget", "http://127.0.0.9:80/", "http://localhost.example/")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("path", ["/srv", "/no-such-folder"])
+def test_a_volume_on_efs_outlives_its_task(service, path):
+    efs = service.world.client("efs").create_file_system(CreationToken=service.name)
+    volume = {"name": "data", "efsVolumeConfiguration": {"fileSystemId": efs["FileSystemId"]}}
+    mounts = [{"sourceVolume": "data", "containerPath": path}]
+    (first,) = launch(service, define(service, volumes=[volume], mountPoints=mounts))
+    if path != "/srv":
+        assert f"cannot mount {path}: No such file" in first.stopped_reason
+        return
+    file = f"{path}/{service.name}"
+    assert inside(first, f"open({file!r}, 'w').write('kept')") == 4
+    service.ecs.stop_task(cluster=service.name, task=first.arn)
+    assert inside(started(service, 2)[1], f"open({file!r}).read()") == "kept"
+    assert not os.path.exists(file)

@@ -1,4 +1,5 @@
 """Rehearses deployments against the embedded AWS."""
 
 CODEDEPLOY, ECS = ENGINES = ("codedeploy", "ecs")
-"""The engines that the embedded AWS can play."""
+"""The blue/green engines that the embedded AWS can play."""
+ROLLING = "rolling"

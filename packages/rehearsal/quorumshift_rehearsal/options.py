@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +18,7 @@ from quorumshift.config.keys import TLS_OFF
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.analysis import BALANCER, parse_metric
 from quorumshift.files import BadFile, read_text, read_toml
-from quorumshift_rehearsal import ECS
+from quorumshift_rehearsal import ECS, ROLLING
 from quorumshift_rehearsal.counting.protocols import KV
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT, SCHEDULED, VERSION_2, Way
@@ -27,8 +27,17 @@ from quorumshift_rehearsal.faults.table import INTERRUPTS, Action, Fault
 from quorumshift_rehearsal.greenfield import greenfield, in_the_clear
 from quorumshift_rehearsal.players import PACE
 from quorumshift_rehearsal.programs.choice import Program, choose
+from quorumshift_rehearsal.rolling.deploying import OUTSIDE
+from quorumshift_rehearsal.rolling.faults import check_fault
+from quorumshift_rehearsal.rolling.shapes import (
+    SERVICE_PER_NODE,
+    Network,
+    for_node_services,
+    for_rolling,
+)
 from quorumshift_rehearsal.samples import (
     CONTRACTS,
+    ETCD,
     ON_SPOT,
     SHORT_LOCKS,
     Contract,
@@ -50,7 +59,8 @@ _AUTHORITY = "SNAKETRON_DB_CA"
 class Options:
     """What the command line asked for, checked. ``writes``: percent of the requests.
     ``functions``: name and code of the team's own. ``command``: their own program.
-    ``free_processors``: from which ``rate`` was chosen; ``None``: it was given."""
+    ``free_processors``: from which ``rate`` was chosen; ``None``: it was given. ``shape``,
+    ``network``: of a rolling deployment."""
 
     nodes: int
     rate: int
@@ -68,10 +78,26 @@ class Options:
     functions: tuple[tuple[str, Path], ...] = ()
     command: tuple[str, ...] = ()
     free_processors: float | None = None
+    shape: str | None = None
+    network: Network = field(default_factory=Network)
+
+    @property
+    def rolls(self) -> bool:
+        """Whether the engine is ``rolling``."""
+        return self._engine == ROLLING
+
+    @property
+    def per_node(self) -> bool:
+        """Whether each node has a service of its own."""
+        if self.shape:
+            return self.shape == SERVICE_PER_NODE
+        return self.rolls and bool(load(self.configuration).cluster.services)
 
     @property
     def program(self) -> Program:
         """What plays the service. Raises ``InvalidConfiguration`` and ``CannotStart``."""
+        if self.per_node:
+            return Program(sample_of(load(self.configuration)), stock=True)
         fault = self.fault or Fault("", "nothing")
         behaviours, wants = {fault.behaviour, fault.blue_behaviour}, f"--fault {fault.name}"
         if self.way.self_joining:
@@ -93,7 +119,8 @@ class Options:
         """Whether the quorum is lost on purpose, and writes may be lost with it."""
         by_fault = self.fault is not None and self.fault.action is Action.LOSE_QUORUM
         scenario = self.way.scenario
-        return by_fault or self.way.self_joining or bool(scenario and scenario.loses_quorum)
+        unguarded = self.way.self_joining or not self.way.guarded
+        return by_fault or unguarded or bool(scenario and scenario.loses_quorum)
 
     @property
     def scheduled(self) -> bool:
@@ -109,11 +136,11 @@ class Options:
         plain = load(self.configuration)
         changed: dict[str, Any] = {
             **greenfield(plain),
-            **in_the_clear(plain),
+            **({} if self.rolls else in_the_clear(plain)),
             **self.contract.overrides,
-            **self.program.overrides(plain),
+            **({} if self.per_node else self.program.overrides(plain)),
         }
-        if self.way.self_joining and plain.raft.reconcile:
+        if self.way.self_joining and plain.raft.reconcile and not self.rolls:
             changed["raft.reconcile"] = False  # nobody has that today
         if self.scheduled and not plain.schedule.enabled:
             changed["schedule.enabled"] = True
@@ -123,7 +150,8 @@ class Options:
             changed["alarms.own"] = []  # they are not on this machine
         if plain.checks:
             changed["checks"] = to_json(tuple(self._checks(plain)))
-        if plain.checks or plain.trial.requests:  # the hook waits for the listener in real time
+        # The hook waits for the listener in real time.
+        if (plain.checks or plain.trial.requests) and not self.rolls:
             changed["trial.listener_seconds"] = math.ceil(plain.trial.listener_seconds / self.speed)
         if plain.notifications.slack_secret:
             # Nothing leaves the machine.
@@ -136,6 +164,10 @@ class Options:
             changed |= SHORT_LOCKS
         if self.way.scenario is not None:
             changed |= self.way.scenario.overrides(plain)
+        if self.rolls:
+            changed |= for_rolling(plain, self.speed)
+        if self.per_node:
+            changed |= for_node_services(plain, self.nodes, self.network)
         changed |= {f"deployment.{key}": value for key, value in self._deployment(plain).items()}
         if plain.service.desired_count != self.nodes:
             changed["service.desired_count"] = self.nodes
@@ -185,7 +217,7 @@ class Options:
     @property
     def adopts(self) -> bool:
         """Whether the file names what is there already. Raises ``InvalidConfiguration``."""
-        return bool(greenfield(load(self.configuration)))
+        return not self.per_node and bool(greenfield(load(self.configuration)))
 
     def described(self, folder: Path) -> Path:
         """The service's configuration for the other commands: the file itself, or, where the
@@ -211,6 +243,7 @@ class Options:
 
     def check(self, sample: Sample) -> None:
         """Raise :class:`CannotStart` for what this sample does not have."""
+        self._check_rolling(sample)
         self._check_command()
         wrong = ""
         if self.contract.name != EXTENDED and not sample.contracts:
@@ -241,6 +274,21 @@ class Options:
                 raise CannotStart(f"--function {name}={code}: {error.located}") from None
         if self.way.deploys != VERSION_2:
             self._check_without_version_2()
+
+    def _check_rolling(self, sample: Sample) -> None:
+        if not self.rolls:
+            if self.shape or self.way is OUTSIDE:
+                raise CannotStart(f"--shape and --deployed-by outside need --engine {ROLLING}")
+            return
+        if sample.database or (self.per_node and sample.name != ETCD.name):
+            which = f"--shape {SERVICE_PER_NODE}" if self.per_node else f"--engine {ROLLING}"
+            raise CannotStart(f"{which} has no sample {sample.name}; use --service {ETCD.name}")
+        if self.per_node and self.command:
+            raise CannotStart(f"--shape {SERVICE_PER_NODE} runs a stock etcd; leave --command out")
+        if self.way.scenario or self.strategy:
+            raise CannotStart(f"--engine {ROLLING} takes neither --between nor --strategy")
+        if self.fault:
+            check_fault(self.fault, per_node=self.per_node)
 
     def _check_command(self) -> None:
         program = self.program

@@ -21,6 +21,7 @@ from quorumshift_rehearsal.database.server import Database
 from quorumshift_rehearsal.faults.table import Fault
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs import images
+from quorumshift_rehearsal.rolling.shapes import alarm_of
 
 END_SECONDS = 2.0
 """Real seconds of its stop timeout in which a task does everything else that its end needs."""
@@ -35,6 +36,8 @@ def provide(aws: EmbeddedAws, configuration: Configuration, options: Options) ->
     for the build of its commit; return the request that deploys version 2."""
     for name, code in options.functions:
         _add_function(aws.world, name, code)
+    if options.rolls:
+        _add_alarm(aws.world, alarm_of(configuration))
     contract, fault = options.spoken, options.fault or Fault("", "nothing")
     repository, program = configuration.names.repository, options.program
     stop_seconds = aws.world.real(configuration.service.stop_timeout_seconds)
@@ -62,6 +65,23 @@ def provide(aws: EmbeddedAws, configuration: Configuration, options: Options) ->
     aws.builds.commits[COMMIT] = lambda tag: push(tag, "2", green, contract.green).partition("@")[2]
     source = urlsplit(configuration.build.repository).path.strip("/").removesuffix(".git")
     return {"source": {"repository": source, "commit": COMMIT[:12]}, **approval}
+
+
+def _add_alarm(world: World, name: str) -> None:
+    """An alarm of the team's. Its metric has no data, so it keeps the state that it is given."""
+    cloudwatch = world.client("cloudwatch")
+    cloudwatch.put_metric_alarm(
+        AlarmName=name,
+        Namespace="Team",
+        MetricName="Errors",
+        Statistic="Sum",
+        Period=60,
+        EvaluationPeriods=1,
+        Threshold=0,
+        ComparisonOperator="GreaterThanThreshold",
+        TreatMissingData="ignore",
+    )
+    cloudwatch.set_alarm_state(AlarmName=name, StateValue="OK", StateReason="There is no error.")
 
 
 def _add_function(world: World, name: str, code: Path) -> None:

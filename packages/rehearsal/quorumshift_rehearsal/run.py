@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import math
+import random
 import shutil
 import time
 from collections.abc import Callable, Mapping
@@ -20,20 +21,22 @@ from awsstage.core.block import Block, take_block
 from awsstage.core.disk import no_room
 from awsstage.core.preflight import CannotStart, check_ports
 from awsstage.core.world import AWS_PORT, World
+from awsstage.ecr.images import registry
 from awsstage.ecs.engine import EcsEngine
 from awsstage.elb.engine import BalancerEngine
 from awsstage.server import EmbeddedAws, Engine
 from quorumshift.cli.service import default_configuration
 from quorumshift.config import Configuration, load
+from quorumshift.config.keys import MANAGED
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.function_specs import PINGED
 from quorumshift_rehearsal import greenfield
 from quorumshift_rehearsal.between.course import Course
-from quorumshift_rehearsal.counting.protocols import GET, KV
+from quorumshift_rehearsal.counting.protocols import ETCD_JSON, GET, KV
 from quorumshift_rehearsal.database.process import PORT as DATABASE_PORT
 from quorumshift_rehearsal.database.server import Database
-from quorumshift_rehearsal.deploying.execution import Execution
-from quorumshift_rehearsal.deploying.ways import Deployer
+from quorumshift_rehearsal.deploying.execution import Execution, running
+from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT, Deployer
 from quorumshift_rehearsal.etcdctl import Etcdctl
 from quorumshift_rehearsal.faults.injector import FaultInjector
 from quorumshift_rehearsal.faults.table import Action
@@ -57,6 +60,8 @@ from quorumshift_rehearsal.result import (
     Writes,
     losses,
 )
+from quorumshift_rehearsal.rolling.faults import RollingInjector
+from quorumshift_rehearsal.rolling.services import NodeServices, create_network
 from quorumshift_rehearsal.running import RunningService
 from quorumshift_rehearsal.service.node import CLIENT_PORT
 from quorumshift_rehearsal.synthesis import assembly
@@ -105,6 +110,7 @@ class Rehearsal:
         self.etcdctl: Etcdctl | None = None
         self.observer: Observer | None = None
         self.result: Result | None = None
+        self.services: NodeServices | None = None
         self._exits = contextlib.ExitStack()
 
     def _new_world(self) -> World:
@@ -185,7 +191,7 @@ class Rehearsal:
         if options.left_out:
             say("stage", options.left_out)
         say("stage", "synthesizing the templates (kept for the next time)")
-        folder = self._assembly({})
+        folder = None if options.per_node else self._assembly({})  # else it needs the team's ids
         database = self._begin_database() if self.sample.database else None
         say("stage", f"starting the embedded AWS on {world.endpoint}")
         balancer = BalancerEngine(world)
@@ -207,24 +213,28 @@ class Rehearsal:
         self._request = provide(aws, self.configuration, options)
         if database:
             provide_database(world, self.configuration, database)
-        say("stage", f"provisioning {self.configuration.names.service} from its templates")
-        self.outputs = provision(world, folder)
+        if folder:
+            say("stage", f"provisioning {self.configuration.names.service} from its templates")
+            self.outputs = provision(world, folder)
+        else:
+            self._adopt_node_services()
         say("stage", f"waiting for {options.nodes} tasks and their Raft cluster")
         instances = self.ecs.instances_path(self.configuration.names.service)
+        instances = world.directory if options.per_node else instances
         asked = self.configuration.raft.port
         port = CLIENT_PORT if self.sample.etcd and self.program.protocol == KV else asked
         self.observer = Observer(world, instances, port, etcd=self.sample.etcd)
         self.observer.start()
         report_membership(world, self.observer)
         self._wait_until(self._is_up, "the service to come up")
-        if options.way.self_joining:  # the cluster is bootstrapped; now nothing of ours acts
-            aws.schedules.hold(self.configuration.names.reconciler)
-            world.drops_events.set()
-            self._wait_until(aws.lambdas.is_idle, "the end of the bootstrap")
+        if options.rolls and (options.way.guarded or not options.per_node):
+            self._wait_until(self.is_guarded, "a lock for each voter")
+        if options.way.self_joining:  # the cluster is bootstrapped
+            self.remove_guard()
         self._calls_before = aws.calls.count()
         alarms.release()
-        described = functools.partial(options.described, world.directory)
-        self.injector = FaultInjector(
+        described = functools.partial(self.options.described, world.directory)
+        self.injector = (RollingInjector if options.rolls else FaultInjector)(
             world, self.configuration, self.ecs, self.observer, aws, described
         )
         if options.fault is not None:
@@ -234,24 +244,88 @@ class Rehearsal:
         if options.fault is None or options.fault.action is not Action.CUT_FOLLOWER_BEFORE:
             self._wait_until(self._quiet, "the alarms to be quiet under load")
 
+    def _adopt_node_services(self) -> None:
+        """Create the team's services, and when they run, the guard's stack."""
+        world = self.world
+        self.options = replace(self.options, network=create_network(world))
+        self.overrides = self.options.overrides
+        self.configuration = load(self.options.configuration, overrides=self.overrides)
+        names, service = self.configuration.names, self.configuration.service
+        self.services = NodeServices(
+            world,
+            self.options.network,
+            names.cluster,
+            self.configuration.ecs_services,
+            f"{service.name}.internal",
+            service.container,
+        )
+        folder = self._assembly({}) if self.options.way.guarded else None
+        world.events.say("stage", f"the team creates {', '.join(self.services.names)}")
+        self.services.create(f"{registry()}/{names.repository}:{service.image_tag}")
+
+        def runs() -> bool:
+            check_first_tasks(world, self.ecs)
+            return not self._founding()
+
+        self._wait_until(runs, "the team's services")
+        if folder:
+            world.events.say("stage", "the guard's stack adopts them in place")
+            self.outputs = provision(world, folder)
+
+    def is_guarded(self) -> bool:
+        """Whether each voter is locked, and no votes are moving."""
+        nodes = self.options.nodes
+        wanted = self.configuration.raft.policy.wanted_voters(nodes) or nodes
+        locked = sum(task.protected for task in self.ecs.tasks() if task.wanted)
+        handovers = self.configuration.membership == MANAGED
+        return locked >= wanted and not (
+            handovers and running(self.world, self.configuration.names.handover)
+        )
+
+    def remove_guard(self) -> None:
+        """From now on nothing of ours acts, and no task is locked."""
+        names = self.configuration.names
+        self.aws.schedules.hold(names.reconciler)
+        self.world.drops_events.set()
+        self._wait_until(self.aws.lambdas.is_idle, "the functions to end")
+        for task in self.ecs.tasks():
+            if task.protected and task.wanted:
+                self.world.client("ecs").update_task_protection(
+                    cluster=names.cluster, tasks=[task.arn], protectionEnabled=False
+                )
+
+    @property
+    def _hosts(self) -> list[str]:
+        """The nodes' names in Cloud Map."""
+        return self.services.hosts if self.services else [self.configuration.peers_name]
+
+    def _addresses(self) -> list[str]:
+        found = [address for name in self._hosts for address in self.ecs.resolve(name)]
+        return random.sample(found, len(found))
+
     def _start_users(self, instances: Path) -> None:
         world, options, service = self.world, self.options, self.configuration.service
         say, protocol = world.events.say, self.program.protocol
         url = f"http://{world.block.balancer}:{self.configuration.load_balancer.listener_port}"
+        shown = url
+        if options.rolls:
+            url, shown = f"http://{self._hosts[0]}:{service.port}", ", ".join(self._hosts)
         mix = f"GET {service.trial}" if protocol == GET else f"{options.writes} % of them writes"
-        say("stage", f"load: {options.rate} requests/s to {url}, {mix}")
+        say("stage", f"load: {options.rate} requests/s to {shown}, {mix}")
         if options.free_processors is not None:
             fits = f"{options.nodes} nodes on {options.free_processors:.1f} free processors"
             say("stage", f"that load suits {fits}; --rate sets another")
         first = next(iter(read_instances(instances).values()))
         how = {"protocol": protocol, "path": service.trial, "instances": instances, "first": first}
         how["overwrites"] = "no" if protocol == GET else "yes"
+        if options.rolls:
+            how |= {"hosts": self.ecs.cloud_map.hosts, "names": ",".join(self._hosts)}
         self.load = Load(world, url, options.rate, options.writes, **how)
         self.load.start()
-        if self.program.launcher and not options.way.scenario:
-            name = self.configuration.peers_name
+        if self.program.protocol == ETCD_JSON and not options.way.scenario:
+            name = ", ".join(self._hosts)
             say("stage", f"etcdctl writes over gRPC to {name}, holds a watch and keeps a lease")
-            self.etcdctl = Etcdctl(world, lambda: self.ecs.resolve(name), service.port)
+            self.etcdctl = Etcdctl(world, self._addresses, service.port)
             self._exits.callback(self.etcdctl.close)
             self.etcdctl.start()
         count, pace = options.crowd(self.sample)
@@ -285,7 +359,8 @@ class Rehearsal:
         seen = self.observer.snapshot()
         voters = [m for m in seen.members if m.standing is RaftRole.VOTER and m.answering]
         up = len(voters) in (nodes, wanted) and any(m.is_leader for m in voters)
-        return (up or not self.program.observed) and self._healthy(nodes) and not self._founding()
+        healthy = self.options.rolls or self._healthy(nodes)
+        return (up or not self.program.observed) and healthy and not self._founding()
 
     def _founding(self) -> bool:
         """Whether ECS itself still makes the service's first deployment."""
@@ -309,24 +384,32 @@ class Rehearsal:
         ]
         return states.count("healthy") == nodes
 
-    def _deploy(self) -> Result:
+    @property
+    def running(self) -> RunningService:
+        """What a deployment begins with, after :meth:`bring_up`."""
         assert self.observer is not None
-        way = self.options.way
-        deploying = way.begin(
-            RunningService(
-                self.world,
-                self.configuration,
-                self.aws,
-                self.ecs,
-                self.observer,
-                self._request,
-                self._assembly,
-            )
+        return RunningService(
+            self.world,
+            self.configuration,
+            self.aws,
+            self.ecs,
+            self.observer,
+            self._request,
+            self._assembly,
         )
+
+    def _deploy(self) -> Result:
+        way = self.options.way
+        deploying = way.begin(self.running)
+        if self.options.rolls and way is QUORUMSHIFT:
+            way = replace(way, about="ECS waits for one lock after the other")
         self.world.events.say("stage", str(way))
-        processors = Processors()
-        deploying.start()
+        processors, rolls = Processors(), self.options.rolls
+        if not rolls:
+            deploying.start()
         with self.injector.during(self.options.fault):
+            if rolls:  # its first moment may come before ``start`` returns
+                deploying.start()
             self._wait_until(lambda: deploying.ended() or self.injector.failed, "the end", math.inf)
         self.aws.schedules.hold(self.configuration.names.canary)
         self._pause(way.seconds_after)
@@ -412,6 +495,10 @@ class Rehearsal:
         file = self.options.described(self.world.directory)
         which = "" if file == default_configuration().absolute() else f" --config {file}"
         url = f"http://{self.world.block.balancer}:{balancer.listener_port}"
+        if self.options.rolls:
+            url = (
+                f"http://{next(iter(self._addresses()), 'TASK')}:{self.configuration.service.port}"
+            )
         path = "/kv" if self.program.protocol == KV else self.configuration.service.trial
         grpc = (
             f"  etcdctl --endpoints {self.etcdctl.endpoint} member list\n" if self.etcdctl else ""

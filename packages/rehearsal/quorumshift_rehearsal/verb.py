@@ -17,6 +17,7 @@ from quorumshift_rehearsal.command.arguments import add_scale_to, scale_of
 from quorumshift_rehearsal.command.endings import exit_code, explained
 from quorumshift_rehearsal.deploying.starts import Start
 from quorumshift_rehearsal.faults.table import table
+from quorumshift_rehearsal.rolling.shapes import OUTSIDE
 
 if TYPE_CHECKING:
     from quorumshift_rehearsal.result import Result
@@ -33,7 +34,7 @@ def add_to(verb: Any) -> None:
     """Add what the command does, and its options."""
     verb.formatter_class = argparse.RawDescriptionHelpFormatter  # the faults are a table
     verb.description = (
-        "Run a whole blue/green deployment on this machine, with real processes and a\n"
+        "Run a whole deployment on this machine, with real processes and a\n"
         "real Raft cluster, under load. Progress goes to standard error, the result to\n"
         "standard output."
     )
@@ -75,8 +76,8 @@ def add_to(verb: Any) -> None:
         "--baseline",
         action="store_true",
         help="deploy first without quorumshift (green joins and votes by itself, CodeDeploy ends "
-        "blue at once), then with it, and print both side by side; not together with --fault, "
-        "--start, --keep or --web",
+        "blue at once; a rolling deployment has no locks), then with it, and print both side by "
+        "side; not together with --fault, --start, --keep or --web",
     )
     add_debug(verb)
     verb.set_defaults(run=run, document=_document)
@@ -97,6 +98,11 @@ def run(options: argparse.Namespace) -> int:
     moves = options.engine == arguments.CODEDEPLOY_TO_ECS
     if moves and (options.between or options.baseline or options.start != Start.COMMAND):
         what = f"--engine {options.engine} deploys twice; leave --between, --baseline, --start out"
+        return say("rehearse", what, ExitCode.USAGE)
+    if options.deployed_by == OUTSIDE and (
+        options.between or options.build or options.start != Start.COMMAND
+    ):
+        what = "--deployed-by outside deploys an image; leave --between, --build and --start out"
         return say("rehearse", what, ExitCode.USAGE)
     if not options.baseline:
         return explained(lambda: _run_one(options), options.debug)
@@ -130,6 +136,7 @@ def _run_one(options: argparse.Namespace) -> int:
     from quorumshift_rehearsal.between.course import without_deployment
     from quorumshift_rehearsal.deploying.ways import MOVE, STARTED_BY
     from quorumshift_rehearsal.options import Options
+    from quorumshift_rehearsal.rolling import deploying
     from quorumshift_rehearsal.run import Rehearsal
     from quorumshift_rehearsal.views.live import Kept, live_view
 
@@ -141,10 +148,11 @@ def _run_one(options: argparse.Namespace) -> int:
             way=without_deployment(scenario),
         )
     else:
+        way = MOVE if options.engine == MOVE.name else STARTED_BY[options.start]
         what = Options(
             **(scale_of(options, fault.nodes, fault.speed) if fault else scale_of(options)),
             fault=fault,
-            way=MOVE if options.engine == MOVE.name else STARTED_BY[options.start],
+            way=deploying.OUTSIDE if options.deployed_by == OUTSIDE else way,
             build=options.build,
         )
     with Rehearsal(what) as rehearsal, live_view(rehearsal, sys.stderr, options.web) as view:

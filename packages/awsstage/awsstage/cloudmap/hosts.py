@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 
 VARIABLE = "AWSSTAGE_HOSTS"
+FILE = "hosts"
+"""In the stage's folder."""
 _RESOLVER = Path(__file__).with_name("resolver")
 
 
@@ -17,6 +19,19 @@ def resolver_variables(hosts: Path, python_path: str = "") -> dict[str, str]:
     """
     paths = os.pathsep.join(filter(None, [str(_RESOLVER), python_path]))
     return {VARIABLE: str(hosts), "PYTHONPATH": paths}
+
+
+def install_resolver() -> None:
+    """Make this process resolve the names in the file that :data:`VARIABLE` names."""
+    file = _RESOLVER / "sitecustomize.py"
+    exec(compile(file.read_bytes(), file, "exec"), {"__name__": "resolver"})
+
+
+def read_hosts(hosts: Path, names: Collection[str]) -> list[str]:
+    """Return the addresses that these names have now."""
+    lines = hosts.read_text(encoding="utf-8").splitlines() if hosts.exists() else []
+    records = (line.split() for line in lines if not line.startswith("#"))
+    return [address for address, name in records if name in names]
 
 
 def write_etc(folder: Path, records: Mapping[str, Iterable[str]]) -> None:

@@ -1,11 +1,12 @@
-"""Runs a program with its own copies of files in /etc, without root.
+"""Runs a program with its own copies of files in /etc, and with its volumes, without root.
 
-    python private_etc.py FD FOLDER PROGRAM [ARGUMENT ...]
+    python private_etc.py FD FOLDER [SOURCE TARGET ...] -- PROGRAM [ARGUMENT ...]
 
-Each file of FOLDER is mounted over its namesake, in a user and mount namespace that only the
-program and its children are in (user_namespaces(7)). If the kernel refuses, the program runs
-without. Each failure is a line ``mount ERRNO`` or ``exec ERRNO`` on the descriptor FD, which closes
-when the program starts. A script: it imports only the standard library.
+Each file of FOLDER is mounted over its namesake, and each SOURCE over its TARGET, in a user and
+mount namespace that only the program and its children are in (user_namespaces(7)). If the kernel
+refuses, a program without volumes runs all the same. Each failure is a line ``mount ERRNO`` or
+``exec ERRNO`` on the descriptor FD, which closes when the program starts. A script: it imports only
+the standard library.
 """
 
 import ctypes
@@ -23,7 +24,7 @@ def _checked(result: int) -> None:
         raise OSError(ctypes.get_errno(), "refused")
 
 
-def _mount(folder: str) -> None:
+def _mount(folder: str, volumes: list[str]) -> None:
     libc, user, group = ctypes.CDLL(None, use_errno=True), os.geteuid(), os.getegid()
     _checked(libc.unshare(_CLONE_NEWUSER | _CLONE_NEWNS))
     maps = {"setgroups": "deny", "uid_map": f"{user} {user} 1", "gid_map": f"{group} {group} 1"}
@@ -31,19 +32,21 @@ def _mount(folder: str) -> None:
         if os.path.exists(f"/proc/self/{name}"):
             with open(f"/proc/self/{name}", "w", encoding="ascii") as file:
                 file.write(text)
-    for name in sorted(os.listdir(folder)):
-        source, target = os.fsencode(f"{folder}/{name}"), os.fsencode(f"/etc/{name}")
-        if os.path.exists(target):
-            _checked(libc.mount(source, target, None, ctypes.c_ulong(_MS_BIND), None))
+    names = sorted(os.listdir(folder)) if os.path.exists(folder) else []
+    files = [(f"{folder}/{one}", f"/etc/{one}") for one in names if os.path.exists(f"/etc/{one}")]
+    for pair in (*files, *zip(volumes[::2], volumes[1::2], strict=True)):
+        _checked(libc.mount(*map(os.fsencode, pair), None, ctypes.c_ulong(_MS_BIND), None))
 
 
-def main(report: int, folder: str, command: list[str]) -> None:
+def main(report: int, folder: str, volumes: list[str], command: list[str]) -> None:
     """Mount, and become the program."""
     os.set_inheritable(report, False)
     try:
-        _mount(folder)
+        _mount(folder, volumes)
     except OSError as error:
         os.write(report, f"mount {error.errno}\n".encode())
+        if volumes:  # it would write to the machine's own folders
+            return
     for ignored_by_python in (signal.SIGPIPE, signal.SIGXFSZ):
         signal.signal(ignored_by_python, signal.SIG_DFL)
     try:
@@ -53,4 +56,5 @@ def main(report: int, folder: str, command: list[str]) -> None:
 
 
 if __name__ == "__main__":
-    main(int(sys.argv[1]), sys.argv[2], sys.argv[3:])
+    end = sys.argv.index("--")
+    main(int(sys.argv[1]), sys.argv[2], sys.argv[3:end], sys.argv[end + 1 :])

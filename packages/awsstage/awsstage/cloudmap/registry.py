@@ -10,7 +10,7 @@ import threading
 from collections.abc import Mapping
 from typing import Any
 
-from awsstage.cloudmap.hosts import write_etc, write_hosts
+from awsstage.cloudmap.hosts import FILE, write_etc, write_hosts
 from awsstage.core.loud import NotStaged
 from awsstage.core.world import ACCOUNT, REGION, World
 
@@ -24,7 +24,7 @@ class CloudMap:
     ``etc``: the folder with the same for other programs; it exists once such a namespace does."""
 
     def __init__(self, world: World) -> None:
-        self.hosts = world.directory / "hosts"
+        self.hosts = world.directory / FILE
         self.etc = world.directory / "etc"
         self._world = world
         self._warned = False

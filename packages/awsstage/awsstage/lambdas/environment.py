@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from awsstage.cloudmap import hosts
 from awsstage.core.world import REGION
 from awsstage.lambdas.runtime import receive, send
 
@@ -102,6 +103,7 @@ class Environment:
         self.stream = f"{time.strftime('%Y/%m/%d')}/{whose}[$LATEST]{uuid.uuid4().hex}"
         self.key = "ASIA" + "".join(secrets.choice(_KEY_LETTERS) for _ in range(16))
         self.killed = False
+        self._hosts = log.parent / hosts.FILE  # ``log`` is in the stage's folder
         self._pidfd = -1
         self._ending = threading.Lock()
         self.connection, theirs = socket.socketpair()
@@ -117,6 +119,8 @@ class Environment:
             raise Died from error
 
     def _specification(self, function: Any, code: Path, endpoint: str) -> dict[str, Any]:
+        # Only in a VPC do Cloud Map's names resolve.
+        names = {hosts.VARIABLE: str(self._hosts)} if function.vpc_config else {}
         return {
             "name": function.function_name,
             "arn": function.function_arn,
@@ -127,6 +131,7 @@ class Environment:
                 **_variables(function, code),
                 "AWS_ACCESS_KEY_ID": self.key,
                 "AWS_ENDPOINT_URL": endpoint,
+                **names,
                 "AWS_LAMBDA_LOG_GROUP_NAME": self.group,
                 "AWS_LAMBDA_LOG_STREAM_NAME": self.stream,
                 **{name: str(value) for name, value in function.environment_vars.items()},

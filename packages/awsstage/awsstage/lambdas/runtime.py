@@ -29,6 +29,7 @@ from collections.abc import Callable
 from types import ModuleType
 from typing import Any
 
+from awsstage.cloudmap import hosts
 from awsstage.core.processes import die_with_parent
 from awsstage.core.quick import read_models_once
 
@@ -190,6 +191,8 @@ def _become(specification: dict[str, Any]) -> None:
     os.environ.clear()
     os.environ.update(specification["variables"])
     time.tzset()
+    if hosts.VARIABLE in os.environ:
+        hosts.install_resolver()
     ours = (os.path.realpath(sys.prefix), os.path.realpath(sys.base_prefix))
     for name in [name for name, module in sys.modules.items() if not _stays(name, module, ours)]:
         del sys.modules[name]

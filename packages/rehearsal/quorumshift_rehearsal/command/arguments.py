@@ -10,10 +10,11 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.cli.service import default_configuration
-from quorumshift_rehearsal import CODEDEPLOY, ENGINES
+from quorumshift_rehearsal import CODEDEPLOY, ENGINES, ROLLING
 from quorumshift_rehearsal.between.scenarios import Scenario, parse_scenario
 from quorumshift_rehearsal.faults.table import Fault, parse_fault
 from quorumshift_rehearsal.processors import LEAST_RATE, carried_rate, free_processors
+from quorumshift_rehearsal.rolling.shapes import DEPLOYERS, SHAPES
 from quorumshift_rehearsal.samples import CONTRACTS, SAMPLES, SNAKETRON, Contract
 from quorumshift_rehearsal.service.node import EXTENDED
 
@@ -120,9 +121,23 @@ def add_scale_to(verb: Any) -> None:
 def _add_engine_to(verb: Any) -> None:
     verb.add_argument(
         "--engine",
-        choices=(*ENGINES, CODEDEPLOY_TO_ECS),
+        choices=(*ENGINES, CODEDEPLOY_TO_ECS, ROLLING),
         help="who replaces the tasks: AWS CodeDeploy, Amazon ECS itself, or first the one and then "
-        "the other, which takes the service over (default: as the service's description says)",
+        "the other, which takes the service over; or ECS's rolling deployment (default: as the "
+        "configuration says)",
+    )
+    verb.add_argument(
+        "--shape",
+        choices=SHAPES,
+        help="with the engine rolling: one service that the stacks create, or the team's own "
+        "service for each node, with a stock etcd (default: as the configuration says)",
+    )
+    verb.add_argument(
+        "--deployed-by",
+        choices=DEPLOYERS,
+        default=DEPLOYERS[0],
+        help="with the engine rolling: quorumshift (default), or the team's own pipeline, which "
+        "updates all services at once",
     )
     verb.add_argument(
         "--strategy",
@@ -243,6 +258,7 @@ def scale_of(
         "uncertain": tuple(options.uncertain),
         "functions": tuple(options.function),
         "command": options.own_command,
+        "shape": options.shape,
     }
 
 

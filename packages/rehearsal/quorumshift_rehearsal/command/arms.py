@@ -13,6 +13,7 @@ import shlex
 import signal
 import subprocess
 import sys
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from awsstage.core.processes import die_with_parent, environment_of_child
@@ -20,8 +21,10 @@ from quorumshift.cli.errors import ExitCode, add_debug, tracebacks_made_safe
 from quorumshift.cli.output import put_out
 from quorumshift.cli.signals import heed
 from quorumshift.domain.text import one_line, page
+from quorumshift_rehearsal import ROLLING
 from quorumshift_rehearsal.command import arguments
 from quorumshift_rehearsal.command.endings import exit_code, explained
+from quorumshift_rehearsal.rolling.shapes import OUTSIDE
 
 if TYPE_CHECKING:
     from quorumshift_rehearsal.deploying.ways import Way
@@ -33,14 +36,14 @@ _END_SECONDS = 20.0
 def compare(options: argparse.Namespace) -> int:
     """Run both arms and print them side by side. Returns the exit code of the product's arm, or
     that of the first arm which has no result."""
-    from quorumshift_rehearsal.deploying.ways import WAYS
     from quorumshift_rehearsal.views.side_by_side import as_json, as_text
 
     results: dict[str, Result] = {}
     code = 0
     options.rate = arguments.scale_of(options)["rate"]  # the same load for both
-    for number, way in enumerate(WAYS.values(), 1):
-        what = f"{number} of {len(WAYS)}: {way.name}: {way.about}"
+    ways = _ways(options)
+    for number, way in enumerate(ways.values(), 1):
+        what = f"{number} of {len(ways)}: {way.name}: {way.about}"
         print(one_line(what), file=sys.stderr, flush=True)
         code, result = _run(way, options)
         if result is None:
@@ -48,6 +51,22 @@ def compare(options: argparse.Namespace) -> int:
         results[way.name] = result
     put_out(as_json(results) if options.output == "json" else as_text(results))
     return code
+
+
+def _ways(options: argparse.Namespace) -> dict[str, Way]:
+    """The two arms, by name. Raises ``CannotStart``."""
+    from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT, WAYS
+    from quorumshift_rehearsal.options import Options
+    from quorumshift_rehearsal.rolling import deploying
+
+    guarded = deploying.OUTSIDE if options.deployed_by == OUTSIDE else QUORUMSHIFT
+    what = Options(**arguments.scale_of(options), fault=None, way=guarded)
+    what.check(what.program.sample)
+    if not what.rolls:
+        return WAYS
+    about = "ECS waits for one lock after the other" if guarded is QUORUMSHIFT else guarded.about
+    arms = deploying.baseline(per_node=what.per_node), replace(guarded, about=about)
+    return {way.name: way for way in arms}
 
 
 def _run(way: Way, options: argparse.Namespace) -> tuple[int, Result | None]:
@@ -60,6 +79,8 @@ def _run(way: Way, options: argparse.Namespace) -> tuple[int, Result | None]:
     }
     scale["config"] = arguments.configuration_of(options)
     scale["contract"] = options.contract.name
+    scale |= {"shape": options.shape, "deployed-by": options.deployed_by}
+    scale["engine"] = options.engine if options.engine == ROLLING else None
     command = [sys.executable, "-m", __name__, way.name]
     command += [f"--{name}={value}" for name, value in scale.items() if value is not None]
     command += [f"--command={shlex.join(options.own_command)}"] if options.own_command else []
@@ -103,7 +124,7 @@ def main() -> int:
 
     def act() -> int:
         try:
-            return _run_here(WAYS[options.way], options)
+            return _run_here(_ways(options)[options.way], options)
         except (KeyboardInterrupt, Interrupted):
             return ExitCode.INTERRUPTED  # our parent says so
 

@@ -164,6 +164,7 @@ class Way:
     ``deploys``: what green will be, :data:`VERSION_2` or what serves anyway.
     ``scenario``: what happens instead, if nothing is deployed.
     ``leaves``: what is different in the service's configuration afterwards.
+    ``guarded``: ``False`` for a rolling deployment without locks.
     """
 
     name: str
@@ -174,6 +175,7 @@ class Way:
     deploys: str = VERSION_2
     scenario: Scenario | None = None
     leaves: Mapping[str, Any] = field(default_factory=dict)
+    guarded: bool = True
 
     def __str__(self) -> str:
         return f"{self.name if self.scenario else f'deploying {self.deploys}'}: {self.about}"

@@ -73,6 +73,7 @@ class FaultInjector:
     ) -> None:
         """``described``: writes the service's configuration for the commands of the operator."""
         self._world = world
+        self._configuration, self._ecs = configuration, ecs
         self._names = configuration.names
         self._tasks = configuration.service.desired_count
         self._by_ecs = configuration.deployment.engine == ECS

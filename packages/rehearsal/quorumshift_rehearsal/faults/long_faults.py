@@ -80,6 +80,18 @@ class LongFaults:
         """The operator wants another node instead of the leader. The command must refuse it: the
         deployment replaces every node."""
         leader = self._victims.leader()
+        said = self._command("replace", leader, "--yes")
+        if said.returncode != ExitCode.REFUSED or "replaces every node" not in said.stderr:
+            raise RuntimeError(f"`quorumshift replace` was not refused: {said}")
+        self._say(f"`quorumshift replace {leader}` was refused: {said.stderr.strip()}")
+
+    def stop(self) -> None:
+        """The operator stops the deployment with the command."""
+        self._say("the operator runs `quorumshift stop`")
+        if (said := self._command("stop", "--no-wait")).returncode:
+            raise RuntimeError(f"`quorumshift stop` failed: {said}")
+
+    def _command(self, *words: str) -> subprocess.CompletedProcess[str]:
         env = {
             "AWS_ENDPOINT_URL": self._world.endpoint,
             "AWS_REGION": "us-east-1",
@@ -88,8 +100,8 @@ class LongFaults:
             "AWS_SECRET_ACCESS_KEY": "rehearsal",
             "QUORUMSHIFT_CONFIG": str(self._described()),
         }
-        said = subprocess.run(
-            [Path(sys.executable).with_name("quorumshift"), "replace", leader, "--yes"],
+        return subprocess.run(
+            [Path(sys.executable).with_name("quorumshift"), *words],
             env=environment_of_child(env),
             stdin=subprocess.DEVNULL,
             capture_output=True,
@@ -97,9 +109,6 @@ class LongFaults:
             timeout=COMMAND_SECONDS,
             check=False,
         )
-        if said.returncode != ExitCode.REFUSED or "replaces every node" not in said.stderr:
-            raise RuntimeError(f"`quorumshift replace` was not refused: {said}")
-        self._say(f"`quorumshift replace {leader}` was refused: {said.stderr.strip()}")
 
     def _say(self, text: str) -> None:
         self._world.events.say("fault", text)

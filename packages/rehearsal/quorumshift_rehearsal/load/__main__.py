@@ -27,6 +27,8 @@ def main() -> int:
     parser.add_argument("--instances", type=Path, help="the stage's list of tasks")
     parser.add_argument("--first", default="", help="the image digest of version 1")
     parser.add_argument("--overwrites", default="no", help="yes: also overwrite a few keys")
+    parser.add_argument("--hosts", type=Path, help="the stage's DNS, without a load balancer")
+    parser.add_argument("--names", default="", help="the nodes' names in it, with commas")
     options = parser.parse_args()
     from quorumshift_rehearsal.load.generator import Service, run
 
@@ -36,6 +38,8 @@ def main() -> int:
         options.instances,
         options.first,
         options.overwrites == "yes",
+        options.hosts,
+        tuple(options.names.split(",")),
     )
     return run(options.url, options.rate, options.writes, service)
 

@@ -31,6 +31,7 @@ from quorumshift_rehearsal.counting.protocols import (
 )
 from quorumshift_rehearsal.counting.read_back import ReadBack, value_of
 from quorumshift_rehearsal.instances import read_instances
+from quorumshift_rehearsal.load.discovery import Endpoints, Response
 from quorumshift_rehearsal.load.tally import Tally
 from quorumshift_rehearsal.reporting import standard_input, write_report
 
@@ -59,6 +60,9 @@ class Service:
     instances: Path | None = None
     first: str = ""
     hot_keys: bool = False
+    hosts: Path | None = None
+    """Without a load balancer: the stage's DNS, in which the nodes have these ``names``."""
+    names: tuple[str, ...] = ()
 
 
 SAMPLE = Service()
@@ -71,7 +75,7 @@ def run(url: str, rate: int, writes: int, service: Service) -> int:
 
 async def _run(url: str, rate: int, writes: int, service: Service) -> int:
     commands = await standard_input()
-    async with _session() as session:
+    async with _session(service) as session:
         generator = Generator(session, url, rate, writes, service)
         told = asyncio.create_task(commands.readline())
         endless = [asyncio.create_task(generator.issue()), asyncio.create_task(_report(generator))]
@@ -97,9 +101,15 @@ async def _run(url: str, rate: int, writes: int, service: Service) -> int:
     return 0
 
 
-def _session() -> aiohttp.ClientSession:
+def _session(service: Service = SAMPLE) -> aiohttp.ClientSession:
     session = aiohttp.ClientSession(
-        connector=aiohttp.TCPConnector(limit=CONNECTIONS, keepalive_timeout=KEEP_ALIVE_SECONDS),
+        connector=aiohttp.TCPConnector(
+            limit=CONNECTIONS,
+            keepalive_timeout=KEEP_ALIVE_SECONDS,
+            resolver=Endpoints(service.hosts, service.names) if service.hosts else None,
+            use_dns_cache=False,
+        ),
+        response_class=Response,
         timeout=aiohttp.ClientTimeout(total=TIMEOUT_SECONDS),
         cookie_jar=aiohttp.DummyCookieJar(),
         headers={_TARGET: "?"},
@@ -180,7 +190,7 @@ class Generator:
         try:
             async with self._session.request(method, url, data=body) as response:
                 version = response.headers.get("X-Version") or self._version(
-                    response.headers.get(_TARGET)
+                    response.headers.get(_TARGET) or getattr(response, "peer", None)
                 )
                 answer = await response.read()
                 expected = value_of(key) if key and not write else None

@@ -33,6 +33,7 @@ _FINISH_SECONDS = 20.0
 
 class Observer:
     """Watches the member of every task listed in the file ``instances``, which may not exist yet.
+    With the stage's folder instead: of all services, and members may be listed by name.
     ``etcd``: whether they are etcd's, or answer ``GET /raft/status``, on ``port``."""
 
     def __init__(

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import time
+from dataclasses import replace
 from pathlib import Path
 
+from awsstage.cloudmap.hosts import FILE as HOSTS
+from awsstage.cloudmap.hosts import read_hosts
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.servers.etcd.launcher.client import Gateway, Member, NoAnswer, Silent, Status
 from quorumshift_rehearsal.instances import read_instances
@@ -31,6 +35,7 @@ _LIST_SECONDS = 0.25
 _REPORT_SECONDS = 0.5
 _BEAT_SECONDS = 0.05
 _BLIND_SECONDS = 0.25
+_IP = re.compile(r"[\d.]+")
 
 
 def run(instances: Path, port: int, *, etcd: bool) -> int:
@@ -171,9 +176,20 @@ class Watch:
         if address is None:
             return
         try:
-            self.members = (await self._gateway.members(address, SILENT_SECONDS / 2)).members
+            listed = (await self._gateway.members(address, SILENT_SECONDS / 2)).members
         except NoAnswer:
             return
+        members = tuple(replace(one, address=self._locate(one)) for one in listed)
+        if all(one.address for one in members):  # else a node of a new cluster has not started
+            self.members = members
+
+    def _locate(self, member: Member) -> str:
+        """A member that is listed by name is where Cloud Map says, or said last."""
+        if _IP.fullmatch(member.address):
+            return member.address
+        found = read_hosts(self._instances / HOSTS, [member.address])
+        last = (one.address for one in self.members if one.raft_id == member.raft_id)
+        return next(iter(found), None) or next(last, "")
 
     def _best_informed(self) -> str | None:
         """The leader in the highest term, else who has applied most."""

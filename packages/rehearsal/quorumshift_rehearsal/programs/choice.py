@@ -40,6 +40,8 @@ class Program:
     why: str = ""
     observed: bool = True
     """Whether the observer can ask its nodes."""
+    stock: bool = False
+    """A stock etcd plays it, without the launcher."""
 
     @property
     def stand_in(self) -> bool:
@@ -49,7 +51,7 @@ class Program:
     @property
     def protocol(self) -> str:
         """What the load speaks."""
-        return GET if self.command else ETCD_JSON if self.launcher else KV
+        return GET if self.command else ETCD_JSON if self.launcher or self.stock else KV
 
     @property
     def etcd_version(self) -> str:
@@ -62,6 +64,8 @@ class Program:
         etcd = f"etcd {self.etcd_version}, {find_etcd().origin}" if self.etcd_version else ""
         if self.dockerfile:
             return f"the files of {self.dockerfile}, with {etcd}"
+        if self.stock:
+            return f"a stand-in: stock {etcd}, with its data on EFS and its name in Cloud Map"
         inside = f" It runs {etcd}." if etcd else ""
         sample = f"a stand-in, the sample {self.sample.name}, and nothing of yours."
         return f"{sample}{inside} {self.why}".strip()
@@ -99,7 +103,9 @@ class Program:
         self, world: World, repository: str, tag: str, version: str, behaviour: str, **sample: Any
     ) -> str:
         """Push an image of it, and return the reference. ``sample``: for ``images.push``."""
-        if not (self.command or self.launcher):
+        if self.stock and behaviour != "exit":
+            return images.push_stock_etcd(world, repository, tag, version)
+        if not (self.command or self.launcher or self.stock):
             module = self.sample.module
             return images.push(world, repository, tag, version, behaviour, module, **sample)
         if self.command or behaviour == "exit":

@@ -14,10 +14,12 @@ from quorumshift_rehearsal.programs.dockerfile import read_dockerfile
 from quorumshift_rehearsal.programs.etcd import find_etcd
 from quorumshift_rehearsal.service.node import (
     BEHAVIOURS,
+    CLIENT_PORT,
     CONTRACTS,
     EXTENDED,
     LAST_SECONDS,
     NETWORK,
+    PEER_PORT,
 )
 from quorumshift_rehearsal.service.peer_files import FOLDER
 
@@ -29,6 +31,14 @@ VERSION = "QUORUMSHIFT_IMAGE_VERSION"
 _ONE_PROCESSOR = {"GOMAXPROCS": "1"}
 """Six etcds share a laptop's processors, and more threads only lengthen everybody's answers."""
 _PROGRAMS = ("usr/local/sbin", "usr/local/bin", "usr/sbin", "usr/bin", "sbin", "bin")
+_STOCK_ETCD = f"""
+import json, os, urllib.request
+task = json.load(urllib.request.urlopen(os.environ["ECS_CONTAINER_METADATA_URI_V4"]))
+url = "http://" + task["Networks"][0]["IPv4Addresses"][0]
+listen = [f"--listen-client-urls={{url}}:{CLIENT_PORT}", f"--listen-peer-urls={{url}}:{PEER_PORT}"]
+os.execvp("etcd", ["etcd", *listen])
+"""
+"""On AWS etcd would listen on all addresses. Here the tasks share one machine."""
 
 
 def push(
@@ -90,6 +100,12 @@ def push_launcher(
     says = {**_ONE_PROCESSOR, **layout.environment, "PATH": path, VERSION: version}
     entrypoint = [layout.below(root, word) for word in (*layout.entrypoint, *layout.command)]
     return images.push_program(world, repository, tag, entrypoint, says)
+
+
+def push_stock_etcd(world: World, repository: str, tag: str, version: str) -> str:
+    """Push an image that runs etcd as its ``ETCD_…`` variables say; return the reference."""
+    says = {**with_etcd(world.directory), VERSION: version}
+    return images.push_program(world, repository, tag, (sys.executable, "-ISc", _STOCK_ETCD), says)
 
 
 def push_command(

@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from quorumshift.domain import text as shown
 from quorumshift.domain.data import to_json
 from quorumshift.report.wrapping import folded
+from quorumshift_rehearsal.deploying.ways import BASELINE
 from quorumshift_rehearsal.result import PlayersFound, Result
 from quorumshift_rehearsal.views.outcome import COLUMNS, KINDLY, lost, without_quorum
 
@@ -58,6 +59,10 @@ def as_text(results: Mapping[str, Result]) -> str:
         lines += folded(f"{name}: ", result.cause, COLUMNS)
         if result.quorum.lost_at_end:
             lines.append(f"{name}: no quorum answers; nothing can be read or written any more")
+        elif name == BASELINE.name and not (result.writes.lost or result.writes.unreadable):
+            gone = result.quorum.lost_seconds
+            how = f"its quorum came back after {gone:.1f} s" if gone else "it kept its quorum"
+            lines.append(f"{name}: the cluster survived: {how}")
     return "\n".join(lines)
 
 

@@ -55,7 +55,7 @@ class Terminal(View):
 
     def _picture(self) -> RenderableType:
         parts: list[RenderableType] = [
-            self._traffic(),
+            *([self._traffic()] if self._rehearsal.configuration.shifts_traffic else []),
             self._nodes(),
             self._figures(),
             *self._players(),

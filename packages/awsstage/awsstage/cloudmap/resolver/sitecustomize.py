@@ -67,4 +67,5 @@ def _run_shadowed() -> None:
 vars(_socket).update(
     getaddrinfo=getaddrinfo, gethostbyname=gethostbyname, gethostbyname_ex=gethostbyname_ex
 )
-_run_shadowed()
+if __name__ == "sitecustomize":
+    _run_shadowed()

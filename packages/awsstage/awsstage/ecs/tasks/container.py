@@ -13,15 +13,39 @@ import threading
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from botocore.exceptions import ClientError
+
 from awsstage.cloudmap import private_etc
 from awsstage.cloudmap.registry import CloudMap
 from awsstage.core import task_metadata
 from awsstage.core.world import World
 from awsstage.ecs.tasks import processes
+from awsstage.ecs.tasks.record import TaskRecord
 
 
 class CannotRun(Exception):
     """A program could not be started; the message names it, the cause, and what to do."""
+
+
+def volumes_of(world: World, task: TaskRecord) -> dict[str, Path]:
+    """Path in the container → the folder that stands for its EFS volume, and outlives the task.
+    Raises :class:`CannotRun` for a file system that does not exist."""
+    on_efs = {
+        volume["name"]: efs
+        for volume in task.task_definition.get("volumes") or ()
+        if (efs := volume.get("efsVolumeConfiguration"))
+    }
+    found = {}
+    for mount in task.container.get("mountPoints") or ():
+        if efs := on_efs.get(mount["sourceVolume"]):
+            try:
+                world.client("efs").describe_file_systems(FileSystemId=efs["fileSystemId"])
+            except ClientError as error:
+                raise CannotRun(f"cannot mount {efs['fileSystemId']}: {error}") from error
+            root = os.path.normpath(f"/{efs.get('rootDirectory', '')}").lstrip("/")
+            found[mount["containerPath"]] = world.directory / "volumes" / efs["fileSystemId"] / root
+            found[mount["containerPath"]].mkdir(parents=True, exist_ok=True)
+    return found
 
 
 class Container:
@@ -52,11 +76,14 @@ class Container:
             module, *arguments, env=self._variables, log=self._log, cwd=self._disk
         )
 
-    def start_program(self, command: Sequence[str], cloud_map: CloudMap) -> subprocess.Popen[bytes]:
-        """Start any program as the main process. Raises :class:`CannotRun`."""
+    def start_program(
+        self, command: Sequence[str], cloud_map: CloudMap, volumes: Mapping[str, Path]
+    ) -> subprocess.Popen[bytes]:
+        """Start any program as the main process. ``volumes``: path in the container → folder.
+        Raises :class:`CannotRun`."""
         self._reaper.watch(self._mark)
-        if cloud_map.etc.exists():
-            process = self._start_with_etc(command, cloud_map)
+        if volumes or cloud_map.etc.exists():
+            process = self._start_with_etc(command, cloud_map, volumes)
         else:
             process = self._start(command, self._log)
         self._session = process.pid
@@ -96,7 +123,7 @@ class Container:
             raise self._cannot_run(command[0], error.errno or 0) from error
 
     def _start_with_etc(
-        self, command: Sequence[str], cloud_map: CloudMap
+        self, command: Sequence[str], cloud_map: CloudMap, volumes: Mapping[str, Path]
     ) -> subprocess.Popen[bytes]:
         """Start it by way of :mod:`private_etc`, so that it resolves Cloud Map's names."""
         reading, writing = os.pipe()
@@ -107,6 +134,8 @@ class Container:
             private_etc.__file__,
             str(writing),
             str(cloud_map.etc),
+            *(word for path, folder in volumes.items() for word in (str(folder), path)),
+            "--",
         ]
         with open(reading, encoding="ascii") as report:
             try:
@@ -116,6 +145,12 @@ class Container:
             finally:
                 os.close(writing)
             failed = {step: int(number) for step, number in map(str.split, report)}
+        if "mount" in failed and volumes:
+            process.wait()
+            raise CannotRun(
+                f"cannot mount {', '.join(volumes)}: {os.strerror(failed['mount'])}; the folder "
+                "must exist on this machine, which must allow unprivileged user namespaces"
+            )
         if "mount" in failed:
             cloud_map.cannot_mount(os.strerror(failed["mount"]))
         if "exec" in failed:

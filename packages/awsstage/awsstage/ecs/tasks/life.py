@@ -14,7 +14,7 @@ from botocore.exceptions import ClientError
 from awsstage.core.world import World
 from awsstage.ecr import images
 from awsstage.ecs.tasks import environment, health, processes, targets
-from awsstage.ecs.tasks.container import CannotRun, Container
+from awsstage.ecs.tasks.container import CannotRun, Container, volumes_of
 from awsstage.ecs.tasks.record import (
     CONTAINER_EXITED,
     FAILED_TO_START,
@@ -134,7 +134,8 @@ class TaskLife:
             return container.start_module(image.module, arguments)
         entrypoint = definition.get("entryPoint") or image.entrypoint
         try:
-            return container.start_program([*entrypoint, *arguments], self._host.cloud_map)
+            volumes = volumes_of(self._world, self.task)
+            return container.start_program([*entrypoint, *arguments], self._host.cloud_map, volumes)
         except CannotRun as error:
             self.task.container_reason = f"CannotStartContainerError: {error}"
             raise _CannotStart(self.task.container_reason) from error

@@ -1,0 +1,233 @@
+"""Rolling deployments in a row on one stage, under load: guarded, and by a bare script.
+
+The guarded ones are started from outside, and last until their execution ends. The script takes
+the same safe steps in the same order, with the same pause after each node. All times are real, so
+a task starts far sooner than on AWS, and the guard's share of the time is larger.
+"""
+
+from __future__ import annotations
+
+import itertools
+import math
+import multiprocessing
+import statistics
+import sys
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import ProcessPoolExecutor
+from dataclasses import dataclass, field
+
+from awsstage.core.quick import import_moto
+from benchmarks.page import Section, measured_by, spread, table
+from quorumshift.domain.cluster.observation import RaftRole
+from quorumshift.domain.errors import Transient
+from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift_rehearsal import ROLLING
+from quorumshift_rehearsal.options import Options
+from quorumshift_rehearsal.programs.images import NEW_TAG
+from quorumshift_rehearsal.result import Outcome
+from quorumshift_rehearsal.rolling.deploying import Outside, update_service
+from quorumshift_rehearsal.rolling.shapes import SHAPES
+from quorumshift_rehearsal.run import Rehearsal
+from quorumshift_rehearsal.running import RunningService
+from quorumshift_rehearsal.samples import ETCD
+from quorumshift_rehearsal.waiting import wait_for
+
+RATE, SPEED = 50, 60.0
+MOST_OVER_BARE, MOST_RELEASE_SECONDS, MOST_NINE_OVER_THREE = 1.25, 5.0, 3.5
+_STEP_SECONDS, _DEPLOYMENT_SECONDS = 120.0, 900.0
+
+
+@dataclass
+class Series:
+    """One stage. ``guarded``, ``bare``: seconds of each deployment that ended well. ``releases``:
+    seconds from "the cluster can spare the next node" to the release of its lock."""
+
+    guarded: list[float] = field(default_factory=list)
+    bare: list[float] = field(default_factory=list)
+    releases: list[float] = field(default_factory=list)
+    quorum_lost: float = 0.0
+    acknowledged: int = 0
+    lost: int = 0
+    failed: int = 0
+
+
+def measure(match: str, runs: int, bare: int, nine: int, command: str) -> Section:
+    """``match``: part of a shape's name. ``runs``, ``bare``, ``nine``: how many deployments."""
+    columns, missed = {}, []
+    for shape in (one for one in SHAPES if match in one):
+        three = _apart(shape, 3, runs, bare)
+        large = _apart(shape, 9, nine, 0) if nine else Series()
+        both = (three, large)
+        deployed = len(three.guarded) + len(large.guarded)
+        quorum_lost, lost = sum(one.quorum_lost for one in both), sum(one.lost for one in both)
+        over_bare, over_three = (
+            _ratio(three.guarded, three.bare),
+            _ratio(large.guarded, three.guarded),
+        )
+        ordered = sorted(three.releases) or [math.nan]
+        p95 = ordered[math.ceil(0.95 * len(ordered)) - 1]
+        columns[shape] = {
+            "deployed, three nodes": f"{len(three.guarded)} of {runs}",
+            "deployed, nine nodes": f"{len(large.guarded)} of {nine}",
+            "seconds without a quorum": f"{quorum_lost:g}",
+            "writes acknowledged": f"{sum(one.acknowledged for one in both):,}",
+            "of them lost": f"{lost:,}",
+            "requests failed": f"{sum(one.failed for one in both):,}",
+            "guarded, s": spread(three.guarded),
+            "bare script, s": spread(three.bare),
+            "guarded / bare": f"{over_bare:.2f}",
+            "until the release, p95, s": f"{p95:.1f} (of {len(three.releases)})",
+            "nine nodes, s": spread(large.guarded),
+            "nine / three": f"{over_three:.2f}",
+        }
+        goals = {
+            f"{deployed} of {runs + nine} deployed": deployed < runs + nine,
+            f"{quorum_lost} s without a quorum, {lost} writes lost": quorum_lost or lost,
+            f"{over_bare:.2f} times the bare script": over_bare > MOST_OVER_BARE,
+            f"{p95:.1f} s until a release": p95 > MOST_RELEASE_SECONDS,
+            f"nine nodes take {over_three:.2f} times as long": over_three > MOST_NINE_OVER_THREE,
+        }
+        missed += [f"{shape}: {text}" for text, holds in goals.items() if holds]
+    names = next(iter(columns.values()), {})
+    rows = [(name, *(column[name] for column in columns.values())) for name in names]
+    head = ("measured (three values: minimum / median / maximum)", *columns)
+    return Section(f"{measured_by(command)}\n\n{table(head, rows)}", tuple(missed))
+
+
+def _ratio(these: Sequence[float], those: Sequence[float]) -> float:
+    return statistics.median(these) / statistics.median(those) if these and those else math.nan
+
+
+def _apart(shape: str, nodes: int, runs: int, bare: int) -> Series:
+    """A process holds only one embedded AWS."""
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn"), import_moto) as pool:
+        return pool.submit(_series, shape, nodes, runs, bare).result()
+
+
+def _series(shape: str, nodes: int, runs: int, bare: int) -> Series:
+    found = Series()
+    options = Options(nodes, RATE, 50, SPEED, None, ETCD.configuration, engine=ROLLING, shape=shape)
+    with Rehearsal(options) as rehearsal:
+        rehearsal.bring_up()
+        now, load = rehearsal.running, rehearsal.load
+        assert load is not None
+        tags = itertools.cycle((NEW_TAG, now.configuration.service.image_tag))
+        for _ in range(runs):
+            _guarded(now, next(tags), found)
+        rehearsal.remove_guard()
+        for _ in range(bare):
+            began = time.monotonic()
+            _Script(now).run(next(tags))
+            found.bare.append(time.monotonic() - began)
+        counted = load.finish(quorum=now.observer.snapshot().has_quorum)
+        found.quorum_lost = now.observer.finish().quorum_lost_seconds
+    found.acknowledged, found.failed = counted.acknowledged, counted.failed
+    found.lost = counted.lost + counted.unreadable
+    print(f"{shape}, {nodes} nodes: {found}", file=sys.stderr, flush=True)
+    return found
+
+
+def _guarded(now: RunningService, tag: str, found: Series) -> None:
+    """One service can spare a node when a further one votes; the other shape, when all are back."""
+    events, configuration = now.world.events, now.configuration
+    enough = configuration.service.desired_count + (not configuration.cluster.services)
+    execution, began = Outside(now, tag), events.now()
+    could_spare, can = list[float](), bool(configuration.cluster.services)
+
+    def ended() -> bool:
+        nonlocal can
+        could, can = can, len(_voters(now)) >= enough
+        if can and not could:
+            could_spare.append(events.now())
+        return execution.ended()
+
+    execution.start()
+    wait_for(now.world, ended, "the end of the deployment", _DEPLOYMENT_SECONDS)
+    seconds, (outcome, cause) = events.now() - began, execution.outcome()
+    print(f"{outcome} after {seconds:.1f} s {cause}", file=sys.stderr, flush=True)
+    if outcome is Outcome.DEPLOYED:
+        found.guarded.append(seconds)
+    released = [one.at for one in events.all("task") if one.data.get("protected") is False]
+    for since in could_spare:
+        found.releases += [at - since for at in released if at > since][:1]
+
+
+def _voters(now: RunningService) -> set[str]:
+    members = now.observer.snapshot().members
+    return {one.address for one in members if one.standing is RaftRole.VOTER and one.answering}
+
+
+class _Script:
+    """Replaces one node at a time, the leader last. It keeps no record, and has no gates."""
+
+    def __init__(self, now: RunningService) -> None:
+        self._now, self._configuration = now, now.configuration
+        self._raft = EtcdRaft(EtcdClient(now.configuration.raft.port))
+        self._old = {one.address: one for one in now.ecs.tasks() if one.wanted}
+
+    def run(self, tag: str) -> None:
+        now, configuration, left = self._now, self._configuration, set(self._old)
+        if not configuration.cluster.services:
+            self._protect(sorted(left), enabled=True)
+            update_service(now.world, configuration, configuration.names.service, tag)
+        while left:
+            old = min(left, key=lambda one: (one == now.observer.snapshot().leader, one))
+            left.remove(old)
+            if configuration.cluster.services:
+                self._move_leadership(old)
+                update_service(now.world, configuration, self._old[old].service, tag)
+            else:
+                self._swap(old)
+            self._until(lambda gone=old: len(_voters(now) - {gone}) == len(self._old))
+            time.sleep(configuration.raft.stabilisation_seconds)
+
+    def _swap(self, old: str) -> None:
+        via = sorted(_voters(self._now))
+
+        def spares() -> list[str]:
+            tasks = (one for one in self._now.ecs.tasks() if one.wanted and one.proved)
+            return [one.address for one in tasks if one.address not in (*self._old, *via)]
+
+        self._until(lambda: bool(spares()))
+        new = spares()[0]
+        self._repeat(lambda: self._raft.admit(new, via))
+        self._until(lambda: new in self._raft.observe([new]).reports)  # it serves clients
+        self._repeat(lambda: self._raft.promote(self._id(new), via))
+        self._move_leadership(old)
+        self._repeat(lambda: self._raft.remove(self._id(old), [*{*via, new} - {old}]))
+        self._protect([old], enabled=False)
+        self._protect([new], enabled=True)
+
+    def _move_leadership(self, old: str) -> None:
+        if self._now.observer.snapshot().leader == old:
+            to = max(_voters(self._now) - {old}, key=lambda one: one not in self._old)
+            self._repeat(lambda: self._raft.transfer(self._id(to), [old]))
+
+    def _id(self, address: str) -> str:
+        if report := self._raft.observe([address]).reports.get(address):
+            return report.raft_id
+        raise Transient(f"{address} does not answer")
+
+    def _protect(self, addresses: Sequence[str], *, enabled: bool) -> None:
+        tasks = {one.address: one.arn for one in self._now.ecs.tasks()}
+        self._now.world.client("ecs").update_task_protection(
+            cluster=self._configuration.names.cluster,
+            tasks=[tasks[one] for one in addresses],
+            protectionEnabled=enabled,
+            **({"expiresInMinutes": self._configuration.raft.lock_minutes} if enabled else {}),
+        )
+
+    def _repeat(self, change: Callable[[], None]) -> None:
+        def done() -> bool:
+            try:
+                change()
+            except Transient:
+                return False
+            return True
+
+        self._until(done)
+
+    def _until(self, holds: Callable[[], bool]) -> None:
+        wait_for(self._now.world, holds, "a step of the bare script", _STEP_SECONDS)

@@ -1,0 +1,117 @@
+"""Deploys as a team's own pipeline does: one UpdateService for each service, all at once."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from awsstage.core.world import World
+from awsstage.ecr.images import registry
+from quorumshift.config import Configuration
+from quorumshift_rehearsal.deploying.execution import Execution, machine_arn
+from quorumshift_rehearsal.deploying.ways import Way
+from quorumshift_rehearsal.programs.images import NEW_TAG
+from quorumshift_rehearsal.result import Hook, Outcome
+from quorumshift_rehearsal.running import RunningService
+from quorumshift_rehearsal.waiting import wait_for
+
+_FOLLOW_SECONDS, _SCHEDULE_SECONDS = 30.0, 3600.0
+"""Real seconds for an execution to start, and AWS's for the periodic reconciler to come."""
+_REGISTERED = (
+    *("family", "networkMode", "requiresCompatibilities", "cpu", "memory", "volumes"),
+    *("executionRoleArn", "taskRoleArn", "containerDefinitions"),
+)
+_ECS_DEFAULTS = {"minimumHealthyPercent": 100, "maximumPercent": 200}
+
+
+def update_service(
+    world: World, configuration: Configuration, service: str, tag: str, **changes: Any
+) -> None:
+    """Register the service's revision with another image, and deploy it."""
+    ecs, names = world.client("ecs"), configuration.names
+    (found,) = ecs.describe_services(cluster=names.cluster, services=[service])["services"]
+    old = ecs.describe_task_definition(taskDefinition=found["taskDefinition"])["taskDefinition"]
+    old["containerDefinitions"][0]["image"] = f"{registry()}/{names.repository}:{tag}"
+    new = ecs.register_task_definition(**{key: old[key] for key in _REGISTERED if old.get(key)})
+    revision = new["taskDefinition"]["taskDefinitionArn"]
+    ecs.update_service(cluster=names.cluster, service=service, taskDefinition=revision, **changes)
+
+
+class Outside(Execution):
+    """Updates the services, and follows the execution that the guard starts for that."""
+
+    def __init__(self, now: RunningService, tag: str = NEW_TAG) -> None:
+        super().__init__(now.world, now.configuration.names, {})
+        self._now, self._tag = now, tag
+
+    def start(self) -> None:
+        """Return when the execution is there."""
+        world, configuration = self._now.world, self._now.configuration
+        before = self._newest()
+        for service in configuration.ecs_services:
+            update_service(world, configuration, service, self._tag)
+        seconds = _FOLLOW_SECONDS + world.real(_SCHEDULE_SECONDS)
+        wait_for(world, lambda: self._newest() != before, "an execution that follows it", seconds)
+        self.arn = self._newest()
+
+    def _newest(self) -> str:
+        machine = machine_arn(self._names.deploy)
+        found = self._client.list_executions(stateMachineArn=machine, maxResults=1)["executions"]
+        return str(found[0]["executionArn"]) if found else ""
+
+
+class Unguarded:
+    """The same deployment while nothing is locked. One service gets ECS's default percentages."""
+
+    def __init__(self, now: RunningService) -> None:
+        self._now = now
+
+    def start(self) -> None:
+        """Update the services."""
+        world, configuration = self._now.world, self._now.configuration
+        changes = (
+            {} if configuration.cluster.services else {"deploymentConfiguration": _ECS_DEFAULTS}
+        )
+        for service in configuration.ecs_services:
+            update_service(world, configuration, service, NEW_TAG, **changes)
+
+    def ended(self) -> bool:
+        """Whether ECS has completed each service, or given one up."""
+        states = [one["rolloutState"] for one in self._deployments()]
+        return "FAILED" in states or "IN_PROGRESS" not in states
+
+    def outcome(self) -> tuple[Outcome, str]:
+        """What ECS says. It knows of tasks, and of no quorum."""
+        for one in self._deployments():
+            if one["rolloutState"] == "FAILED":
+                return Outcome.FAILED, str(one["rolloutStateReason"])
+        return Outcome.DEPLOYED, ""
+
+    def states(self) -> tuple[str, ...]:
+        """None: there is no execution."""
+        return ()
+
+    def hooks(self) -> tuple[Hook, ...]:
+        """None."""
+        return ()
+
+    def initiator(self) -> str:
+        """Nobody."""
+        return ""
+
+    def _deployments(self) -> list[dict[str, Any]]:
+        configuration = self._now.configuration
+        found = self._now.world.client("ecs").describe_services(
+            cluster=configuration.names.cluster, services=list(configuration.ecs_services)
+        )
+        return [one for service in found["services"] for one in service["deployments"]]
+
+
+OUTSIDE = Way("quorumshift", "its owner updates every service at once", False, 1.0, Outside)
+
+
+def baseline(*, per_node: bool) -> Way:
+    """The deployment without a guard. The new tasks of one service must then vote by themselves."""
+    about = "ECS restarts every node at once" if per_node else "new tasks vote by themselves"
+    return Way(
+        "baseline", f"{about}; nothing is locked", not per_node, 10.0, Unguarded, guarded=False
+    )

@@ -1,0 +1,90 @@
+"""Acts faults out in a rolling deployment. Its moments are the changes of the vote locks."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import replace
+
+from awsstage.core.preflight import CannotStart
+from awsstage.core.world import Event
+from quorumshift.domain.handover.steps import Step, StepKind
+from quorumshift.states import POLL_DEPLOYMENT
+from quorumshift_rehearsal.faults.injector import FaultInjector
+from quorumshift_rehearsal.faults.moments import Moment, Phase
+from quorumshift_rehearsal.faults.table import Action, Fault
+from quorumshift_rehearsal.rolling.shapes import alarm_of
+
+IN_BOTH_SHAPES = (
+    *("bad-image", "alarm", "stop", "second", "no-events", "lost-task", "api-outage"),
+    *("move-leader", "kill-blue-leader", "kill-blue-follower", "kill-green"),
+)
+IN_ONE_SERVICE = (*IN_BOTH_SHAPES, "scale-in", "scale-out")
+_BEFORE, _DURING = Moment(Phase.BEFORE), Moment(Phase.DURING)
+_FIRST_LOCK = Moment(Phase.STEP, 1, StepKind.LOCK)
+
+
+def check_fault(fault: Fault, *, per_node: bool) -> None:
+    """Raise ``CannotStart`` for a fault or a moment that this shape does not have."""
+    name, at, _ = fault.name.partition("@")
+    known = IN_BOTH_SHAPES if per_node else IN_ONE_SERVICE
+    if name not in known:
+        shape = "one service for each node" if per_node else "one service"
+        raise CannotStart(
+            f"--fault {name} does not apply to a rolling deployment of {shape}; choose one of "
+            + ", ".join(known)
+        )
+    if at and fault.moment and not _can_come(fault.moment):
+        raise CannotStart(
+            f"--fault {fault.name}: a rolling deployment has the moments before, during, "
+            "release-1, lock-1, release-2 and so on"
+        )
+
+
+def _can_come(moment: Moment) -> bool:
+    return moment in (_BEFORE, _DURING) or moment.kind in (StepKind.LOCK, StepKind.RELEASE)
+
+
+class RollingInjector(FaultInjector):
+    """``before``: the first poll. ``release-N``: the Nth task has lost its lock. ``lock-N``: the
+    Nth new task has got one. ``during`` is ``lock-1``. The function waits until the fault has
+    struck."""
+
+    def _strike_at_step(self, fault: Fault, moment: Moment) -> None:
+        moment = moment if _can_come(moment) else _DURING  # the default of blue/green
+        self._world.events.listen(self._strike_at_event(replace(fault, moment=moment), moment))
+
+    def _strike_at_event(self, fault: Fault, moment: Moment) -> Callable[[Event], None]:
+        wanted = _FIRST_LOCK if moment == _DURING else moment
+        seen = {(task.arn, True) for task in self._ecs.tasks()}
+        count: Counter[StepKind] = Counter()
+
+        def listen(event: Event) -> None:
+            said = event.data
+            if (said.get("state"), said.get("verb")) == (POLL_DEPLOYMENT, "entered"):
+                now = _BEFORE
+            elif "protected" in said and (said["task"], said["protected"]) not in seen:
+                seen.add((said["task"], said["protected"]))
+                kind = StepKind.LOCK if said["protected"] else StepKind.RELEASE
+                count[kind] += 1
+                now = Moment(Phase.STEP, count[kind], kind)
+            else:
+                return
+            self._came.append(str(now))
+            if now == wanted and self._claim():
+                self._try(lambda: self._do(fault.action, moment, None))
+                self._done.set()
+
+        return listen
+
+    def _do(self, action: Action, moment: Moment, step: Step | None) -> None:
+        if action is Action.FIRE_ALARM:
+            alarm = alarm_of(self._configuration)
+            self._world.events.say("fault", f"the alarm {alarm} fires", alarm=alarm)
+            self._world.client("cloudwatch").set_alarm_state(
+                AlarmName=alarm, StateValue="ALARM", StateReason="A fault was asked for."
+            )
+        elif action is Action.STOP:
+            self._long_faults.stop()
+        else:
+            super()._do(action, moment, step)

@@ -1,0 +1,128 @@
+"""Creates what a team runs before it has heard of quorumshift: one ECS service for each node.
+
+Each runs one stock etcd, and stops it before it starts the next (0/100). The members are listed by
+their names in Cloud Map, and their data are on EFS, so a node comes back under its old id.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from awsstage.core.world import REGION, World
+from quorumshift_rehearsal.rolling.shapes import Network
+from quorumshift_rehearsal.service.node import CLIENT_PORT, PEER_PORT
+
+_VOLUME = "/srv"
+
+
+def create_network(world: World) -> Network:
+    """Create a VPC with three zones, a security group and an execution role."""
+    from moto.moto_api._internal import mock_random
+
+    ec2 = world.client("ec2")
+    ec2.describe_vpcs()  # the first call creates the default VPC
+    mock_random.seed(0)  # the same ids each time, so that the templates are synthesized once
+    try:
+        vpc = ec2.create_vpc(CidrBlock="10.0.0.0/16")["Vpc"]["VpcId"]
+        subnets = tuple(
+            ec2.create_subnet(
+                VpcId=vpc, CidrBlock=f"10.0.{n}.0/24", AvailabilityZone=REGION + zone
+            )["Subnet"]["SubnetId"]
+            for n, zone in enumerate("abc")
+        )
+        group = ec2.create_security_group(GroupName="nodes", Description="etcd", VpcId=vpc)
+    finally:
+        mock_random.seed()
+    role = world.client("iam").create_role(RoleName="execution", AssumeRolePolicyDocument="{}")
+    return Network(vpc, subnets, group["GroupId"], role["Role"]["Arn"])
+
+
+@dataclass(frozen=True, slots=True)
+class NodeServices:
+    """The services ``names`` in ``cluster``. Each is ``<name>.<namespace>`` in Cloud Map."""
+
+    world: World
+    network: Network
+    cluster: str
+    names: Sequence[str]
+    namespace: str
+    container: str = "app"
+
+    @property
+    def hosts(self) -> list[str]:
+        """The DNS name of each node."""
+        return [f"{name.lower()}.{self.namespace}" for name in self.names]
+
+    def create(self, image: str) -> None:
+        """Create the cluster, the volume, the names and the services. The tasks start later."""
+        ecs, network = self.world.client("ecs"), self.network
+        ecs.create_cluster(clusterName=self.cluster)
+        volume, registries = self.create_volume(), self.create_registries()
+        for number, name in enumerate(self.names):
+            revision = ecs.register_task_definition(**self.definition(name, image, volume))
+            ecs.create_service(
+                cluster=self.cluster,
+                serviceName=name,
+                taskDefinition=revision["taskDefinition"]["taskDefinitionArn"],
+                desiredCount=1,
+                launchType="FARGATE",
+                deploymentConfiguration={"minimumHealthyPercent": 0, "maximumPercent": 100},
+                serviceRegistries=[{"registryArn": registries[name]}],
+                networkConfiguration={
+                    "awsvpcConfiguration": {
+                        "subnets": [network.subnets[number % len(network.subnets)]],
+                        "securityGroups": [network.security_group],
+                    }
+                },
+            )
+
+    def create_volume(self) -> str:
+        """Create the file system that all nodes share; return its id."""
+        made = self.world.client("efs").create_file_system(CreationToken=self.namespace)
+        return str(made["FileSystemId"])
+
+    def create_registries(self) -> dict[str, str]:
+        """Create the namespace. Returns service → ARN of its name in Cloud Map."""
+        client = self.world.client("servicediscovery")
+        made = client.create_private_dns_namespace(Name=self.namespace, Vpc=self.network.vpc)
+        operation = client.get_operation(OperationId=made["OperationId"])["Operation"]
+        return {
+            name: client.create_service(
+                Name=name,
+                NamespaceId=operation["Targets"]["NAMESPACE"],
+                DnsConfig={"DnsRecords": [{"Type": "A", "TTL": 10}]},
+            )["Service"]["Arn"]
+            for name in self.names
+        }
+
+    def definition(self, name: str, image: str, volume: str) -> dict[str, Any]:
+        """The arguments of RegisterTaskDefinition for one node."""
+        hosts = dict(zip(self.names, self.hosts, strict=True))
+        peers = {one: f"http://{host}:{PEER_PORT}" for one, host in hosts.items()}
+        variables = {
+            "ETCD_NAME": name,
+            "ETCD_DATA_DIR": f"{_VOLUME}/{name}",
+            "ETCD_INITIAL_CLUSTER": ",".join(f"{one}={url}" for one, url in peers.items()),
+            "ETCD_INITIAL_ADVERTISE_PEER_URLS": peers[name],
+            "ETCD_ADVERTISE_CLIENT_URLS": f"http://{hosts[name]}:{CLIENT_PORT}",
+        }
+        container = {
+            "name": self.container,
+            "image": image,
+            "essential": True,
+            "portMappings": [{"containerPort": port} for port in (CLIENT_PORT, PEER_PORT)],
+            "environment": [{"name": key, "value": value} for key, value in variables.items()],
+            "mountPoints": [{"sourceVolume": "data", "containerPath": _VOLUME}],
+        }
+        return {
+            "family": name,
+            "networkMode": "awsvpc",
+            "requiresCompatibilities": ["FARGATE"],
+            "cpu": "256",
+            "memory": "512",
+            "executionRoleArn": self.network.execution_role,
+            "volumes": [{"name": "data", "efsVolumeConfiguration": {"fileSystemId": volume}}],
+            "containerDefinitions": [container],
+        }

@@ -1,0 +1,71 @@
+"""Rolling deployments through the command, with real etcds, templates and functions."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+
+import pytest
+
+from quorumshift.cli.main import main
+from tests.rehearsal.test_rehearsal import COMMAND
+
+ROLLING = ["--engine", "rolling", "--service", "etcd", "--rate", "20"]
+PER_NODE, OUTSIDE = "--shape service-per-node", "--deployed-by outside"
+
+
+def rehearse(arguments):
+    run = subprocess.run([*COMMAND, *ROLLING, *arguments.split()], capture_output=True, text=True)
+    assert run.stdout, run.stderr[-4000:]
+    assert " ERROR " not in run.stderr, run.stderr[-4000:]  # as a call that a role does not grant
+    return run.returncode, json.loads(run.stdout)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("arguments", "code", "version", "cause"),
+    [
+        ("", 0, "2", ""),
+        (f"{PER_NODE} --fault kill-blue-leader", 0, "2", ""),
+        (f"{PER_NODE} --fault bad-image", 3, "1", "start"),
+        (f"{PER_NODE} {OUTSIDE} --fault bad-image", 1, "1", "held"),
+        (f"{OUTSIDE} --fault stop", 3, "1", "stopped"),
+        ("--fault alarm", 3, "1", "sample-errors"),
+    ],
+)
+def test_nothing_is_lost(arguments, code, version, cause):
+    ended, result = rehearse(arguments)
+    assert (ended, result["versionServed"], result["losses"]) == (code, version, []), result
+    assert cause in result["cause"]
+    assert result["writes"]["acknowledged"] > 100
+
+
+@pytest.mark.slow
+def test_updating_all_services_at_once_costs_the_quorum_only_without_the_guard():
+    code, both = rehearse(f"{PER_NODE} {OUTSIDE} --baseline")
+    assert (code, [one["outcome"] for one in both.values()]) == (0, ["Deployed", "Deployed"])
+    assert both["baseline"]["quorum"]["lostSeconds"] > 0
+    assert both["quorumshift"]["quorum"]["lostSeconds"] == 0
+    assert [one["writes"]["lost"] for one in both.values()] == [0, 0]  # the volumes stay
+
+
+@pytest.mark.parametrize(
+    ("arguments", "said"),
+    [
+        ("--fault hook-crash", "--fault hook-crash does not apply to a rolling deployment"),
+        (
+            f"{PER_NODE} --fault scale-out",
+            "does not apply to a rolling deployment of one service for",
+        ),
+        ("--fault stop@30%", "has the moments before, during, release-1"),
+        ("--between replace", "takes neither --between nor --strategy"),
+        ("--service snaketron", "has no sample snaketron"),
+        (f"{PER_NODE} --service http", "has no sample http"),
+        (f"{PER_NODE} --engine ecs", "need --engine rolling"),
+        (f"{OUTSIDE} --engine ecs --baseline", "need --engine rolling"),
+        (f"{OUTSIDE} --build", "leave --between, --build and --start out"),
+    ],
+)
+def test_what_does_not_apply_is_refused_by_name(arguments, said, capsys):
+    assert main(["rehearse", *ROLLING, *arguments.split()]) == 2
+    assert said in " ".join(capsys.readouterr().err.split())
