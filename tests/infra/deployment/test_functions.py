@@ -194,7 +194,8 @@ def called_by_adapters() -> set[str]:
             *("secretsmanager", "sns", "sqs"),
         )
     }
-    calls = re.compile(rf"\b(?:self\._|(?=cloudwatch\.))({'|'.join(services)})\.([a-z_]+)\b(?!\.)")
+    unbound = r"(?=cloudwatch\.|logs\.put_)"  # a function's parameter is the client
+    calls = re.compile(rf"\b(?:self\._|{unbound})({'|'.join(services)})\.([a-z_]+)\b(?!\.)")
     found = set()
     folders = (ROOT / "quorumshift" / name for name in ("adapters", "engines", "servers"))
     for file in (file for folder in folders for file in folder.rglob("*.py")):
