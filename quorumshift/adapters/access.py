@@ -14,15 +14,15 @@ from quorumshift.adapters.connection import PLAIN, Security
 from quorumshift.domain.errors import MissingResource, Transient
 
 _FRESH_SECONDS = 300.0
-"""How long the secret counts as known."""
+"""How long the secret is cached."""
 _AGAIN_SECONDS = 60.0
-"""How long it does after it could not be read again."""
+"""How long the cached secret is kept after a failed read."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeCredentials:
-    """What the nodes want to know of their clients. Certificates and key are texts in PEM; what is
-    empty is not wanted.
+    """The nodes' client credentials. Certificates and key are PEM text; an empty field
+    is unused.
 
     ``ca``: the authorities that sign the nodes' certificates; empty: the system's.
     ``certificate``, ``key``: the client's own.
@@ -46,7 +46,7 @@ SECRET_CONTENT = f"some of {', '.join(_KEYS)}"
 def read_credentials(
     values: Mapping[str, Any], refuse: Callable[[str, str], NoReturn]
 ) -> NodeCredentials:
-    """Read the nodes' secret. ``refuse``: is told what was seen and what to do, never a value."""
+    """Parse the nodes' secret. ``refuse`` gets the problem and its remedy, never a value."""
     known = {key: values[key] for key in _KEYS if values.get(key) is not None}
     for key, value in known.items():
         if not isinstance(value, str):
@@ -62,10 +62,10 @@ def read_credentials(
 
 
 class Access:
-    """How the nodes of one service let us in.
+    """Caches the credentials for one service's nodes.
 
-    ``known``: what its secret says. ``security``: made of it; a client that signs in puts the token
-    there.
+    ``known``: the secret's contents. ``security``: built from them; a client that signs in puts the
+    token there.
     """
 
     def __init__(
@@ -85,10 +85,10 @@ class Access:
         self._fresh_until = 0.0
 
     def refresh(self, ahead: float = 0.0) -> None:
-        """Read the credentials, unless they count as known for so many seconds more.
+        """Read the credentials, unless they stay cached for ``ahead`` more seconds.
 
         Raises ``MissingResource`` if they cannot be used. Raises ``Transient`` if AWS does not
-        answer, but only if nothing is known: nodes must be seen while AWS has a bad time.
+        answer, but only if nothing is cached: nodes must be observed during an AWS outage.
         """
         now = time.monotonic()
         if now + ahead < self._fresh_until:
@@ -116,7 +116,7 @@ class Access:
 
 
 def context(credentials: NodeCredentials) -> ssl.SSLContext:
-    """Verifies nodes, and proves who we are if there is a certificate for that. Raises
+    """Build the TLS context, with the client certificate if there is one. Raises
     ``ssl.SSLError`` if the certificates cannot be used."""
     # Python takes only ASCII, and the comments of a bundle may have other letters.
     authorities = credentials.ca.encode("ascii", "replace").decode()
@@ -129,7 +129,7 @@ def context(credentials: NodeCredentials) -> ssl.SSLContext:
 
 @contextlib.contextmanager
 def _in_memory(text: str) -> Iterator[str]:
-    """The path of a file that never reaches a disk: Python reads a key from files only."""
+    """Yield the path of an in-memory file: Python reads a key from files only."""
     file = _memory_file()
     try:
         with open(file, "w", encoding="utf-8", closefd=False) as written:

@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 LONGEST_TEXT = 160
-"""How many characters of a node's own words a message quotes."""
+"""How many characters of a node's response a message quotes."""
 MOST_BYTES = 1 << 20
 """The size limit of a message. A member takes about 150 bytes, a chunk of a snapshot 44 kB."""
 CONNECT_SECONDS = 5.0
@@ -106,7 +106,7 @@ class DeadlineReader(io.RawIOBase):
         self._deadline = deadline
 
     def readable(self) -> bool:
-        """Always true."""
+        """Return ``True``: the stream can be read."""
         return True
 
     def readinto(self, buffer: Any) -> int:

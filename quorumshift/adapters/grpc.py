@@ -123,7 +123,7 @@ def call(
     with awaiting_reply(endpoint(address, port)[1], seconds):
         messages = list(islice(stream(address, port, method, request, seconds, security), 2))
         if len(messages) != 1:
-            raise ValueError("more than one message" if messages else "an empty one")
+            raise ValueError(f"the response has {'more than one' if messages else 'no'} message")
         return messages[0]
 
 
@@ -158,7 +158,7 @@ def _body(connection: socket.socket, h2: H2Connection, deadline: Deadline) -> It
             ):
                 http = headers.get(":status", "200")
                 seen = "" if http == "200" else f", but with HTTP {http}"
-                raise ValueError(f"it ended without a status of gRPC{seen}")
+                raise ValueError(f"the response has no gRPC status{seen}")
     if headers["grpc-status"] != "0":
         raise Declined(headers)
 

@@ -104,7 +104,7 @@ class ConnectionPool:
 
 
 def split_url(url: str) -> tuple[str, int, str]:
-    """Return a URL's host, its port, and its path with the query."""
+    """Split a URL into host, port, and path with query."""
     parts = urlsplit(url)
     port = parts.port or (443 if parts.scheme == "https" else 80)
     return parts.hostname or "", port, (parts.path or "/") + (parts.query and f"?{parts.query}")

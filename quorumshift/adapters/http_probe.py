@@ -57,7 +57,7 @@ class HttpProbe:
         return StatusSeen(status, f"GET {url}: {status}{quoted}")
 
     def load(self, url: str, requests: int, seconds: int) -> LoadSeen:
-        """Send so many requests, evenly over this time. A request that waits for others counts from
+        """Send requests at a steady rate. A request that waits for others counts from
         when it was due, as its user would."""
         began = time.monotonic()
 
@@ -104,7 +104,7 @@ class HttpProbe:
 
     @functools.cached_property
     def _context(self) -> ssl.SSLContext:
-        """Trusts the system's authorities."""
+        """Build a TLS context that trusts the system's certificate authorities."""
         return ssl.create_default_context()
 
 

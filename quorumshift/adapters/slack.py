@@ -95,7 +95,7 @@ class SlackNotifier:
             pause *= 2
 
     def _send(self, body: Mapping[str, object]) -> _SlackResponse:
-        """The client follows no redirect and uses no proxy, so nobody else learns the URL."""
+        """Post the message, without redirects or a proxy, so that nobody else learns the URL."""
         security = Security(ssl.create_default_context())
         try:
             with http.request(*http.split_url(self._url), body, TIMEOUT, security) as reply:

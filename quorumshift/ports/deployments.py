@@ -25,7 +25,7 @@ class DeploymentReader(Protocol):
         """Read one deployment. Raises ``MissingResource``."""
 
     def brief(self, deployment: str) -> Deployment:
-        """The same without its stages and its traffic, which may cost the engine a call less."""
+        """Like :meth:`describe`, without stages and traffic, which may save an API call."""
 
     def active(self) -> str | None:
         """The deployment that is running, whoever started it."""
@@ -48,7 +48,7 @@ class Deployments(DeploymentReader, Protocol):
     """Reads and stops deployments, and lists those that our executions started."""
 
     def stop(self, deployment: str) -> None:
-        """Stop it and roll it back. A deployment that has ended is not an error."""
+        """Stop a deployment and roll it back. One that has ended is not an error."""
 
     def newest_of_ours(self, since: str) -> OwnDeployment | None:
         """The last deployment that one of our executions started after ``since`` (ISO 8601)."""
@@ -94,7 +94,7 @@ class TrafficPlan(Protocol):
     """Predicts how a deployment shifts the traffic."""
 
     def steps(self, config: str) -> tuple[TrafficStep, ...]:
-        """The steps of a ``deploymentConfig``. Raises ``InvalidRequest`` if there is none such."""
+        """The steps of a ``deploymentConfig``. Raises ``InvalidRequest`` if it is unknown."""
 
     def termination_minutes(self) -> int:
         """How long blue stays after the traffic has shifted."""
@@ -121,20 +121,20 @@ class AlarmReader(Protocol):
     """The alarms that watch the deployments."""
 
     def describe(self) -> tuple[Alarm, ...]:
-        """Read the state of each."""
+        """Read the state of each alarm."""
 
 
 class Executions(Protocol):
     """Executions of ``deploy``, as a command reads and stops them."""
 
     def describe(self, arn: str) -> Execution:
-        """One execution."""
+        """Describe one execution."""
 
     def place(self, arn: str) -> Position:
-        """The state it is in."""
+        """The execution's current state."""
 
     def stop(self, arn: str, cause: str) -> None:
-        """End the execution and nothing else. One that has ended is not an error."""
+        """Stop the execution and nothing else. One that has ended is not an error."""
 
 
 class Followers(Protocol):
@@ -150,7 +150,7 @@ class Handovers(Protocol):
     deployment at once."""
 
     def start(self, deployment: str, hook: str, goal: Colour) -> bool:
-        """Start one that moves the votes to ``goal``, then completes the invocation ``hook``.
+        """Start a handover to ``goal``, which then completes the invocation ``hook``.
 
         The same call twice starts one execution; for blue another one, if the first has ended.
         Returns ``False`` when an execution for another invocation was started instead.
@@ -167,7 +167,7 @@ class Handovers(Protocol):
         """The state of the reverse handover."""
 
     def succeeded(self, deployment: str, by: float) -> bool | None:
-        """Whether this deployment's handover has found that blue may end. ``None``: it still runs,
+        """Whether this deployment's handover has found that blue may stop. ``None``: it still runs,
         or was stopped after ``by`` (epoch seconds) and may be resumed."""
 
     def unanswered(self, deployment: str, by: float) -> str:
@@ -175,11 +175,11 @@ class Handovers(Protocol):
         handover had failed ``by`` then (epoch seconds). Otherwise empty."""
 
     def reconcile(self, cause: str) -> str:
-        """Start one between deployments, so that exactly the serving tasks vote.
+        """Start a handover between deployments, so that exactly the serving tasks vote.
 
-        The same cause starts one execution, until that one has ended well. Returns its name, or
+        The same cause starts one execution, until that one has succeeded. Returns its name, or
         empty when it was already started.
         """
 
     def running(self) -> tuple[str, ...]:
-        """The names of all that run. One that was started seconds ago may be missing."""
+        """The names of all running handovers. One that was started seconds ago may be missing."""

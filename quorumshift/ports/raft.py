@@ -17,8 +17,8 @@ class RaftControl(Protocol):
     """Reads a service's Raft cluster and changes its members.
 
     ``via`` lists the addresses to ask, the leader's first where it is known. Every change may be
-    repeated: what is already done is not an error. A change raises ``ChangeRefused`` when Raft says
-    no, and ``Transient`` when no node could be asked or no reply came.
+    repeated: what is already done is not an error. A change raises ``ChangeRefused`` when Raft
+    rejects it, and ``Transient`` when no node could be asked or no reply came.
     """
 
     dialect: Capabilities
@@ -65,8 +65,8 @@ class SnapshotSource(Protocol):
     """Reads all data of a Raft cluster."""
 
     def snapshot(self, address: str, seconds: float) -> Iterator[bytes]:
-        """What the member at ``address`` has, piece by piece. After the last piece, size and hash
-        were right. Raises ``Transient``, and ``SnapshotFailed`` if it takes longer than
+        """Stream a snapshot of the member at ``address``. After the last piece, size and hash
+        are verified. Raises ``Transient``, and ``SnapshotFailed`` if it takes longer than
         ``seconds``."""
 
 
@@ -78,11 +78,11 @@ class SnapshotStore(Protocol):
         cannot be had or saved, nothing is kept. Raises ``SnapshotFailed`` and ``Transient``."""
 
     def newest(self) -> SavedSnapshot | None:
-        """The one that was saved last; ``None``: there is none. Raises ``SnapshotFailed`` and
+        """The latest snapshot; ``None``: there is none. Raises ``SnapshotFailed`` and
         ``Transient``."""
 
     def read(self, location: str) -> Iterator[bytes]:
-        """What was saved there, piece by piece. Raises ``SnapshotFailed`` and ``Transient``."""
+        """Stream the snapshot at this location. Raises ``SnapshotFailed`` and ``Transient``."""
 
 
 class BootstrapStore(Protocol):
@@ -92,7 +92,7 @@ class BootstrapStore(Protocol):
         """The record as the last successful write left it; ``None``: there was none."""
 
     def write(self, record: BootstrapRecord) -> None:
-        """Store it if the stored version is the one before, and else do nothing. Only
+        """Store the record if the stored version is the one before, and else do nothing. Only
         :meth:`read` shows which: a write that is sent twice loses against itself."""
 
 

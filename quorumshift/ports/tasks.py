@@ -23,7 +23,7 @@ class Roster:
     ``steady``: green has as many running tasks as it should; without a green, blue has.
     ``stopping``: the addresses of tasks that are stopping, and may still respond.
     ``replacement``: the node that the operator replaces.
-    ``scaled_in``: when ECS last ended a serving task because fewer were wanted, in epoch seconds;
+    ``scaled_in``: when ECS last stopped a serving task because fewer were wanted, in epoch seconds;
     ``None``: not lately, or a task was lost after that.
     ``unreadable``: our tags whose values cannot be read, each with its place.
     """
@@ -92,17 +92,17 @@ class TaskProtection(Protocol):
 
 
 class ServiceSize(Protocol):
-    """How many tasks the service wants, and which node the operator replaces."""
+    """The service's desired count, and the record of a node replacement."""
 
     def remember(self, replacement: Replacement) -> None:
-        """Write down, beside the service, which node is replaced."""
+        """Record on the service which node is being replaced."""
 
     def forget(self, replacement: Replacement) -> None:
-        """Remove that record, and no newer one. It is no error if there is none."""
+        """Remove this replacement's record, but no newer one. A missing record is not an error."""
 
     def change(self, before: int, after: int) -> None:
-        """Want ``after`` tasks, if ``before`` are wanted now. Otherwise somebody else has changed
-        the number, and it stays."""
+        """Set the desired count to ``after`` if it is ``before``. Otherwise somebody else has
+        changed the number, and it stays."""
 
     def stop(self, task: str, reason: str) -> None:
         """Stop one task (its id), whatever its protection. A stopped one is no error."""
@@ -149,7 +149,7 @@ class TaskDefinitions(Protocol):
         """The digest that the tasks of the live revision run, if it names a tag; else empty."""
 
     def served_digest(self, task_definition: str) -> str:
-        """The digest to go back to with this revision, which names a tag; empty: not known."""
+        """The digest to roll back to, for a revision that names a tag; empty: unknown."""
 
     def contents(self, task_definition: str, image: str = "") -> dict[str, Any]:
         """This revision as it is registered; with ``image`` in place of the service's one."""

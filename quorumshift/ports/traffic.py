@@ -49,10 +49,10 @@ class Probe(Protocol):
         """Whether ``GET url`` is answered with 200 to 299."""
 
     def status(self, url: str, seconds: float) -> StatusSeen:
-        """How ``GET url`` is answered within about so many seconds."""
+        """Send ``GET url``, and return its status. The timeout is approximate."""
 
     def load(self, url: str, requests: int, seconds: int) -> LoadSeen:
-        """Send so many ``GET url``, evenly over this time."""
+        """Send ``GET url`` this many times, at a steady rate over ``seconds``."""
 
     def websocket(self, url: str) -> Reply:
         """Whether a WebSocket opens at ``url`` (``http://…`` or ``https://…``)."""
@@ -66,21 +66,21 @@ class ProductionRoute(Protocol):
 
 
 class TrialRoute(Protocol):
-    """The listener through which the new tasks are tried before they get users."""
+    """The test listener, which reaches the new tasks before they get production traffic."""
 
     def healthy_targets(self) -> frozenset[str]:
-        """The addresses that it sends requests to now."""
+        """The addresses that the test listener sends requests to now."""
 
 
 class CheckFunctions(Protocol):
-    """Functions of the team's. Never raises."""
+    """Invokes the team's check functions. Never raises."""
 
     def ask(self, function: str, event: Mapping[str, Any], seconds: float) -> Answer:
-        """What ``function``, a name or an ARN, answers within about so many seconds."""
+        """Invoke ``function`` (name or ARN) with an approximate timeout; return its result."""
 
 
 class MetricReader(Protocol):
-    """The metrics of the account."""
+    """Reads the account's metrics."""
 
     def read(self, metrics: Mapping[str, Metric], since: float, until: float) -> Series:
-        """Each of them by the minute, between two times in epoch seconds. Raises ``Transient``."""
+        """Read each metric by the minute, between two epoch times. Raises ``Transient``."""

@@ -16,9 +16,9 @@ from quorumshift.domain.errors import InvalidRequest, ObservationFailed, Quorums
 from quorumshift.names import Names
 
 LONGEST = 600
-"""The most characters of somebody else's text that are repeated."""
+"""The most characters that a message quotes from foreign text."""
 PATIENT_SECONDS = 75
-"""Longer than a function that a command calls may run, which is less than a minute."""
+"""A read timeout above the run time of any function that a command invokes (under a minute)."""
 _CONFIG = Config(retries={"mode": "standard", "total_max_attempts": 3}, connect_timeout=3)
 _MISSING = (
     "ApplicationDoesNotExistException",
@@ -58,7 +58,7 @@ class Account:
 
     @property
     def region(self) -> str:
-        """The region."""
+        """The name of the AWS region in use."""
         return self._region or ""
 
     @property

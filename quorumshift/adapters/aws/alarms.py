@@ -23,7 +23,7 @@ def described(cloudwatch: Any, names: Sequence[str]) -> Iterator[dict[str, Any]]
 
 
 def _page(cloudwatch: Any, **arguments: Any) -> dict[str, Any]:
-    """One page of both lists, which share one token."""
+    """Read one page of metric and composite alarms, which share one token."""
     page = cloudwatch.describe_alarms(AlarmTypes=["MetricAlarm", "CompositeAlarm"], **arguments)
     both = [one for kind in _KINDS for one in page.get(kind) or ()]
     return {"both": both, "NextToken": page.get("NextToken")}

@@ -27,7 +27,7 @@ class BootstrapTable:
         self._table = table
 
     def read(self) -> BootstrapRecord | None:
-        """A strongly consistent read."""
+        """Read the record, with strong consistency."""
         try:
             found = self._dynamodb.get_item(TableName=self._table, Key=_KEY, ConsistentRead=True)
         except ClientError as error:
@@ -43,7 +43,7 @@ class BootstrapTable:
             ) from None
 
     def write(self, record: BootstrapRecord) -> None:
-        """A conditional write."""
+        """Write the record if the stored version is the previous one."""
         condition: dict[str, Any] = {"ConditionExpression": "attribute_not_exists(id)"}
         if record.version > 1:
             condition = {

@@ -11,7 +11,7 @@ _LONGEST_PAUSE = 20.0
 _ASKED_FOR = 5.0
 """The most that an answer may add to a pause (header ``x-amz-retry-after``)."""
 _ADDRESSES = 3
-"""An endpoint has one address in each zone. If there is no connection, all are tried in turn."""
+"""An endpoint has one address in each zone. If there is no connection, all are tried one by one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +43,7 @@ class CallLimits:
         return (_ADDRESSES + 1) * self.connect + self.read
 
     def config(self) -> Config:
-        """The same for a botocore client."""
+        """Return these limits as a botocore configuration."""
         return Config(
             retries={"mode": "standard", "total_max_attempts": self.tries},
             connect_timeout=self.connect,
@@ -59,10 +59,11 @@ def pause(attempts: int) -> float:
 
 
 FUNCTION_LIMITS = CallLimits(connect=2, read=8, tries=3, longest=40)
-"""For the functions. A function may run for at least 50 s (``function_specs.py``). The rest is for
-its other work, and to report the error to the workflow, which tries again."""
+"""The limits for calls from Lambda functions. A function may run for at least 50 s
+(``function_specs.py``). The rest is for its other work, and to report the error to the workflow,
+which tries again."""
 
 
 def once(read: int) -> CallLimits:
-    """For a call that waits ``read`` seconds for its answer, and is not repeated."""
+    """Return limits for a call that waits ``read`` seconds for its answer, and is not repeated."""
     return CallLimits(connect=FUNCTION_LIMITS.connect, read=read, tries=1, longest=read)

@@ -24,12 +24,11 @@ class LambdaCheckFunctions:
     """Implements ``ports.CheckFunctions`` with AWS Lambda."""
 
     def __init__(self, client: Callable[[int], Any]) -> None:
-        """``client``: makes one of Lambda that waits for an answer for so many seconds, and asks
-        once."""
+        """``client``: builds a Lambda client with the given read timeout and no retries."""
         self._client = client
 
     def ask(self, function: str, event: Mapping[str, Any], seconds: float) -> Answer:
-        """What the function returned, or why there is nothing."""
+        """Invoke a check function, and return its result or why there is none."""
         try:
             answer = self._client(math.ceil(seconds)).invoke(
                 FunctionName=function, Payload=json.dumps(event).encode()
@@ -56,7 +55,7 @@ class CloudWatchMetrics:
         self._cloudwatch = cloudwatch
 
     def read(self, metrics: Mapping[str, Metric], since: float, until: float) -> Series:
-        """See ``ports``."""
+        """See ``ports.MetricReader``."""
         names = {f"m{number}": name for number, name in enumerate(metrics)}
         found: dict[str, dict[float, float]] = {name: {} for name in metrics}
         for result in every(

@@ -49,8 +49,8 @@ ONCE = frozenset({"CreateDeployment", "RegisterTaskDefinition"})
 """Operations that the SDK does not repeat after a lost reply, because AWS would do them twice, or
 refuse the second one. Our own next try first searches for what the earlier one did."""
 _ONCE_WITH = {"UpdateService": b"forceNewDeployment", "Invoke": b'{"way":'}
-"""The same, if the request has this in it. A second deployment would stop the first. A second
-``Recover`` would run beside the first, and report that nothing was done."""
+"""Operations not repeated if the request has this. A second deployment would stop the first. A
+second ``Recover`` would run beside the first, and report that nothing was done."""
 _DENIED = frozenset(
     {
         *("AccessDenied", "AccessDeniedException", "AuthorizationError", "Forbidden"),
@@ -175,7 +175,7 @@ class Client:
     def _judge_retry(
         self, response: Any, operation: Any, attempts: int, request_dict: dict[str, Any], **_: Any
     ) -> bool | None:
-        """``False`` ends the call; ``None`` leaves the decision to botocore."""
+        """Decide on a retry: ``False`` ends the call; ``None`` leaves it to botocore."""
         refused = response is not None and response[0].status_code < 500
         if _is_sent_once(operation, request_dict) and not refused:
             return False
@@ -186,7 +186,7 @@ class Client:
 
 
 def _note_action(parsed: dict[str, Any], model: Any, **_: Any) -> None:
-    """An error does not say which service it is from, and not every denial names its action."""
+    """Record the IAM action in an error: AWS omits the service, and sometimes the action."""
     if "Error" in parsed:
         service = model.service_model.signing_name
         action = f"{service}:{model.name}"
@@ -247,7 +247,7 @@ def every(
     optional: bool = False,
     **arguments: Any,
 ) -> Iterator[Any]:
-    """All items of an operation that answers in pages.
+    """Yield all items of a paginated operation.
 
     ``key``: the list in each answer.
     ``token``: the field that names the next page.
@@ -271,6 +271,6 @@ def _status(error: botocore.exceptions.ClientError) -> int:
 
 
 def chunks(items: Sequence[str], size: int) -> Iterator[list[str]]:
-    """``items`` in lists of at most ``size``."""
+    """Split ``items`` into lists of at most ``size``."""
     for at in range(0, len(items), size):
         yield list(items[at : at + size])

@@ -117,8 +117,8 @@ class EcrImages:
         return digest
 
     def _platforms(self, asked: ImageReference, index: str) -> set[str]:
-        """The digests that an index lists; none for a single image, and none for a caller whose
-        policy is that of 0.1.0. The image then counts as another one, which is the safe side."""
+        """The digests that an index lists; none for a single image, or with the IAM policy of
+        0.1.0. The image then counts as another one, which is the safe side."""
         try:
             found = self._ecr.batch_get_image(
                 **self._repository(asked),

@@ -84,7 +84,7 @@ def error_code(cause: BaseException | None) -> str:
 
 
 def other_version(function: str, error: ValueError) -> ObservationFailed:
-    """The function answered something that this command cannot read."""
+    """Build the error for a response that this version of the command cannot read."""
     return ObservationFailed(
         f"the deployed function {function} has another version than this command: {error}; "
         "deploy the stack again"
@@ -117,7 +117,7 @@ class ObserveFunction:
         self._lambdas = lambdas
         self._deployments = deployments
         self.release: StackRelease | None = None
-        """Of the function, from its last answer."""
+        """The function's release, from its last response."""
 
     def under_way(self) -> str | None:
         """The deployment that runs, or the one that is being rolled back. Raises
@@ -158,7 +158,7 @@ class RecoverFunction:
         return self._recover({})
 
     def save(self, address: str) -> str:
-        """Save what the voter at ``address`` has (``RecoveryPlan.can_be_saved``); where it is.
+        """Snapshot the voter at ``address`` (``RecoveryPlan.can_be_saved``); return the location.
         Raises ``ObservationFailed``."""
         now = datetime.now(UTC)
         name = snapshot_name(f"{now:%H%M%S}", address)

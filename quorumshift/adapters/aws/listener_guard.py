@@ -49,7 +49,7 @@ def handler(event: Json, context: object) -> None:
 
 
 def _refusal(elbv2: Any, wanted: Json, *, first: bool) -> str:
-    """``first``: the stack had no guard, so only the listeners show whether they will change."""
+    """Why to refuse the update. ``first``: no guard existed, so only listeners show a change."""
     (green,) = elbv2.describe_target_groups(TargetGroupArns=[wanted["Green"]])["TargetGroups"]
     routes = [one for arn in green.get("LoadBalancerArns", ()) for one in _routes(elbv2, arn)]
     serves = any(_weight(action, wanted["Green"]) for _, action in routes)
@@ -65,7 +65,7 @@ def _refusal(elbv2: Any, wanted: Json, *, first: bool) -> str:
 
 
 def route_name(*parts: object) -> str:
-    """A listener by port, certificate and TLS policy, or a rule by priority and condition."""
+    """Name a listener by port, certificate and TLS policy, or a rule by priority and condition."""
     return " ".join(str(part) for part in parts if part)
 
 

@@ -16,7 +16,7 @@ from quorumshift.domain.errors import MissingResource
 
 
 class _Listeners:
-    """What both classes read."""
+    """The reads of listeners and target groups that the routes share."""
 
     _elbv2: Any
 
@@ -51,7 +51,7 @@ class RuleRoute(_Listeners):
         self._rule = rule
 
     def healthy_targets(self) -> frozenset[str]:
-        """Addresses that it sends requests to now. Raises ``MissingResource``."""
+        """Addresses that the rule sends requests to now. Raises ``MissingResource``."""
         leads = weights(self._actions(self._rule()))
         used = [arn for arn, weight in leads.items() if weight]
         return frozenset(each for group in used for each in self._healthy(group))
@@ -103,7 +103,7 @@ class ProductionListener(_Listeners):
         self._listener = listener
 
     def leads_to(self) -> tuple[ForwardedGroup, ...]:
-        """The target groups that it sends requests to. Raises ``MissingResource``."""
+        """The target groups that the listener sends requests to. Raises ``MissingResource``."""
         return tuple(
             ForwardedGroup(group_name(arn), weight, self._healthy(arn))
             for arn, weight in weights(self._actions(self._listener())).items()

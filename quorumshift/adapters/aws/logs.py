@@ -87,7 +87,7 @@ class EvidenceLog:
         return answers_that_count(checks)
 
     def _lines(self, deployment: str) -> list[str]:
-        """In the order in which they arrived. The stream's own order is that of the writers'
+        """Read the log's lines in order of arrival. The stream's own order is that of the writers'
         clocks, and an operator's may be behind."""
         events: list[dict[str, Any]] = []
         try:
@@ -109,7 +109,7 @@ class SentMessageLog:
         self._group = group
 
     def was_sent(self, cause: str) -> bool:
-        """Whether the stream exists."""
+        """Whether this notification's log stream exists."""
         try:
             self._logs.get_log_events(**self._stream(cause), limit=1)
         except ClientError as error:
@@ -119,7 +119,7 @@ class SentMessageLog:
         return True
 
     def claim(self, cause: str) -> bool:
-        """Whether this call has created the stream."""
+        """Create this notification's log stream. Returns whether this call created it."""
         try:
             self._logs.create_log_stream(**self._stream(cause))
         except ClientError as error:

@@ -31,7 +31,7 @@ class JsonSecret:
         self.content = content
 
     def read(self) -> dict[str, Any]:
-        """What the secret says now."""
+        """Read the secret's current value."""
         try:
             found = self._secretsmanager.get_secret_value(SecretId=self._name)
         except ClientError as error:
@@ -48,14 +48,14 @@ class JsonSecret:
         return values
 
     def text(self, values: dict[str, Any], key: str) -> str:
-        """One value, which must be a string."""
+        """Return one value of the secret, which must be a string."""
         value = values[key]
         if not isinstance(value, str):
             self.refuse(f"has a {key} that is not a string", "write it in quotes")
         return value
 
     def refuse(self, problem: str, advice: str) -> NoReturn:
-        """Raise the problem, with what to do."""
+        """Raise ``MissingResource`` with the secret's problem and its remedy."""
         raise MissingResource(f"{self._called} {problem}; {advice}") from None
 
 
@@ -73,7 +73,7 @@ class NodeSecret:
         )
 
     def __call__(self) -> NodeCredentials:
-        """What the secret says now. Raises ``MissingResource``; the error never quotes it."""
+        """Read the credentials. Raises ``MissingResource``; the error never quotes it."""
         return read_credentials(self._secret.read(), self._secret.refuse)
 
 

@@ -106,7 +106,7 @@ def _unreadable(location: str, error: ClientError) -> SnapshotFailed:
 
 
 def _parts(pieces: Iterable[bytes]) -> Iterator[bytes]:
-    """The same bytes in parts that S3 takes."""
+    """Regroup the bytes into parts of a size that S3 accepts."""
     held = bytearray()
     for piece in pieces:
         held += piece

@@ -24,8 +24,8 @@ _EVERYTHING = frozenset(SUSPENSIONS)
 class ServiceScaling:
     """Implements ``ports.AutoScaling``. A service without automatic scaling is not changed.
 
-    The record is written before scaling is suspended, and removed after it was restored. If we die
-    between two calls, there is either nothing to do, or a record that says what to do.
+    The record is written before scaling is suspended, and removed after it was restored. After a
+    crash between two calls, there is either nothing to do, or a record that says what to do.
     """
 
     def __init__(self, autoscaling: Any, cluster: str, service: str) -> None:
@@ -48,7 +48,7 @@ class ServiceScaling:
             self._forget(arn, *known.values())
         if now != _EVERYTHING:
             self._set(_EVERYTHING)
-        if deployment not in self._records(arn):  # who cleans up after a stop saw nothing suspended
+        if deployment not in self._records(arn):  # the cleanup after a stop saw nothing suspended
             self._write(arn, record)
         return now != _EVERYTHING
 
@@ -73,7 +73,7 @@ class ServiceScaling:
             self._set(wanted)
         self._forget(arn, known)
         if wanted == now != _EVERYTHING and _now(self._target() or target) == _EVERYTHING:
-            self._set(wanted)  # a function that a stop did not end has suspended it just now
+            self._set(wanted)  # a function that outlived a stop just suspended it
             return True
         return wanted != now
 
@@ -85,7 +85,7 @@ class ServiceScaling:
         return min(read_suspensions(tags) or named, default=None)
 
     def fewest_tasks(self) -> int | None:
-        """How many tasks scaling leaves at least; ``None``: the service does not scale."""
+        """The minimum task count of automatic scaling; ``None``: the service does not scale."""
         target = self._target()
         return int(target["MinCapacity"]) if target else None
 

@@ -49,7 +49,8 @@ def find(
 
 
 def describe(ecs: Any, cluster: str, service: str, **more: Any) -> dict[str, Any]:
-    """The same. Raises ``MissingResource`` if there is no active one."""
+    """Like :func:`find`, for a service that must exist. Raises ``MissingResource`` if there is no
+    active one."""
     found = find(ecs, cluster, service, **more)
     if found is None:
         raise MissingResource(
@@ -83,7 +84,7 @@ class EcsServiceSize:
         self._service = service
 
     def remember(self, replacement: Replacement) -> None:
-        """Write the record into tags of the service. Raises ``ChangeRefused``."""
+        """Record a node replacement in the service's tags. Raises ``ChangeRefused``."""
         tags = [{"key": key, "value": record_text(replacement)} for key in _keys(replacement)]
         try:
             self._ecs.tag_resource(resourceArn=self._described()["serviceArn"], tags=tags)
@@ -94,7 +95,7 @@ class EcsServiceSize:
             ) from error
 
     def forget(self, replacement: Replacement) -> None:
-        """Remove its tags."""
+        """Remove a node replacement's record from the service's tags."""
         arn = self._described()["serviceArn"]
         self._ecs.untag_resource(resourceArn=arn, tagKeys=_keys(replacement))
 
@@ -125,7 +126,7 @@ def record_of_replacement(service: Mapping[str, Any]) -> Replacement | None:
 
 
 def _keys(replacement: Replacement) -> list[str]:
-    """Its own key, and the plain one, which is all that the functions of an older stack read."""
+    """The record's tag keys: its own, and the plain one that an older stack's functions read."""
     return [key_at(REPLACEMENT_TAG, math.floor(replacement.since)), REPLACEMENT_TAG]
 
 
@@ -196,8 +197,8 @@ class EcsService:
         self._task_sets = task_sets or _listed_task_sets
 
     def roster(self, deployment: str | None) -> Roster:
-        """All tasks that run and have an address. Raises ``MissingResource`` if there is no such
-        service, or if a task only has an IPv6 address."""
+        """List the running tasks that have an address. Raises ``MissingResource`` if there is no
+        such service, or if a task only has an IPv6 address."""
         service = self._describe_service()
         sets = self._task_sets(service)
         colours = _colours(sets, deployment)
@@ -246,8 +247,8 @@ class EcsService:
         )
 
     def running(self, deployment: str) -> tuple[GreenTask, ...]:
-        """What the green tasks run, as ECS pulled it. One that is still starting, and has no digest
-        yet, runs nothing."""
+        """The images that the green tasks run, as ECS pulled them. A task that is still starting,
+        and has no digest yet, runs nothing."""
         green = self._green_ids(deployment)
         return tuple(
             GreenTask(
@@ -293,12 +294,12 @@ class EcsService:
 
     def live(self) -> str:
         """ARN of the task definition that serves now. It is the primary task set's: the service's
-        own one is what the template said."""
+        own one is the template's."""
         return str(self._primary(self._describe_service())["taskDefinition"])
 
     def blueprint(self, port: int) -> Blueprint:
-        """How the serving task set runs. ``port``: the one behind the load balancer, which may be
-        another container's than the one that is deployed."""
+        """The settings of the serving task set. ``port``: the one behind the load balancer, which
+        may be another container's than the one that is deployed."""
         service = self._describe_service()
         primary = self._primary(service)
         vpc = (primary.get("networkConfiguration") or {}).get("awsvpcConfiguration")
@@ -322,7 +323,7 @@ class EcsService:
             if task_set.get("status") == _PRIMARY:
                 return task_set
         raise MissingResource(
-            f"nothing of the service {self._service} serves: it is not up yet, or "
+            f"no task of the service {self._service} serves: it is not up yet, or "
             "deployment.engine is not its deployment controller"
         )
 
@@ -381,7 +382,7 @@ class EcsService:
 
 
 def _unreadable(service: dict[str, Any], tasks: Iterable[dict[str, Any]]) -> Iterator[str]:
-    """Our tags whose values are no records."""
+    """Our tags whose values cannot be parsed."""
     for key, text in tags_named(REPLACEMENT_TAG, service.get("tags")).items():
         if read_record(text) is None:
             yield f"{key} of the service"
@@ -430,7 +431,7 @@ def _was_wanted(task: dict[str, Any]) -> bool:
 
 
 def _scaled_in(tasks: Iterable[dict[str, Any]]) -> float | None:
-    """See ``Roster``. ECS remembers a stopped task for about an hour."""
+    """When ECS last scaled in (see ``Roster``). It remembers a stopped task for about an hour."""
     ended = [
         (at.timestamp(), str(task.get("stoppedReason") or "").startswith(_SCALED))
         for task in tasks

@@ -96,7 +96,7 @@ class EcsTaskDefinitions:
         return "" if digest_of(self.image(live)) else self._digest(live)
 
     def served_digest(self, task_definition: str) -> str:
-        """The digest to go back to with this revision (ARN); empty: it is not known. For the live
+        """The digest to roll back to with this revision (ARN); empty: it is not known. For the live
         one it is the digest from before its tag moved, or else the one that serves."""
         number = _number(task_definition)
         if task_definition != self.live():
@@ -132,7 +132,7 @@ class EcsTaskDefinitions:
         )
 
     def why_file_self_promoting(self, contents: dict[str, Any], name: str) -> str:
-        """The same for a task definition that need not be registered."""
+        """Like :meth:`why_self_promoting`, for a task definition that need not be registered."""
         container = self._find_container(contents)
         variables = {
             one.get("name"): one.get("value") for one in container.get("environment") or ()

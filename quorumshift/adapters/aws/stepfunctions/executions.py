@@ -19,7 +19,7 @@ from quorumshift.domain.recovery.rollback import names_of_handovers
 LATEST = "latest"
 _PAGE = 200
 _TAIL = 20
-"""So many events at the end of a history contain the last entry of a state."""
+"""How many events at the end of a history are sure to include the last entry of a state."""
 
 
 class StepFunctionsExecutions:
@@ -30,7 +30,7 @@ class StepFunctionsExecutions:
         self._machine = machine
 
     def start(self, name: str, request: dict[str, Any]) -> tuple[Execution, bool]:
-        """Start one, or adopt the one that was started with this name. Returns whether it is new.
+        """Start an execution, or adopt the one with this name. Returns whether it is new.
 
         Raises ``InvalidRequest`` if the name was used for another request.
         """
@@ -64,12 +64,12 @@ class StepFunctionsExecutions:
             raise
 
     def describe(self, arn: str) -> Execution:
-        """One execution."""
+        """Describe one execution."""
         return read_execution(self._stepfunctions.describe_execution(executionArn=arn))
 
     def latest(self) -> Execution | None:
-        """The newest one that runs, or else the last one. One that was refused or skipped must not
-        hide the deployment that was in its way."""
+        """The newest running execution, or else the last one. One that was refused or skipped must
+        not hide the deployment that was in its way."""
         last = next(self.newest(1), None)
         if last is None or last.running:
             return last
@@ -88,13 +88,13 @@ class StepFunctionsExecutions:
             yield self.describe(str(one["executionArn"]))
 
     def stop(self, arn: str, cause: str) -> None:
-        """End the execution and nothing else. One that has ended is not an error."""
+        """Stop the execution and nothing else. One that has ended is not an error."""
         self._stepfunctions.stop_execution(
             executionArn=arn, error="StoppedByRequest", cause=cause[:32768]
         )
 
     def place(self, arn: str) -> Position:
-        """The state that it is in, and the last complete data, read from the end of its history."""
+        """Read an execution's current state and last complete data from its history's end."""
         state = ""
         for event in self._backwards(arn, _TAIL):
             if event.type in (EventType.ENTERED, EventType.LEFT):
@@ -155,7 +155,7 @@ class HandoverHistories:
 
     def news(self, deployment: str) -> list[Event]:
         """The events of all handovers of this deployment since the last call, oldest first. Empty
-        for who may not read them: the deployment's own history has most of it. After an
+        without permission to read them: the deployment's own history has most of it. After an
         error the next call returns them all."""
         found: list[Event] = []
         seen: dict[str, int] = {}
@@ -175,7 +175,7 @@ class HandoverHistories:
         return sorted(found, key=lambda event: event.at)
 
     def _after(self, arn: str, number: int) -> list[Event] | None:
-        """``None``: there is no such execution."""
+        """An execution's events since the last call; ``None``: there is no such execution."""
         try:
             return self._executions.history(arn, number)
         except ClientError as error:

@@ -62,7 +62,7 @@ class StepFunctionsHandovers:
 
     Two executions never work on one deployment at the same time, whoever starts them:
 
-    - An execution's name is made from the deployment's id. Who starts the same one again finds it.
+    - An execution's name is made from the deployment's id. A second start finds the first.
     - The next name is only used when the execution before has ended for good.
     - A request to resume an execution has a token made from its name, so Step Functions resumes it
       once (``RedriveExecution``, ``clientToken``).
@@ -76,8 +76,8 @@ class StepFunctionsHandovers:
         """Move the votes to ``goal``, and then complete the invocation ``hook`` (empty: none).
 
         The same invocation twice starts one execution. Returns ``False`` if an execution for
-        another invocation has the name. One to blue has more attempts: nothing goes on before the
-        votes are there.
+        another invocation has the name. A move to blue has more attempts: nothing goes on before
+        the votes are there.
         """
         name = f"{deployment}-{goal.value}"
         again = range(2, _TRIES + 1) if goal is Colour.BLUE else ()
@@ -151,9 +151,9 @@ class StepFunctionsHandovers:
         return known.hook
 
     def reconcile(self, cause: str) -> str:
-        """Start one that belongs to no deployment, and is named after its cause.
+        """Start a handover outside any deployment, named after its cause.
 
-        The same cause starts a new execution only after the last one has ended well. While that one
+        The same cause starts a new execution only after the last one has succeeded. While that one
         runs, or after it failed and was reported, it is not repeated. Two may run at once if
         :meth:`running` was out of date. That does no harm: each plans from what it sees, and every
         step may be done twice.
@@ -172,7 +172,7 @@ class StepFunctionsHandovers:
         return name if self._start(name, HandoverInput(goal=Colour.BLUE)) else ""
 
     def running(self) -> tuple[str, ...]:
-        """The names of all that run. ListExecutions may be out of date."""
+        """The names of all running handovers. ListExecutions may be out of date."""
         found = every(
             self._stepfunctions.list_executions,
             "executions",
@@ -182,7 +182,7 @@ class StepFunctionsHandovers:
         return tuple(str(one["name"]) for one in found)
 
     def _started(self, deployment: str) -> list[HandoverExecution]:
-        """All that were started for a deployment, in their order."""
+        """The handovers that were started for a deployment, in order."""
         return [found for name in names_of_handovers(deployment) if (found := self._describe(name))]
 
     def _start(self, name: str, asked: HandoverInput) -> bool:
@@ -241,8 +241,8 @@ class StepFunctionsFollowers:
         self._clock = clock
 
     def seconds_since_end(self, mark: str) -> float | None:
-        """Searches the last thousand executions, newest first. Its status is then read with
-        DescribeExecution, because the list may be out of date."""
+        """Seconds since the execution ended, if it is among the last thousand. Its status is read
+        with DescribeExecution, because the list may be out of date."""
         listed = every(
             self._stepfunctions.list_executions,
             "executions",
@@ -276,7 +276,7 @@ class Waits:
         self._clock = clock
 
     def wake(self) -> bool:
-        """End the wait that is under way, or the next one. Returns whether there was one. Raises
+        """End the current wait, or the next one. Returns whether there was one. Raises
         ``Transient``."""
         while waits := self._received():
             if any(self._end(since, token) for since, token in sorted(waits, reverse=True)):

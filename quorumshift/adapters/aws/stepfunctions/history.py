@@ -1,4 +1,4 @@
-"""What Step Functions says about an execution, in our words.
+"""Parses Step Functions' executions and histories into domain objects.
 
 This reads the answers of an SDK and the output of the AWS CLI. It only needs the standard library,
 because the GitHub action reads histories where nothing is installed.
@@ -67,7 +67,7 @@ def _details(event: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _freed(details: Mapping[str, Any]) -> tuple[str, str]:
-    """Error and cause. Lambda's JSON around the cause is removed."""
+    """Return a failure's error and cause, without Lambda's JSON around the cause."""
     if not details.get("error"):
         return "", str(details.get("cause") or "")
     failure = CaughtError(details["error"] or "Unknown", details.get("cause") or "")

@@ -382,7 +382,7 @@ def test_the_load_balancer_keeps_talking_to_the_proxy() -> None:
 def test_what_must_exist_is_named() -> None:
     with pytest.raises(MissingResource, match="no active service sample in the cluster c"):
         service([], status="INACTIVE")[0].roster(None)
-    with pytest.raises(MissingResource, match="nothing of the service sample serves"):
+    with pytest.raises(MissingResource, match="no task of the service sample serves"):
         service([], sets=[])[0].live()
 
 
