@@ -1,7 +1,7 @@
 """What quorumshift needs to know of one way to replace the tasks.
 
-Every function imports this module and its room's ``__init__``, so both stay light: a method imports
-what it needs when it is called.
+Every function imports this module and each engine's ``__init__``, so both stay light: a method
+imports what it needs when it is called.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class NoAnswers:
     """Implements ``ports.HookAnswers`` for an engine that takes no answer through an API."""
 
     def answer(self, deployment: str, invocation: str, succeeded: bool) -> None:
-        """Do nothing."""
+        """Do nothing: the engine takes the result from the hook's return value."""
 
 
 class Engine:
@@ -63,7 +63,7 @@ class Engine:
 
     @property
     def own_keys(self) -> OwnKeys:
-        """Its keys, defaults and rules, which its module ``config`` declares."""
+        """Return the engine's keys, defaults and rules, from its module ``config``."""
         return OwnKeys()
 
     def hooks_in_service(self, configuration: Configuration) -> bool:
@@ -82,16 +82,16 @@ class Engine:
     # Running
 
     title: str
-    """Its name in a sentence."""
+    """The engine's name in messages."""
     all_at_once: str = ""
     """The ``deploymentConfig`` that shifts all traffic in one step."""
     start_calls: tuple[str, ...] = ("ecs:UpdateService",)
     """The calls with which quorumshift drives a deployment that succeeds, as IAM actions."""
     has_async_hooks: bool = False
-    """Whether it invokes a hook asynchronously, and takes the result through its API."""
+    """Whether the engine invokes a hook asynchronously, and takes the result through its API."""
     has_hook_per_step: bool = False
-    """Whether it invokes ``BeforeAllowTraffic`` before each traffic step. If not, the function that
-    polls the deployment runs the team's own checks between the steps."""
+    """Whether the engine invokes ``BeforeAllowTraffic`` before each traffic step. If not, the
+    function that polls the deployment runs the team's own checks between the steps."""
 
     def check_strategy(self, config: str) -> None:
         """Raise ``ValueError``, which says what to write, if this is no ``deploymentConfig``."""
@@ -149,5 +149,5 @@ class Engine:
         return seen
 
     def checks(self) -> ModuleType | None:
-        """Return the module with its own queries and checks for `quorumshift doctor`."""
+        """Return the module with this engine's queries and checks for `quorumshift doctor`."""
         return None

@@ -1,7 +1,7 @@
 """What quorumshift needs to know of one kind of server.
 
-Every function imports this module and its room's ``__init__``, so both stay light: a method imports
-what it needs when it is called.
+Every function imports this module and each server kind's ``__init__``, so both stay light: a method
+imports what it needs when it is called.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class ServerKind:
 
     @property
     def own_keys(self) -> OwnKeys:
-        """Its keys, defaults and rules, which its module ``config`` declares."""
+        """Return the kind's configuration keys, defaults and rules, from its module ``config``."""
         return OwnKeys()
 
     # Running
@@ -108,7 +108,7 @@ class ServerKind:
     manual = OWN_RAFT_PAGE
     """The page that says what the nodes must answer."""
     has_raft_check = False
-    """Whether ``raft check --dialect`` offers it. Then it needs :meth:`raft_check`."""
+    """Whether ``raft check --dialect`` offers this kind. Then it needs :meth:`raft_check`."""
 
     def raft_check(
         self, options: Namespace, nodes: Nodes, access: Access
@@ -118,5 +118,5 @@ class ServerKind:
         raise NotImplementedError
 
     def checks(self) -> ModuleType | None:
-        """Return the module with its own queries and checks for `quorumshift doctor`."""
+        """Return the module with this kind's queries and checks for `quorumshift doctor`."""
         return None

@@ -110,8 +110,8 @@ class Changes(ABC):
     def _move_leadership(
         self, raft_id: str, via: Sequence[str], path: str, body: Mapping[str, object]
     ) -> None:
-        """Have the leader hand over to this voter, and see that it leads. A node that does not
-        answer gets no leadership: it would stop all writes."""
+        """Have the leader transfer leadership to this voter, and check that it leads. A node that
+        does not answer gets no leadership: it would stop all writes."""
         view = self.observe(via)
         leader = leader_of(view)
         if leader == raft_id:

@@ -78,7 +78,7 @@ class NoStatus:
     ``why``: the reason, for the operator.
     ``tls_at``: its address, if it only speaks TLS, and we do not.
     ``untrusted``: its address, if its certificate cannot be verified.
-    ``refused``: the HTTP status with which it refuses everybody like us; 0: it did not.
+    ``refused``: the HTTP status with which it refuses all clients like ours; 0: it did not.
     ``denied``: its address and its error, if it only refuses our user.
     """
 
@@ -101,7 +101,7 @@ def with_addresses(
         answers_at = where.get(member.raft_id, "")
         by_name = ip_address(member.address) is None
         if has_port(member.address):
-            pass  # the adapter has told which node it is
+            pass  # the adapter has identified the node
         elif answers_at and (by_name or has_port(answers_at)):
             member = replace(member, address=answers_at)
         elif by_name and not member.replica:

@@ -63,7 +63,7 @@ def test_a_port_in_use(tmp_path, port, key):
     ("options", "variables", "says"),
     [
         ([], {"ETCD_INITIAL_CLUSTER_STATE": "new"}, "ETCD_INITIAL_CLUSTER_STATE is the launcher's"),
-        (["--force-new-cluster"], {}, "--force-new-cluster is the launcher's to set"),
+        (["--force-new-cluster"], {}, "--force-new-cluster is set by the launcher"),
         (["--no-such-option"], {}, "no-such-option"),
         ([], {"QUORUMSHIFT_PEERS": ""}, "the stack sets it with [discovery] cloud_map"),
         ([], {"QUORUMSHIFT_RAFT_PORT": "x"}, "QUORUMSHIFT_RAFT_PORT must be 0 to 65535, not 'x'"),

@@ -162,7 +162,7 @@ def _pair(traffic: TrafficResources) -> codedeploy.CfnDeploymentGroup.TargetGrou
 def _blue_green(
     minutes: int,
 ) -> codedeploy.CfnDeploymentGroup.BlueGreenDeploymentConfigurationProperty:
-    """Blue ends ``minutes`` after the traffic has moved."""
+    """Build the blue/green settings: blue stops ``minutes`` after the traffic has moved."""
     group = codedeploy.CfnDeploymentGroup
     return group.BlueGreenDeploymentConfigurationProperty(
         deployment_ready_option=group.DeploymentReadyOptionProperty(

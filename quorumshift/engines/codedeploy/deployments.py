@@ -62,23 +62,23 @@ class MarkedDeployments:
         self.group: dict[str, Any] = {"applicationName": application, "deploymentGroupName": group}
 
     def active(self) -> Iterator[dict[str, Any]]:
-        """Those that have not ended, whoever started them."""
+        """The deployments that have not ended, whoever started them."""
         return self._listed(includeOnlyStatuses=list(ACTIVE))
 
     def succeeded(self) -> Iterator[tuple[dict[str, Any], Mark]]:
-        """Those of ours that succeeded."""
+        """Our deployments that succeeded."""
         return _ours(self._listed(includeOnlyStatuses=["Succeeded"]))
 
     def ours(self, since: str) -> Iterator[tuple[dict[str, Any], Mark]]:
-        """Those that executions of ours started after ``since`` (ISO 8601)."""
+        """The deployments that our executions started after ``since`` (ISO 8601)."""
         return _ours(self._listed(createTimeRange={"start": since}))
 
     def find(self, execution: str, since: str) -> str | None:
-        """The id of the one that this execution (the mark's hex digits) started after ``since``."""
+        """The id of the deployment that this execution (its mark) started after ``since``."""
         return started_by(execution, self._listed(createTimeRange={"start": since}))
 
     def described(self, ids: Sequence[str]) -> Iterator[dict[str, Any]]:
-        """These deployments."""
+        """Describe these deployments."""
         for some in chunks(ids, _AT_ONCE):
             yield from self._codedeploy.batch_get_deployments(deploymentIds=some)["deploymentsInfo"]
 
@@ -98,7 +98,7 @@ def started_by(execution: str, some: Iterable[dict[str, Any]]) -> str | None:
 
 
 def _ours(some: Iterable[dict[str, Any]]) -> Iterator[tuple[dict[str, Any], Mark]]:
-    """Only those with a mark, without the rollbacks that CodeDeploy started by itself."""
+    """Keep the deployments with a mark, except the rollbacks that CodeDeploy started itself."""
     for one in some:
         mark = read_mark(one.get("description"))
         if mark and not (one.get("rollbackInfo") or {}).get("rollbackTriggeringDeploymentId"):
@@ -115,7 +115,7 @@ class CodeDeployDeployments:
         self._target = target
 
     def describe(self, deployment: str) -> Deployment:
-        """The deployment and its only target, in the domain's words."""
+        """Read the deployment and its only target."""
         brief = self.brief(deployment)
         target = self._read_target(deployment)
         return replace(

@@ -41,7 +41,7 @@ def group_of(codedeploy: Any, cluster: str, service: str) -> dict[str, Any] | No
 
 
 def services_of(group: Mapping[str, Any]) -> tuple[str, ...]:
-    """``cluster/service`` of each. A group may name either by its ARN."""
+    """``cluster/service`` of each service of a group, which may name either by its ARN."""
     return tuple(
         "/".join(str(one[key]).rpartition("/")[2] for key in ("clusterName", "serviceName"))
         for one in group.get("ecsServices") or ()

@@ -65,8 +65,8 @@ class CodeDeployStarter:
         """Create the deployment, or adopt the one that an earlier try of this execution created.
         See ``ports.DeploymentStarter``.
 
-        CodeDeploy rolls back whenever an alarm fires, even if an irreversible deployment cannot go
-        back any more. So ``PollDeployment`` watches the alarms of such a deployment instead.
+        CodeDeploy rolls back whenever an alarm fires, even if an irreversible deployment cannot be
+        undone any more. So ``PollDeployment`` watches the alarms of such a deployment instead.
         """
         unwatched = ignore_alarms or mark.irreversible
         mine = self._marked.find(mark.execution, since) or self._refuse_other(mark.execution)
@@ -94,8 +94,8 @@ class CodeDeployStarter:
         return StartedDeployment(str(created["deploymentId"]), adopted=False)
 
     def _overrides(self, unwatched: bool) -> dict[str, Any]:
-        """What the deployment does otherwise than its group. An adopted group is never changed, so
-        its owner has nothing to undo."""
+        """The settings in which the deployment overrides its group. An adopted group is never
+        changed, so its owner has nothing to undo."""
         found: dict[str, Any] = {}
         if unwatched:
             found["overrideAlarmConfiguration"] = {"enabled": False}

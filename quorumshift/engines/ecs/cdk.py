@@ -244,9 +244,9 @@ def target_group(scope: Construct, names: TargetGroupNames) -> str:
 def _deployments(
     hooks: list[ecs.CfnService.DeploymentLifecycleHookProperty], alarms: list[str]
 ) -> ecs.CfnService.DeploymentConfigurationProperty:
-    """How traffic moves and how long blue stays is constant here, because each deployment of ours
-    says it itself. A change of it would be one of the service: CloudFormation would send all its
-    properties, and so deploy the newest revision."""
+    """Build the deployment configuration. Strategy and bake time are constant, because each of our
+    deployments sets its own. Changing them would change the service: CloudFormation would send all
+    its properties, and so deploy the newest revision."""
     kind = ecs.CfnService
     return kind.DeploymentConfigurationProperty(
         strategy=BLUE_GREEN,

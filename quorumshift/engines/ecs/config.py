@@ -1,4 +1,4 @@
-"""Claims the keys of the configuration that serve ECS's own deployments, and checks them."""
+"""Declares and validates the configuration keys for ECS's own deployments."""
 
 from __future__ import annotations
 

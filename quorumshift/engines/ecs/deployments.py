@@ -37,7 +37,7 @@ _SUCCESSFUL = "SUCCESSFUL"
 _ENDS_BACK = {"ROLLBACK_SUCCESSFUL": Progress.SUCCEEDED, "ROLLBACK_FAILED": Progress.FAILED}
 _CONFIGURATION = "deploymentConfiguration"
 _OVER = "ConflictException"
-"""It has ended, or its old tasks are ending (API reference, StopServiceDeployment)."""
+"""StopServiceDeployment's error once a deployment has ended or stops blue (API reference)."""
 
 
 def rollback_of(deployment: str) -> str:
@@ -51,12 +51,12 @@ def without_rollback(deployment: str) -> tuple[str, bool]:
 
 
 def is_undone(found: Mapping[str, Any]) -> bool:
-    """Whether it is, or was, rolled back."""
+    """Whether the deployment is being, or was, rolled back."""
     return str(found["status"]).startswith("ROLLBACK_")
 
 
 def is_replaced(found: Mapping[str, Any]) -> bool:
-    """Whether a later deployment has stopped it."""
+    """Whether a later deployment has stopped this one."""
     return found["status"] in _STOPS
 
 
@@ -105,14 +105,14 @@ def rollback(found: Mapping[str, Any]) -> Deployment:
 
 
 def _stage(reported: str, traffic: Traffic | None) -> str:
-    """AWS does not say what it calls the pause between two steps of the traffic. In its guide that
-    is a bake time, too."""
+    """Map ECS's stage to ours. AWS documents no stage for the pause between two traffic steps; its
+    guide calls that a bake time too."""
     between_steps = reported == BAKE_TIME and traffic is not None and traffic.blue > 0
     return SHIFT if between_steps else reported
 
 
 def _progress(status: str, ended_by: EndedBy) -> Progress:
-    """A status that we do not know is one of a deployment that runs."""
+    """Map ECS's status to ours. An unknown status counts as running."""
     if status == _SUCCESSFUL:
         return Progress.SUCCEEDED
     if status.startswith("ROLLBACK_"):
@@ -121,8 +121,8 @@ def _progress(status: str, ended_by: EndedBy) -> Progress:
 
 
 def _ended_by(found: Mapping[str, Any]) -> EndedBy:
-    """ECS has no field for this: it names alarms, and has a sentence for everything else. It
-    calls its own shift of the traffic a lifecycle hook too."""
+    """What ended the deployment. ECS has no field for it: it names alarms, and has a sentence for
+    everything else. It calls its own shift of the traffic a lifecycle hook too."""
     if (found.get("alarms") or {}).get("triggeredAlarmNames"):
         return EndedBy.ALARM
     reason = _reason(found).lower()
@@ -156,7 +156,7 @@ class ServiceDeployments:
         self._listed = ListedDeployments(ecs, cluster, service, logged)
 
     def describe(self, deployment: str) -> Deployment:
-        """The deployment, or its rollback, in the domain's words."""
+        """Read the deployment, or its rollback."""
         itself, back = without_rollback(deployment)
         found = next(self._listed.described([self._listed.arn(itself)]), None)
         if found is None:
@@ -175,8 +175,8 @@ class ServiceDeployments:
         return replace(read, replaced_by=next_ones[-1] if next_ones else None)
 
     def _with_alarms(self, found: Mapping[str, Any]) -> Mapping[str, Any]:
-        """AWS does not promise to show a deployment's alarms. While it runs, they are the
-        service's."""
+        """Add the service's alarms to a running deployment: AWS does not promise to show
+        its own."""
         reported = found.get(_CONFIGURATION) or {}
         if "alarms" in reported or found["status"] not in ACTIVE:
             return found
@@ -186,18 +186,18 @@ class ServiceDeployments:
     def _runs_beside(self, found: Mapping[str, Any]) -> bool:
         """Whether tasks of another revision run. Then this is not the first deployment, although it
         names nothing that it replaces. The hooks let a first one through, and those tasks would
-        end."""
+        stop."""
         own = started_by(found["targetServiceRevision"]["arn"])
         service = self._listed.service()
         running = (*(service.get("deployments") or ()), *(service.get("taskSets") or ()))
         return any(one["id"] != own and one.get("runningCount") for one in running)
 
     def brief(self, deployment: str) -> Deployment:
-        """The whole deployment costs no further call."""
+        """Like :meth:`describe`: the full description costs no further call."""
         return self.describe(deployment)
 
     def stop(self, deployment: str) -> None:
-        """Have ECS roll it back."""
+        """Have ECS roll the deployment back."""
         arn = self._listed.arn(without_rollback(deployment)[0])
         try:
             self._ecs.stop_service_deployment(serviceDeploymentArn=arn, stopType="ROLLBACK")
@@ -241,8 +241,8 @@ class ServiceAlarms:
         self._cloudwatch = cloudwatch
 
     def describe(self) -> tuple[Alarm, ...]:
-        """All of them. None counts as off, although the service may say so: that only shows whether
-        ECS watches the last deployment, and each of ours sets it anew."""
+        """Read all alarms. None counts as off, although the service may say so: that only shows
+        whether ECS watches the last deployment, and each of ours sets it anew."""
         has = (self._listed.service().get("deploymentConfiguration") or {}).get("alarms") or {}
         names = tuple(has.get("alarmNames") or ())
         return alarms_of(self._cloudwatch, AlarmConfiguration(names, off=False))

@@ -44,7 +44,7 @@ class EcsNeeds(EngineNeeds):
         return _parse_setup(found, f"{names.cluster}/{names.service}") if found else None
 
     def role_permissions(self, aws: Aws, setup: DeploymentSetup) -> tuple[Permission, ...]:
-        """Return those of AmazonECSInfrastructureRolePolicyForLoadBalancers."""
+        """Return the permissions of AmazonECSInfrastructureRolePolicyForLoadBalancers."""
         needed = {
             **dict.fromkeys(_READS, frozenset({"*"})),
             "RegisterTargets": setup.target_arns,
@@ -162,8 +162,8 @@ def check_ecs(checks: Checklist, expected: Expected, facts: Facts, pending: Pend
 
 
 def _takeover(checks: Checklist, expected: Expected, facts: Facts) -> None:
-    """ECS deploys only if the production or the test listener names each target group. CodeDeploy
-    does not need that."""
+    """Check that the production or the test listener names each target group. ECS needs that
+    to deploy; CodeDeploy does not."""
     name = "target groups of the listeners"
     listeners, targets = facts[read_listeners].value, facts[read_targets].value
     if listeners is None or targets is None:

@@ -72,8 +72,8 @@ class HandoverGate:
         return self._hand_over(watched, described)
 
     def _hand_over(self, call: HookCall, described: Deployment) -> HookReply:
-        """While an alarm fires, no handover begins and blue does not end. ECS may not heed alarms
-        during a hook, and the poll waits a minute before it stops the deployment."""
+        """Drive the handover. While an alarm fires, none begins and blue does not stop. ECS may not
+        heed alarms during a hook, and the poll waits a minute before it stops the deployment."""
         if not self._has_begun(call.deployment) and self._alarm_fires(described):
             return call.again(_ALARM_SECONDS)
         self.handovers.start(call.deployment, RETURNED, Colour.GREEN)
@@ -85,8 +85,8 @@ class HandoverGate:
         return self.handovers.state(deployment).running or self._handed_over(deployment) is not None
 
     def _alarm_fires(self, described: Deployment) -> bool:
-        """Only for a deployment that the poll would stop. Any other would wait until ECS gives up
-        on the hook, and rolls it back."""
+        """Whether an alarm fires, for a deployment that the poll would stop. Any other would wait
+        until ECS gives up on the hook, and rolls it back."""
         watched = described.revision is not None and not described.ignores_alarms
         return watched and any(alarm.firing for alarm in self.alarms.describe())
 
@@ -98,7 +98,7 @@ class HandoverGate:
         return replace(call, waited=max(call.waited, int(now - since)), since=since)
 
     def _guard(self, call: HookCall) -> HookReply:
-        """In a rollback the users have gone back by now. Only the tasks have to wait."""
+        """Hold tasks until their votes have left. In a rollback the traffic is back already."""
         if call.stage != RECONCILE and not self._goes_back(call):
             return HookReply(HookStatus.SUCCEEDED)
         return self._hold(call, lambda: self._votes_are_back(call))

@@ -30,7 +30,7 @@ class HookCall:
     """One invocation.
 
     ``deployment``: id of the service deployment.
-    ``stage``: in ECS's word.
+    ``stage``: ECS's name for it.
     ``back``: the deployment is being rolled back, so the new revision gets no traffic any more.
     ``None``: the call does not say.
     ``green``: percent of the users that the new revision has.
@@ -87,8 +87,8 @@ class HookReply:
     since: float = 0.0
 
     def document(self, asked: Mapping[str, Any] | None = None) -> dict[str, Any]:
-        """As ECS reads it. ``asked``: what the next invocation needs again (``HookCall``), because
-        the returned details may replace those that ECS had."""
+        """Build the response for ECS. ``asked``: what the next invocation needs again
+        (``HookCall``), because the returned details may replace those that ECS had."""
         answer: dict[str, Any] = {"hookStatus": self.status.name}
         if self.status is HookStatus.IN_PROGRESS:
             kept = {_WAITED: self.waited, **({_SINCE: self.since} if self.since else {})}
@@ -97,8 +97,8 @@ class HookReply:
 
 
 def _goes_back(stage: str, details: Mapping[str, Any]) -> bool | None:
-    """On the way forward the new revision gets test traffic. The guide only shows what the users'
-    traffic looks like in a rollback ("Lifecycle hooks during rollback")."""
+    """Whether this is a rollback: otherwise the new revision gets test traffic. The guide only
+    shows what the users' traffic looks like in a rollback ("Lifecycle hooks during rollback")."""
     if stage != TEST_SHIFT:
         return False
     for weights in ("testTrafficWeights", "productionTrafficWeights"):

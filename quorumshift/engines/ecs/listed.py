@@ -56,7 +56,7 @@ class ListedDeployments:
         return f"{self._prefix}/{deployment}"
 
     def briefs(self, **which: Any) -> list[dict[str, Any]]:
-        """As ListServiceDeployments returns them, which documents no order. None for a service that
+        """List the deployments (ListServiceDeployments documents no order). None for a service that
         CodeDeploy still deploys, for which ECS may refuse to list any."""
         asked: dict[str, Any] = {**self._which, "maxResults": _LISTED, **which}
         try:
@@ -68,15 +68,15 @@ class ListedDeployments:
         return sorted(listed, key=lambda one: one["createdAt"], reverse=True)
 
     def described(self, arns: Sequence[str]) -> Iterator[dict[str, Any]]:
-        """These deployments, in the same order."""
+        """Describe these deployments, in the same order."""
         for some in chunks(arns, _AT_ONCE):
             found = self._ecs.describe_service_deployments(serviceDeploymentArns=some)
             by_arn = {one["serviceDeploymentArn"]: one for one in found["serviceDeployments"]}
             yield from (by_arn[arn] for arn in some if arn in by_arn)
 
     def ours(self, **which: Any) -> Iterator[tuple[dict[str, Any], Mark]]:
-        """Those that executions of ours started, with their marks, newest first. It describes no
-        more of them than are read."""
+        """The deployments that our executions started, with their marks, newest first. It describes
+        no more of them than are read."""
         last: tuple[dict[str, Any], Mark] | None = None
         for one in self.described([each["serviceDeploymentArn"] for each in self.briefs(**which)]):
             if (mark := self.mark(one)) is None:
@@ -155,7 +155,7 @@ class ServiceRevisions:
         ]
 
     def _serving(self, newest: str, running: Mapping[str, Mapping[str, Any]]) -> str:
-        """Before all traffic has moved, and once a rollback begins, it is the revision before. If
+        """The serving revision: the previous one until all traffic has moved, and in a rollback. If
         the deployment names none, it is the one whose tasks run beside."""
         found = next(self._listed.described([newest]), None)
         if found is None:
@@ -174,8 +174,9 @@ class ServiceRevisions:
 
 
 def _has_all_users(found: Mapping[str, Any], target: Mapping[str, Any]) -> bool:
-    """Of a deployment's new revision. Its weight may be that from before a rollback. One that
-    failed may not have moved the users, so then the weight counts as long as the tasks run."""
+    """Whether a deployment's new revision has all traffic. Its weight may be that from before a
+    rollback. One that failed may not have moved the users, so then the weight counts as long as the
+    tasks run."""
     status = found["status"]
     if status in _GOES_BACK or (status == "ROLLBACK_FAILED" and not _runs(target)):
         return False
@@ -184,7 +185,7 @@ def _has_all_users(found: Mapping[str, Any], target: Mapping[str, Any]) -> bool:
 
 
 def _share(source: Mapping[str, Any]) -> tuple[float, int]:
-    """Of the users. One without tasks may be listed with all of them, too."""
+    """A revision's share of the traffic. One without tasks may also be listed with all of it."""
     weight = float(source.get("requestedProductionTrafficWeight") or 0)
     return weight, int(source.get("runningTaskCount") or 0)
 

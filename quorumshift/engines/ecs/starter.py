@@ -2,7 +2,8 @@
 
 ECS refuses no second deployment: it would stop the first one. And UpdateService has no idempotency
 token. So a step that is repeated first searches for what the earlier try started, and for any
-deployment that is under way. ECS may list a deployment late, but the service has its mark at once.
+deployment that is in progress. ECS may list a deployment late, but the service has its mark at
+once.
 
 Two executions may both check before either starts. Then ECS stops the first deployment, before any
 vote has moved, and its execution must not take the second one for its own.
@@ -48,7 +49,7 @@ class ServiceStarter:
         takeover: ServiceTakeover | None = None,
     ) -> None:
         """``bake_minutes``: how long blue stays after the votes have left it. Blue of a deployment
-        that cannot be undone is of no use, and ends at once. ``takeover``: for a service that
+        that cannot be undone is of no use, and stops at once. ``takeover``: for a service that
         gets our hooks from no stack."""
         self._bake_minutes = bake_minutes
         self._takeover = takeover
@@ -133,7 +134,7 @@ class ServiceStarter:
             whose = self._listed.purpose(one)
             if not whose and str(one.get("lifecycleStage") or "") in _BEFORE_FIRST_HOOK:
                 raise Transient(
-                    f"ECS has just begun the deployment {id_of(one)}; whose it is will be known "
+                    f"ECS has just begun the deployment {id_of(one)}; its owner will be known "
                     "when its first hook has been called"
                 )
             whose = whose or "not started by quorumshift"
@@ -150,8 +151,8 @@ class ServiceStarter:
         *,
         watched: bool,
     ) -> dict[str, Any]:
-        """What the service says about its deployments (``has``), with our mark, this deployment's
-        way to move traffic, and its alarms on or off. Raises ``DeploymentRefused`` if it has no
+        """The service's deployment configuration (``has``), with our mark, this deployment's
+        traffic strategy, and its alarms on or off. Raises ``DeploymentRefused`` if it has no
         hook of ours, and ``Transient`` if it has our mark already."""
         if any(_details(one).get(FOR) == details[FOR] for one in has.get("lifecycleHooks") or ()):
             raise Transient(_LISTED_LATE)
@@ -194,7 +195,7 @@ class ServiceTakeover:
         self._hook_prefix = hook_prefix
 
     def lacking(self, service: Mapping[str, Any], task_definition: str) -> dict[str, Any]:
-        """More for UpdateService: what the service does not have yet. ``service``: as
+        """The UpdateService parameters that the service still lacks. ``service``: as
         DescribeServices returns it.
 
         Raises ``DeploymentRefused`` if CodeDeploy still deploys it and ``task_definition`` is not
@@ -229,8 +230,9 @@ class ServiceTakeover:
         return self._existing.guarded(has, self._hook_prefix)
 
     def _refuse_unnamed_group(self) -> None:
-        """ECS would find that out only when it has the service (Amazon ECS Developer Guide,
-        "Troubleshooting Amazon ECS blue/green deployments"). CodeDeploy needs no such thing."""
+        """Refuse a target group that no listener names. ECS would notice only after the takeover
+        (Amazon ECS Developer Guide, "Troubleshooting Amazon ECS blue/green deployments").
+        CodeDeploy needs no such thing."""
         listeners = (self._existing.production, self._existing.test)
         named = {group for one in listeners for its in self._groups(one).values() for group in its}
         for group in self._existing.groups:

@@ -22,13 +22,13 @@ class ServiceRules:
         self._name = service
 
     def production(self) -> str:
-        """For users. Raises ``MissingResource``."""
+        """The ARN of the production listener's rule. Raises ``MissingResource``."""
         if self._listener and is_of_codedeploy(self._listed.service()):
             return self._listener
         return self._rule("productionListenerRule")
 
     def test(self) -> str:
-        """For the hooks. Raises ``MissingResource``."""
+        """The ARN of the test listener's rule. Raises ``MissingResource``."""
         return self._rule("testListenerRule")
 
     def _rule(self, key: str) -> str:

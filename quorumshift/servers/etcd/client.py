@@ -5,7 +5,7 @@ anything. Then we sign in, and send the request again. Signing in needs a quorum
 nobody signs in before etcd asks for it.
 
 From 3.5.28 on even a status needs a user. A learner signs nobody in, and knows only tokens that
-were given out after it was admitted: they reach it through the log, and are in no snapshot. So we
+were issued after it was admitted: they reach it through the log, and are in no snapshot. So we
 sign in again at a voter for it.
 """
 
@@ -28,18 +28,18 @@ from quorumshift.domain.errors import SnapshotFailed, Transient
 
 _NO_USER = "user name is empty"
 _DENIED = ("permission denied", "user name not found")
-"""Also returned before we sign in, if etcd wants certificates: it then looks for a user with a
-certificate's name. The second is what 3.5.30 answers to a status."""
+"""etcd's permission errors. They also come before sign-in if etcd maps certificates to
+users. The second is what 3.5.30 answers to a status."""
 _OLD_TOKEN = "invalid auth token"
 _NO_USERS = "authentication is not enabled"
-"""Somebody has switched it off. Then a token is refused, and everybody may do everything."""
+"""etcd's error if authentication is off: it refuses a token, and allows everything without."""
 _LEARNER = "not supported for learner"
 _REFUSALS = (_NO_USER, *_DENIED, _OLD_TOKEN, "authentication failed")
 _SIGN_IN, _RANGE = "/v3/auth/authenticate", "/v3/kv/range"
 _ANY_KEY = {"key": "AA==", "limit": "1", "serializable": True, "count_only": True}
 _ROLES = "/v3/auth/role/list"
 _ROOT_SECONDS = 300.0
-"""How long a user who had the role root is taken to have it."""
+"""How long a successful check for the role root is cached."""
 _SIGNS_IN_SECONDS = 3.0
 """etcd hashes the password for about a tenth of a second, and then asks a quorum."""
 
@@ -56,8 +56,8 @@ def _grpc() -> Any:
 
 
 class EtcdClient:
-    """``port``: where the members are asked, the same on every node. ``access``: how they let us
-    in; ``None``: they let everybody in, without TLS. ``grpc``: not through the JSON gateway."""
+    """A client of etcd's members. ``port``: the same on every node. ``access``: the credentials;
+    ``None``: no authentication and no TLS. ``grpc``: not through the JSON gateway."""
 
     def __init__(self, port: int, access: Access | None = None, *, grpc: bool = False) -> None:
         self._wire: Any = json_http
@@ -74,7 +74,7 @@ class EtcdClient:
 
     @property
     def has_user(self) -> bool:
-        """Whether we know a user to sign in."""
+        """Whether the secret has a user to sign in with."""
         return bool(self._access.known.username)
 
     def refresh(self, ahead: float = 0.0) -> None:
@@ -83,7 +83,7 @@ class EtcdClient:
 
     @contextlib.contextmanager
     def for_one_observation(self) -> Iterator[EtcdClient]:
-        """Give a copy for reads only, which makes one TLS handshake with each gateway."""
+        """Yield a read-only copy, which makes one TLS handshake with each gateway."""
         with contextlib.closing(ConnectionPool()) as pool:
             reader = copy.copy(self)
             reader._pool = pool if self.speaks_tls and self._wire is json_http else None
@@ -236,6 +236,6 @@ class EtcdSnapshots:
             last = last[-_HASH:]
             yield piece
         if not size or size != expected:
-            raise NoReply(f"{size:,} of {expected:,} bytes came")
+            raise NoReply(f"the snapshot ended after {size:,} of {expected:,} bytes")
         if digest.digest() != last:
-            raise NoReply("the data do not fit their hash")
+            raise NoReply("the snapshot does not match its hash")

@@ -1,4 +1,4 @@
-"""Claims the keys of the configuration that serve etcd, and checks their rules."""
+"""Declares and validates the configuration keys for etcd."""
 
 from __future__ import annotations
 

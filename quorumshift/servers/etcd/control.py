@@ -1,10 +1,10 @@
-"""etcd 3.5 and later, asked and changed through its JSON gateway or over gRPC.
+"""etcd 3.5 and later, observed and changed through its JSON gateway or over gRPC.
 
 How its server changes members (``server/etcdserver/server.go``, and seen on 3.5.1):
 
 - It admits nobody while a voter's connection is closed or younger than five seconds (503
   ``unhealthy cluster``, option ``--strict-reconfig-check``). A voter that is frozen or silently cut
-  off counts as connected. So etcd's yes does not prove that a change is safe; the planner's own
+  off counts as connected. So etcd's consent does not prove that a change is safe; the planner's own
   rule for the tolerance does. A dead voter is removed at once, a living one only if enough others
   are connected. We believe the first node that refuses: asking the others until one agrees would go
   around a safety rule. Newer servers admit beside a dead voter if enough others are connected
@@ -51,7 +51,7 @@ _REMOVE = "/v3/cluster/member/remove"
 class EtcdRaft(Changes):
     """A cluster of etcd members (implements :class:`~quorumshift.ports.RaftControl`).
 
-    ``client``: asks them. ``timeout``: seconds for one call to one node; :meth:`observe` takes at
+    ``client``: calls them. ``timeout``: seconds for one call to one node; :meth:`observe` takes at
     most two of them, however many nodes are unreachable, and a third to test the user's role.
     To sign in takes up to three seconds more, at all voters at once. A learner that needs a new
     token comes after them. ``peer_port``: the same on every node.
@@ -122,7 +122,7 @@ class EtcdRaft(Changes):
         self._make(change, via)
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
-        """Move leadership to this voter, and see that it leads."""
+        """Move leadership to this voter, and check that it leads."""
         self._move_leadership(raft_id, via, _TRANSFER, {"targetID": raft_id})
 
     def _ask(self, address: str) -> EtcdStatus | NoStatus:
@@ -155,7 +155,8 @@ def _has_place(address: str, view: RaftView) -> bool:
 _LEARNER = "not supported for learner"
 _BUSY = 429
 _FAILED = 500
-"""From this HTTP status on, etcd may have begun the change before it failed: that is no *no*."""
+"""From this HTTP status on, etcd may have begun the change before it failed, so it is no
+refusal."""
 
 _NOT_YET = {
     "unhealthy cluster": "etcd changes members only when the voters have been connected for 5 s. "
@@ -200,7 +201,7 @@ def is_done(what: str, already: Sequence[str], address: str, response: JsonRespo
 
 
 def _lists_members(response: JsonResponse) -> bool:
-    """A change of members is answered with the new list. A transfer of leadership is not, so the
+    """Whether a response has the new member list. That of a leadership transfer does not, so the
     caller has to observe the cluster."""
     try:
         return bool(read_members(response.body))

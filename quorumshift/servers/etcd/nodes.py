@@ -195,7 +195,7 @@ class EtcdNodes:
 def _without_refusing(
     statuses: Sequence[EtcdStatus],
 ) -> tuple[list[EtcdStatus], list[NoStatus]]:
-    """Take out the nodes that refuse our user though others accept it. etcd 3.5.0 to 3.5.4 does so
+    """Leave out the nodes that refuse our user though others accept it. etcd 3.5.0 to 3.5.4 does so
     after it has got a snapshot, until it is started again (etcd-io/etcd issue 13134)."""
     voters = [one for one in statuses if not one.report.learns]
     refuse = [one for one in voters if one.refusal]

@@ -1,4 +1,4 @@
-"""etcd's JSON in the domain's words.
+"""Parses etcd's JSON into domain objects.
 
 In protobuf's JSON mapping, ids and indexes are decimal strings, and a field with its default value
 is left out: no ``leader`` means that there is none, no ``isLearner`` means a voter. Anything that
@@ -46,8 +46,8 @@ class EtcdStatus(NodeStatus):
 
     @property
     def confirms(self) -> bool:
-        """Whether it can read the member list through a quorum. An unreadable version counts as an
-        old one."""
+        """Whether the node can read the member list through a quorum. An unreadable version counts
+        as an old one."""
         found = re.match(r"(\d+)\.(\d+)\.", self.version)
         modern = found is not None and (int(found[1]), int(found[2])) >= OLDEST
         return modern and not self.report.learns

@@ -1,4 +1,4 @@
-"""Claims the keys of the configuration that serve a team's own Raft, and checks their rules.
+"""Declares and validates the configuration keys for a team's own Raft.
 
 ``[raft.http]`` maps an existing admin API to the calls that a handover needs; docs/your-own-raft.md
 explains its keys.

@@ -81,9 +81,9 @@ UNKNOWN_CALLS = (
     http.client.METHOD_NOT_ALLOWED,
     http.client.NOT_IMPLEMENTED,
 )
-"""Such a node does not know the call."""
+"""The HTTP statuses of a node that does not implement the call."""
 STRANGERS = (http.client.UNAUTHORIZED, http.client.FORBIDDEN)
-"""Such a node does not know us."""
+"""The HTTP statuses of a node that rejects our credentials."""
 TOKEN = (
     "Correct the token in the nodes' secret (raft.secret); `quorumshift raft check` takes it from "
     "QUORUMSHIFT_RAFT_TOKEN"
@@ -96,7 +96,7 @@ class HttpRaft(Changes):
     """Implements :class:`~quorumshift.ports.RaftControl`.
 
     ``port``: the same on every node.
-    ``access``: how the nodes let us in; ``None``: they let everybody in, over plain HTTP.
+    ``access``: the credentials; ``None``: no authentication, and plain HTTP.
     ``timeout``: seconds for one call to one node; :meth:`observe` takes at most two of them,
     however many nodes are unreachable.
     ``dialect``: what the service's Raft can do.
@@ -177,7 +177,7 @@ class HttpRaft(Changes):
         self._make(change, via)
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
-        """Move leadership to this voter, and see that it leads."""
+        """Move leadership to this voter, and check that it leads."""
         self._move_leadership(raft_id, via, LEADER, {"id": raft_id})
 
     def _ask_all(self, addresses: Sequence[str], seconds: float) -> list[HttpStatus | NoStatus]:
@@ -246,8 +246,7 @@ class HttpRaft(Changes):
             return NoStatus(f"{address}: {error}")
 
     def _with_ports(self, status: HttpStatus | NoStatus) -> HttpStatus | NoStatus:
-        """A member list has no ports. Add the known ones, so that a follower leads to its
-        leader."""
+        """Add the known ports to a member list, so that the leader is found through a follower."""
         if isinstance(status, HttpStatus) and has_port(status.address):
             self._own_ports[status.report.raft_id] = status.address
         if not (self._own_ports and isinstance(status, HttpStatus) and status.members):

@@ -1,6 +1,6 @@
 """A service that is asked through an admin API of its own, as ``[raft.http]`` maps it.
 
-Its answers are put into the words of the contract, and confirmed in the same way. Such an API has
+Its answers are translated into our HTTP contract, and confirmed in the same way. Such an API has
 promised nothing about changes: a repetition may do harm, and 200 may only mean *begun*. So a change
 is sent only if a confirmed view shows that it is due, and is made when the next view shows it.
 """
@@ -67,7 +67,7 @@ class MappedRaft(HttpRaft):
         self._change("remove", raft_id, via)
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
-        """Move leadership to this voter, and see that it leads."""
+        """Move leadership to this voter, and check that it leads."""
         self._change("transfer", raft_id, via)
 
     def _change(self, kind: str, whom: str, via: Sequence[str]) -> None:
@@ -115,7 +115,7 @@ class MappedRaft(HttpRaft):
                 raise ValueError("it has none yet")
         except (NotSent, NoReply, ValueError) as error:
             raise Transient(
-                f"Cannot admit {address}: it does not tell its id ({error}). {LOOK_AGAIN}"
+                f"Cannot admit {address}: it does not report its id ({error}). {LOOK_AGAIN}"
             ) from None
         return raft_id, address
 
@@ -155,7 +155,7 @@ class MappedRaft(HttpRaft):
 
 
 def as_agreed(api: AdminApi, address: str, facts: Mapping[str, Any]) -> dict[str, Any]:
-    """The status of the contract, from what the node at ``address`` sent. Raises ``ValueError``.
+    """Convert a node's response to the contract's status. Raises ``ValueError``.
 
     What the API does not send is made up, to be read only: the list then never counts as committed.
     """
@@ -191,8 +191,9 @@ def as_agreed(api: AdminApi, address: str, facts: Mapping[str, Any]) -> dict[str
 
 
 def _committed(value: Any, applied: Any) -> bool:
-    """``value``: yes or no, or the index of the configuration. hashicorp/raft sends 0 for every
-    configuration (``GetConfiguration().Index()``, seen with 1.1.2), so that proves nothing."""
+    """Whether the configuration is committed. ``value``: a boolean, or its index. hashicorp/raft
+    sends 0 for every configuration (``GetConfiguration().Index()``, seen with 1.1.2), so that
+    proves nothing."""
     if isinstance(value, bool):
         return value
     if not (isinstance(value, int) and value > 0):
@@ -226,7 +227,7 @@ def _votes(api: AdminApi, members: Sequence[Any]) -> list[Any]:
 
 
 def _role(value: Any) -> str:
-    """A word that is not known is an error: a voter must never be taken for a learner."""
+    """Parse a role. An unknown one is an error: a voter must never be taken for a learner."""
     word = str(value).lower()
     if word not in _ROLES:
         raise ValueError(
@@ -237,7 +238,7 @@ def _role(value: Any) -> str:
 
 
 def _host(value: Any) -> str:
-    """Of an address, with or without scheme and port."""
+    """The host of an address, which may have a scheme and a port."""
     text = str(value)
     host = ip_address(text) or urlsplit(text if "//" in text else f"//{text}").hostname or text
     return ip_address(host) or host

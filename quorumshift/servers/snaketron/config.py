@@ -1,4 +1,4 @@
-"""Claims the keys of the configuration that serve SnakeTron, and checks their rules.
+"""Declares and validates the configuration keys for SnakeTron.
 
 SnakeTron's nodes register their Raft ids in PostgreSQL: ``[discovery]`` makes the functions read
 them there, and ``[database]`` says how to connect.

@@ -62,7 +62,7 @@ class _Change:
     ``call``: the request.
     ``done``: whether a view shows the change.
     ``already``: the reason that means that it was made before.
-    ``repeat``: the nodes repeat it themselves, whatever the reason for a no.
+    ``repeat``: the nodes repeat it themselves, whatever the reason for a refusal.
     """
 
     what: str
@@ -93,7 +93,7 @@ class SnaketronRaft:
 
     ``port``: of gRPC, the same on every node. ``timeout``: seconds for one call to one node;
     :meth:`observe` takes at most that long, however many nodes are down, plus the time to read
-    the registry. ``registry``: the table of servers. It has the ids of nodes that do not tell
+    the registry. ``registry``: the table of servers. It has the ids of nodes that do not report
     theirs, and the nodes that it lists as alive are asked too. ``None``: every node must speak the
     extension.
     """
@@ -152,7 +152,7 @@ class SnaketronRaft:
         _make(nodes, change, nodes.via)
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
-        """Move leadership to this voter, and see that it leads.
+        """Move leadership to this voter, and check that it leads.
 
         The request goes to the leader. If that has only the first contract, it goes to the voter
         itself, which then stands for election.

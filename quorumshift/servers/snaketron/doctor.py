@@ -11,7 +11,7 @@ from quorumshift.doctor.raft import read_observation
 
 @check("database")
 def check_database(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
-    """Only the functions can reach the database, so their observation is the test."""
+    """Check the database through the functions' observation: only they can reach it."""
     if expected.configuration.discovery.kind != FROM_DATABASE:
         return
     if facts[read_observation].value is not None:

@@ -1,6 +1,6 @@
 """Makes one short connection to PostgreSQL, with one deadline, and explains its errors.
 
-Something else than PostgreSQL may listen on the port: it may refuse, stay silent, send one byte
+Something else than PostgreSQL may listen on the port: it may refuse, hang, send one byte
 at a time or send nonsense. So we open the socket ourselves, with TLS, and pg8000 reads and writes
 through it.
 """
@@ -49,7 +49,7 @@ class DatabaseSecret:
         )
 
     def __call__(self) -> Credentials:
-        """What the secret says now. Raises ``MissingResource`` if it cannot be read or lacks a key;
+        """Read the secret. Raises ``MissingResource`` if it cannot be read or lacks a key;
         the error never quotes the secret."""
         secret = self._secret
         values = secret.read()
@@ -181,7 +181,7 @@ class _Wire:
         self._unsent = bytearray()
 
     def makefile(self, mode: str) -> _Wire:
-        """Itself. ``mode`` is always ``rwb`` here."""
+        """Return this object as its own file. ``mode`` is always ``rwb`` here."""
         return self
 
     def read(self, size: int) -> bytes:
@@ -211,8 +211,7 @@ class _Wire:
         self._connection.close()
 
 
-# What can go wrong with a database, in our own words: what another try may cure, and what the
-# operator must mend.
+# Classifies database errors: those that a retry may cure, and those that the operator must fix.
 
 
 _MOST_TEXT = 200

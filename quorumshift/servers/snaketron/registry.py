@@ -37,12 +37,12 @@ or ``inet``."""
 class PostgresRegistry:
     """Implements ``ports.NodeRegistry``.
 
-    ``secret``: read for each question, so that a new password is used at once.
+    ``secret``: read for each query, so that a new password is used at once.
     ``region``: the value in the table's column; empty: any.
     ``port``: where every node must answer.
     ``tls``: ``verify-full`` or ``off``.
     ``ca_file``: the authorities to trust (PEM); ``None``: the system's.
-    ``timeout``: seconds for one question, from the connection to the last row. Each question has a
+    ``timeout``: seconds for one query, from the connection to the last row. Each query has a
     connection of its own, and a transaction that cannot write.
     """
 
@@ -67,7 +67,7 @@ class PostgresRegistry:
         self._made: ssl.SSLContext | None = None
 
     def servers(self) -> Registered:
-        """Who is alive now.
+        """List the live servers.
 
         Raises ``Transient`` if the database cannot answer now, ``MissingResource`` if it refuses,
         and ``InvalidConfiguration`` if the CA file cannot be used.

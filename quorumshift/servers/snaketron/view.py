@@ -98,9 +98,9 @@ def read_status(address: str, status: pb.RaftStatusResponse) -> NodeStatus:
     """Read one status."""
     node_id, leader = _id(status.node_id), _id(status.leader_id)
     if status.is_leader and not leader:
-        raise ValueError("it says that it leads, and does not say who it is")
+        raise ValueError("the node claims to lead, but reports no Raft id")
     if status.is_leader and node_id not in ("", leader):
-        raise ValueError(f"node {node_id} says that it leads, and that node {leader} does")
+        raise ValueError(f"node {node_id} claims to lead, but names node {leader} as leader")
     return NodeStatus(
         address=address,
         raft_id=node_id or (leader if status.is_leader else ""),
@@ -214,7 +214,8 @@ class Round:
 
     @property
     def leaders(self) -> list[NodeStatus]:
-        """Who leads in the highest term. More than one: these nodes are not one Raft cluster."""
+        """The nodes that lead in the highest term. More than one: these nodes are not one Raft
+        cluster."""
         term = max((one.term for one in self.statuses), default=0)
         return [one for one in self.statuses if one.leads and one.term == term]
 
@@ -226,8 +227,8 @@ class Round:
 
 
 def view_of(answers: Round) -> RaftView:
-    """The view. Its ``unknown`` is empty when the first contract is the only reason why the member
-    list is not confirmed."""
+    """Build the cluster's view. Its ``unknown`` is empty when the first contract is the only reason
+    why the member list is not confirmed."""
     members, membership, warnings = _listed(answers)
     warnings = (
         *answers.table.warnings,
@@ -263,8 +264,8 @@ def _inferred(
     """The members of a cluster that speaks the first contract, pieced together from who answers.
 
     Every living node joined by itself, and votes unless it is still catching up. A node that speaks
-    the extension does not join by itself: it waits outside and has no term. If it had one, it would
-    have sent the list.
+    the extension does not join by itself: it waits as a non-member and has no term. If it had one,
+    it would have sent the list.
     """
     members, warnings = [], []
     for one in answers.statuses:
@@ -405,7 +406,7 @@ class Server:
 
     ``raft_id``: the node's id in the Raft cluster, a decimal number.
     ``address``: where the node is asked.
-    ``status``: what the node says it is doing, in its own word.
+    ``status``: the state that the node reports.
     """
 
     raft_id: str
@@ -429,4 +430,4 @@ class NodeRegistry(Protocol):
     """Where the service's nodes register themselves."""
 
     def servers(self) -> Registered:
-        """Who is alive now. Raises ``MissingResource`` when another try cannot help."""
+        """List the live servers. Raises ``MissingResource`` when another try cannot help."""

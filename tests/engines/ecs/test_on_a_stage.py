@@ -317,7 +317,7 @@ def test_what_ecs_does_not_show_its_first_hook_has_kept(
     deployment = ours.start(execution)
     uncertain.shows_hook_details = False
     assert ours.deployments.of_execution(execution, ours.began) is None
-    with pytest.raises(Transient, match="whose it is will be known"):
+    with pytest.raises(Transient, match="its owner will be known"):
         ours.start(execution)
     (call,) = filter(
         None,

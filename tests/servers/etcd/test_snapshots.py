@@ -183,11 +183,11 @@ def message(blob: bytes, left: int = 0) -> bytes:
 @pytest.mark.parametrize(
     ("body", "says"),
     [
-        (message(DATA[:600], 400), "600 of 1,032 bytes came"),
-        (message(DATA[:600], 400) + message(DATA[600:]), "1,000 of 1,032 bytes came"),
-        (message(DATA) + message(b"x" * 32), "the data do not fit their hash"),
+        (message(DATA[:600], 400), "600 of 1,032 bytes"),
+        (message(DATA[:600], 400) + message(DATA[600:]), "1,000 of 1,032 bytes"),
+        (message(DATA) + message(b"x" * 32), "does not match its hash"),
         (b'{"error": {"message": "no space"}}\n', "no space"),
-        (b"", "0 of 0 bytes came"),
+        (b"", "0 of 0 bytes"),
         (b"<html>", "no usable answer"),
     ],
 )

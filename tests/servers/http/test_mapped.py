@@ -221,7 +221,7 @@ def test_an_address_that_two_members_have_names_nobody(nodes: Nodes, state: dict
 @pytest.mark.usefixtures("state")
 def test_a_new_node_is_asked_for_its_id(nodes: Nodes) -> None:
     raft, new = mapped(admit='POST /join {"node": {id}}'), nodes.at[2]
-    with pytest.raises(Transient, match="does not tell its id"):
+    with pytest.raises(Transient, match="does not report its id"):
         raft.admit(new, nodes.at)
     nodes.says[new] = {STATE: {"node": "five"}}
     with pytest.raises(ChangeRefused, match="in quotes"):

@@ -302,8 +302,8 @@ def test_nobody_to_ask(world: World) -> None:
 BAD: dict[str, tuple[dict[str, object], str]] = {
     "odd-id": ({"node_id": "one", "leader_id": ""}, "'one' is not a Raft id"),
     "odd-leader": ({"leader_id": "1\n2"}, "is not a Raft id"),
-    "leads-unnamed": ({"is_leader": True, "leader_id": ""}, "does not say who it is"),
-    "leads-as-another": ({"is_leader": True, "leader_id": "2"}, "node 2 does"),
+    "leads-unnamed": ({"is_leader": True, "leader_id": ""}, "reports no Raft id"),
+    "leads-as-another": ({"is_leader": True, "leader_id": "2"}, "names node 2 as leader"),
     "no-member-id": ({"members": [member("", "127.0.0.9")]}, "has no id"),
     "no-address": ({"members": [member("3", "game.example")]}, "expected IP:port"),
     "twice": ({"members": [member("3", "127.0.0.9"), member("3", "127.0.0.8")]}, "same id"),

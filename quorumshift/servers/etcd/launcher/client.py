@@ -35,11 +35,11 @@ class Refused(NoAnswer):
 
 
 class Silent(NoAnswer):
-    """No answer in time; whether the request took effect is not known."""
+    """A request timed out; whether it took effect is unknown."""
 
 
 class Declined(NoAnswer):
-    """The member answered, and said no: no leader, a dropped proposal, a learner."""
+    """The member refused the request: no leader, a dropped proposal, or it is a learner."""
 
 
 class Unauthenticated(Declined):
@@ -83,7 +83,7 @@ class Status:
 
     @property
     def leads(self) -> bool:
-        """It says that it is the leader."""
+        """Whether the member claims to be the leader."""
         return self.leader == self.raft_id
 
 
@@ -120,7 +120,7 @@ class Gateway:
         return await self.send(address, head.replaced(authorization=self._token), body)
 
     async def send(self, address: str, head: wire.Head, body: bytes) -> Any:
-        """As :meth:`post`, with these very headers."""
+        """Like :meth:`post`, with exactly these headers."""
         try:
             async with self._connections.exchange(address, head.with_body(body)) as (
                 response,
@@ -178,7 +178,7 @@ class Gateway:
 
 @contextlib.contextmanager
 def _expected(address: str) -> Iterator[None]:
-    """An answer that is not etcd's counts as none. Anything may listen at an address that was used
+    """Treat a response that is not etcd's as none. Anything may listen at an address that was used
     before, and the launcher of a voter must not end because of it."""
     try:
         yield
@@ -203,24 +203,24 @@ def _error(answer: bytes) -> dict[str, Any]:
     return response if isinstance(response, dict) else {"error": str(response)[:200]}
 
 
-# Who leads and who is a member, as this task last learnt it.
+# Tracks the cluster's leader and members for this task.
 #
-# Everything is forwarded to the leader. A follower would pass a write on, and lose it without a
-# word if leadership moved at that moment; the leader says at once that it dropped it. A learner
+# Everything is forwarded to the leader. A follower would pass a write on, and lose it without an
+# error if leadership moved at that moment; the leader reports at once that it dropped it. A learner
 # serves neither writes nor linearizable reads. And a handover never removes the leader.
 #
-# Evidence ends the trust in a leader (a refusal, another term), and silence does not: on a busy
-# machine every answer is late. Silence makes the view ask the others too. If one of them leads in a
-# higher term, that is evidence.
+# Evidence ends the trust in a leader (a refusal, another term), and a timeout does not: on a busy
+# machine every answer is late. A timeout makes the view ask the others too. If one of them leads in
+# a higher term, that is evidence.
 
 
 log = logging.getLogger(__name__)
 CALM_SECONDS = 0.5
-"""Between two polls while a leader serves."""
+"""The poll interval while a leader serves."""
 WATCHFUL_SECONDS = 0.2
-"""The same while this task waits to be admitted, or has heard of no leader for long."""
+"""The poll interval while this task awaits admission, or has long known no leader."""
 HASTY_SECONDS = 0.03
-"""The same during an election."""
+"""The poll interval during an election."""
 _ELECTION_SECONDS = 10.0
 _SOON_SECONDS = 0.2
 _ASK_SECONDS = 2.0
@@ -249,7 +249,7 @@ class Leader:
             del self._limits[limit]
 
     def supersede(self) -> None:
-        """Another term has a leader."""
+        """Mark this leader as superseded by the leader of another term."""
         self.superseded.set()
         now = asyncio.get_running_loop().time()
         for limit, grace in self._limits.items():
@@ -258,8 +258,9 @@ class Leader:
 
 
 class View:
-    """``members``: the newest list that a leader has confirmed. ``responder``: the voter that last
-    answered a search; without a leader, users get its answer. ``watchful``: poll more often.
+    """The cluster as this task knows it. ``members``: the newest list that a leader has confirmed.
+    ``responder``: the voter that last answered a search; without a leader, users get its answer.
+    ``watchful``: poll more often.
 
     ``peers``: gives the addresses of tasks. ``hasty``: instead of :data:`HASTY_SECONDS`.
     """
@@ -286,12 +287,12 @@ class View:
 
     @property
     def leader(self) -> Leader | None:
-        """The member that says it leads, in the highest term heard of; ``None`` while in doubt."""
+        """The member that claims to lead, in the highest known term; ``None`` while unverified."""
         return self._leader if self._trusted.is_set() else None
 
     async def find_leader(self, seconds: float | None) -> Leader | None:
-        """The leader, as soon as one is known; ``None`` if that takes too long, or if it was
-        doubted again meanwhile."""
+        """Wait for a leader, and return it; ``None`` if that takes too long, or if it was
+        distrusted again meanwhile."""
         if self.leader is None:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(seconds):
@@ -299,7 +300,7 @@ class View:
         return self.leader
 
     def doubt(self, leader: Leader) -> None:
-        """It has refused a request: poll again before anything else goes to it."""
+        """Distrust a leader that refused a request: poll again before sending it another."""
         if leader is self._leader:
             self._trusted.clear()
             self._wake.set()
@@ -323,14 +324,14 @@ class View:
         return asyncio.get_running_loop().time() - self._confirmed_at
 
     async def _poll(self) -> bool:
-        """Whether a leader answered."""
+        """Poll once, and return whether a leader answered."""
         if self.leader is not None and await self._answers(self.leader):
             return True
         await self._search()
         return self.leader is not None and await self._answers(self.leader)
 
     async def _answers(self, leader: Leader) -> bool:
-        """Whether it answers soon; if not, it is still waited for in the background."""
+        """Whether the leader answers soon; if not, the wait continues in the background."""
         if leader.poll is None or leader.poll.done():
             leader.poll = asyncio.create_task(self._confirm(leader))
         await asyncio.wait([leader.poll], timeout=_SOON_SECONDS)
@@ -355,7 +356,7 @@ class View:
         return True
 
     async def _search(self) -> None:
-        """Ask everybody for their status. Who is slow is waited for in the background, and not
+        """Ask all nodes for their status. A slow one is awaited in the background, not
         asked twice."""
         self._asking = {at: task for at, task in self._asking.items() if not task.done()}
         candidates = {member.address for member in self.members if not member.learner}

@@ -94,7 +94,7 @@ async def check(options: Sequence[str], environment: Mapping[str, str] = os.envi
             given[name] = name.removeprefix("ETCD_").lower().replace("_", "-")
     for written, option in given.items():
         if _RESERVED_OPTIONS.fullmatch(option):
-            raise LaunchError(f"{written.partition('=')[0]} is the launcher's to set; remove it")
+            raise LaunchError(f"{written.partition('=')[0]} is set by the launcher; remove it")
     # With the options: etcd refuses one that it does not know before it prints its version.
     version = version_of(await output("etcd", *options, "--version"))
     shown = ".".join(map(str, version)) or "of an unknown version"
@@ -123,12 +123,12 @@ class Etcd:
 
     @property
     def runs(self) -> bool:
-        """Whether it was started and has not ended."""
+        """Whether etcd was started and has not exited."""
         return self._process is not None and self._process.returncode is None
 
     @property
     def has_data(self) -> bool:
-        """Whether it has written a log, so that it may have voted or acknowledged a write."""
+        """Whether etcd has written a log, so that it may have voted or acknowledged a write."""
         return (self._directory / "member" / "wal").exists()
 
     async def run(self, start: Start, *, alone: bool = False) -> int:
@@ -158,12 +158,12 @@ class Etcd:
         shutil.rmtree(self._directory, ignore_errors=True)
 
     async def ended(self) -> None:
-        """Wait until it does not run."""
+        """Wait until etcd has exited."""
         if self._process is not None:
             await self._process.wait()
 
     async def stop(self, seconds: float = _STOP_SECONDS) -> None:
-        """Stop it, with SIGKILL after ``seconds``."""
+        """Stop etcd, with SIGKILL after ``seconds``."""
         if self._process is not None:
             await stop(self._process, seconds)
 

@@ -60,7 +60,7 @@ class Proxy:
         return await wire.serve(self._task.address, self._task.service_port, self._serve)
 
     async def drain(self) -> None:
-        """Ask clients to leave, and return when no JSON request is under way."""
+        """Ask clients to leave, and return when no JSON request is in progress."""
         self._draining.set()
         while True:
             await asyncio.sleep(CALM_SECONDS)
@@ -163,7 +163,7 @@ class Proxy:
 
     async def _removal(self, address: str) -> None:
         """Return when the member at ``address`` has been removed. One whose host is lost closes no
-        connection, and a watch would stay silent for ever."""
+        connection, and a watch would hang for ever."""
         listed = False
         while True:
             now = any(member.address == address for member in self._view.members)
@@ -174,7 +174,7 @@ class Proxy:
 
 
 async def _first_of(*parts: Coroutine[Any, Any, object]) -> None:
-    """Run all until one ends or fails."""
+    """Run these concurrently until one ends or fails."""
     tasks = [asyncio.create_task(part) for part in parts]
     try:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -203,7 +203,7 @@ async def _copy(reader: wire.Reader, writer: wire.Writer) -> None:
 
 
 PATHS = ("/v3/kv/", "/v3/lease/grant", "/v3/lease/revoke")
-"""The requests that begin with these have one answer, which comes soon."""
+"""Path prefixes of the requests that get a single, prompt response."""
 _READ, _PUT = "/v3/kv/range", "/v3/kv/put"
 _RETRY_SECONDS = 8.0
 """For an election; also how long a deposed leader may take to answer a write. etcd's limit is 7."""
@@ -213,9 +213,9 @@ _ERROR_BYTES = 65536
 _NOT_APPLIED = (b"raft proposal dropped", b"rpc not supported for learner")
 _HEADER = re.compile(rb'"revision": ?"(\d+)", ?"raft_term": ?"(\d+)"')
 _OPERATIONS = 128
-"""In one transaction, by etcd's default."""
+"""The most operations in one transaction, by etcd's default."""
 _REVISIONS = 8 * _OPERATIONS
-"""So much history is searched at most."""
+"""The most revisions of history that are searched."""
 _UNAVAILABLE = 14
 
 
@@ -242,14 +242,15 @@ class _Request:
 
 
 class Forwarder:
-    """``connections`` and ``gateway`` lead to etcd without the launcher's own identity."""
+    """Forwards JSON requests. ``connections`` and ``gateway`` do not use the launcher's
+    identity."""
 
     def __init__(self, view: View, connections: wire.Connections, gateway: Gateway) -> None:
         self._view = view
         self._connections = connections
         self._gateway = gateway
         self._revision = 0
-        """Of an answer that has passed: every later write has a higher one."""
+        """The revision of a response that was forwarded: every later write has a higher one."""
 
     async def forward(self, head: wire.Head, body: bytes, client: wire.Writer, close: bool) -> None:
         """Answer the request. Raises one of ``wire.BROKEN`` if an answer breaks off half-way."""
@@ -389,7 +390,7 @@ def first_write(history: Sequence[Any], value: str, before: int) -> int | None:
 
 
 def _bytes(text: str) -> bytes:
-    """etcd takes both alphabets of base64, with or without padding."""
+    """Decode base64 as etcd does: either alphabet, with or without padding."""
     return base64.urlsafe_b64decode(f"{text}==")
 
 
@@ -413,7 +414,7 @@ class Relay:
     def __init__(self, client: wire.Writer) -> None:
         self._client = client
         self._streams: set[int] = set()
-        """Those whose answer has begun and not ended: watches and leases."""
+        """The streams whose response has begun and not ended: watches and leases."""
 
     async def requests(self, reader: wire.Reader, upstream: wire.Writer) -> None:
         """Pass the client's frames on. Raises one of ``wire.BROKEN`` at their end."""
@@ -425,7 +426,7 @@ class Relay:
             await upstream.drain()
 
     async def answers(self, reader: wire.Reader) -> None:
-        """The same for the server's frames."""
+        """Pass the server's frames on. Raises as :meth:`requests` does."""
         while True:
             frame = await read_frame(reader)
             if frame[3] == _HEADERS and not frame[4] & _END_STREAM:
