@@ -22,7 +22,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     asked, handover = HandoverInput.read(event), wiring().handover
     last = handover.final_check(asked.deployment)
     found, invocation = last.found, HookInvocation(asked.deployment, asked.hook)
-    if found.passed and asked.hook == RETURNED:  # ECS hears it when this execution has ended
+    if found.passed and asked.hook == RETURNED:  # ECS gets it when this execution ends
         unsent = replace(found, evidence={**found.evidence, UNSENT: True})
         log(invocation.deployment, unsent, evidence, patience(None))
         found = handover.refreshed(last, asked.deployment).found

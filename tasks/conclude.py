@@ -21,8 +21,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.answer``: ``{"answered", "error", "cause", "handedBack"}``.
 
     ``handedBack``: the votes are with blue, as was asked for. If they are, and CodeDeploy does not
-    wait for an answer (it did not ask, or the deployment was stopped), the locks are removed here,
-    because the execution that would do it later may have ended. A handover that belongs to no
+    wait for a result (it invoked no hook, or the deployment was stopped), the locks are removed
+    here, because the execution that would do it later may have ended. A handover that belongs to no
     deployment notifies the operator if it has failed. One that brings the votes to blue before ECS
     continues with a deployment has nothing to refuse.
     """

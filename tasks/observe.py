@@ -19,7 +19,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     serves."""
     w, asked = wiring(), HandoverInput.read(event)
     look = w.handover.observe(asked.deployment or None)
-    if asked.goal is None:  # a command asks, which may be of another release
+    if asked.goal is None:  # a command calls, perhaps of another release
         from quorumshift.domain.request.request import KEYS
 
         look = replace(look, release=StackRelease(VERSION, KEYS))

@@ -14,7 +14,7 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.verification``: the verdict. Raises ``ClusterUnsafe`` and ``ClusterUnsettled``, or
     ``DeploymentActive`` if the reason is another deployment that started after ``ValidateRequest``
-    had looked.
+    had checked.
 
     The function itself waits for an election to end, until the deadline of the policy. A Retry of
     the state machine could not do that: a stable cluster takes two polls some time apart, and a new
@@ -29,6 +29,6 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         if other is None:
             raise
         raise DeploymentActive(
-            f"deployment {other} is under way and moves the votes: {error}. Wait until it has "
+            f"deployment {other} is running and moves the votes: {error}. Wait until it has "
             "ended, or stop it, then deploy again"
         ) from error

@@ -68,7 +68,7 @@ def engine() -> Engine:
 
 
 def hook_answers() -> HookAnswers:
-    """Sends the results of hooks."""
+    """Build the adapter that sends the results of hooks."""
     return engine().hook_answers(client)
 
 
@@ -78,7 +78,7 @@ def evidence() -> Evidence:
 
 
 def patience(context: object) -> RetryBudget:
-    """How long this invocation may wait for AWS. Needs no settings."""
+    """This invocation's retry budget for AWS calls. Needs no settings."""
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.usecases.retries import RetryBudget
 

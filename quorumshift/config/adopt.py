@@ -39,7 +39,7 @@ _NEEDS = {
 }
 """Key → the keys that it requires. These may require others."""
 _NEEDS_BY_RULE = {**_NEEDS, "production_listener": ("load_balancer",)}
-"""The same if the engine adds a rule of its own to the listener."""
+"""Like ``_NEEDS``, if the engine adds a rule of its own to the listener."""
 _JSON_KEY = r"[A-Za-z0-9_.-]{1,100}"
 _ADDRESS = r"(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)\.){3}(?:25[0-5]|2[0-4]\d|1?\d?\d)"
 _ROLE = r"arn:aws[a-z-]*:iam::\d{12}:role/[A-Za-z0-9+=,.@_/-]{1,512}"
@@ -147,7 +147,7 @@ class Adopt:
 
     @property
     def looked_for(self) -> tuple[str, ...]:
-        """The keys with a value that ``quorumshift doctor`` looks for in the account."""
+        """The keys with a value that ``quorumshift doctor`` checks in the account."""
         given = (one.name for one in fields(self) if getattr(self, one.name))
         return tuple(name for name in given if name not in _NOT_CHECKED)
 

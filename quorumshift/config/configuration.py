@@ -57,7 +57,7 @@ class Configuration:
 
     @property
     def created_for_ecs(self) -> bool:
-        """Whether the stack of deployments creates the service, with its rules and hooks."""
+        """Whether the deployment stack creates the service, with its rules and hooks."""
         return self._engine.hooks_in_service(self) and not self.adopt.service
 
     @property

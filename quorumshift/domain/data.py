@@ -181,7 +181,7 @@ def _read_list(make: Callable[[list[Any]], Any], read: Reader, value: Any) -> An
     items: list[Any] = []
     try:
         for item in value:
-            items.append(read(item))  # where it failed is how far it came
+            items.append(read(item))  # the count so far is the failing index
     except _Misfit as wrong:
         raise wrong.within(f"[{len(items)}]") from None
     return make(items)
@@ -230,7 +230,6 @@ def _fields(kind: Any) -> tuple[tuple[str, str, Reader, Any], ...]:
 
 @functools.cache
 def _keys(kind: Any) -> tuple[tuple[str, str], ...]:
-    """Key and name of each field."""
     return tuple((key_of(field), field.name) for field in dataclasses.fields(kind))
 
 

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from typing import Any
 
 VERSION = "0.2.0"
-"""Of all three distributions."""
+"""The version of all three distributions."""
 FORMAT = 3
-"""Of the configuration files that this release writes. Formats 1 and 2 did not name themselves."""
+"""The configuration format that this release writes. Formats 1 and 2 had no format key."""
 UPGRADE = "update the stacks first (docs/upgrading.md)"
 
 

@@ -29,12 +29,12 @@ _MEANT_BY_MARKDOWN = re.compile(r"[\\`*\[\]|]")
 
 
 def page(text: str) -> str:
-    """Text on a terminal or in a message. Newlines and tabs stay."""
+    """Escape text for a terminal or a message. Newlines and tabs stay."""
     return _UNSAFE.sub(_escape, text.replace("\r\n", "\n"))
 
 
 def one_line(text: object) -> str:
-    """One line on a terminal, in a table, or in a function's log. A line break becomes a space."""
+    """Escape text as one line for a terminal, a table or a log. A line break becomes a space."""
     return page(_BREAKS.sub(" ", str(text))).replace("\t", " ")
 
 
@@ -61,7 +61,7 @@ def job_data(text: str, more: str = "") -> str:
 
 
 def markdown(text: object) -> str:
-    """Text on GitHub that stays in its cell of a table, and is no HTML, link or mention."""
+    """Escape text for GitHub: it stays in its table cell, and is no HTML, link or mention."""
     shown = _MEANT_BY_MARKDOWN.sub(r"\\\g<0>", one_line(text))
     return shown.replace("&", "&amp;").replace("<", "&lt;").replace("@", "&#64;")
 
@@ -76,12 +76,12 @@ def _json_escape(found: re.Match[str]) -> str:
 
 
 def comma_list(names: Iterable[str]) -> str:
-    """``a, b, c``; ``none`` where there are none."""
+    """Join names as ``a, b, c``; ``none`` if there are none."""
     return ", ".join(names) or "none"
 
 
 def and_list(names: Sequence[str]) -> str:
-    """``a, b and c``. There must be at least one."""
+    """Join names as ``a, b and c``. There must be at least one."""
     *others, last = names
     return f"{', '.join(others)} and {last}" if others else last
 

@@ -1,1 +1,1 @@
-"""What the tasks do, in terms of ports and domain alone."""
+"""The logic of the Lambda functions, in terms of ports and domain alone."""

@@ -127,7 +127,7 @@ class Approver:
             _refuse_opposite(deployment, said, approved=approved)
         if not (approved and known.pause is HANDOVER):
             self.answers.answer(deployment, known.question, approved)
-        elif known.question:  # a yes to CodeDeploy ends blue, so only the handover says it
+        elif known.question:  # a pass stops blue, so only the handover sends it
             self.handovers.start(deployment, known.question, Colour.GREEN)
         return known.pause, said
 
@@ -148,4 +148,4 @@ class Approver:
 def _refuse_opposite(deployment: str, said: HookResult, *, approved: bool) -> None:
     if said.passed is not approved:
         then = "to end it: `quorumshift stop`" if said.passed else "it is rolled back"
-        raise InvalidRequest(f"deployment {deployment} has its answer ({said.reason}); {then}")
+        raise InvalidRequest(f"deployment {deployment} is already decided ({said.reason}); {then}")

@@ -65,7 +65,7 @@ class Bootstrapper:
     def plan(
         self, found: RecoveryPlan, seen: ClusterObservation, *, has_snapshot: bool
     ) -> RecoveryPlan:
-        """What ``quorumshift recover`` offers if no voter answers. Nothing changes."""
+        """Plan what ``quorumshift recover`` offers if no voter answers. Changes nothing."""
         tasks = self._statuses(seen)
         return plan_bootstrap(found, self.store.read(), seen, tasks, has_snapshot=has_snapshot)
 
@@ -111,7 +111,7 @@ class Bootstrapper:
             record = self.store.read()
 
     def _write(self, record: BootstrapRecord) -> BootstrapRecord:
-        """Try to store it. Returns what is stored then, which another function may have written."""
+        """Try to store the record. Returns the stored one, which may be another function's."""
         self.store.write(record)
         stored = self.store.read()
         if stored is None or stored.version < record.version:
@@ -125,7 +125,7 @@ class Bootstrapper:
         return step.reason
 
     def _notify(self, step: BootstrapStep, version: int) -> None:
-        """Once a day. A message that fails is sent by a later run."""
+        """Notify the operator, at most once a day. A later run resends a message that failed."""
         now, cause = self.clock.now(), f"bootstrap-{version}-{step.alert.replace(' ', '-')}"
         today = f"{cause}-{now // SAME_PROBLEM_SECONDS:.0f}"
         if not self.sent.was_sent(today) and self.sent.claim(

@@ -162,7 +162,7 @@ class Finalizer:
 
     def give_back_locks(self, deployment: str | None) -> str:
         """Release the locks as soon as the votes are back with blue: until then they keep the
-        rollback from ending tasks. ``None``: between deployments.
+        rollback from stopping tasks. ``None``: between deployments.
 
         Locks are kept while this or another deployment runs, while tasks vote that do not serve,
         and while it is not known who votes. The returned sentence says so; empty: they were
@@ -241,7 +241,7 @@ class Finalizer:
     def _is_final(self, deployment: Deployment) -> bool:
         if may_be_final(deployment):
             return must_go_on(deployment, self.observer.observe(deployment.id))
-        # Blue may be ending. A cluster that cannot be seen does not hold up the stop.
+        # Blue may be stopping. A cluster that cannot be observed does not delay the stop.
         running = deployment.progress is Progress.RUNNING
         handed_over = running and deployment.stage(HANDOVER_STAGE) is StageStatus.DONE
         return handed_over and must_go_on(

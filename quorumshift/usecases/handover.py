@@ -76,7 +76,7 @@ class Handover:
 
     def observe(self, deployment: str | None) -> ClusterState:
         """Observe nodes, votes, locks and the deployment. With ``None``, the result names the
-        deployment that is under way, if there is one."""
+        deployment that is in progress, if there is one."""
         if deployment is None:
             return ClusterState(self._observer.observe(None), False, self.busy())
         described = self._deployments.brief(deployment)
@@ -85,7 +85,7 @@ class Handover:
         return ClusterState(self._observer.observe(deployment), stopped, superseded=over)
 
     def busy(self) -> str:
-        """The deployment that is under way; empty: none is."""
+        """The id of the deployment in progress; empty: there is none."""
         return self._deployments.active() or ""
 
     def act(self, planned: Iteration, state: ClusterState, deployment: str | None) -> StepResult:
@@ -163,9 +163,8 @@ class Handover:
     def _unreachable(
         self, step: Step, seen: ClusterObservation, *, admits_voter: bool
     ) -> list[str]:
-        """If the step gives up a vote or a lock, or adds a vote that does not count yet: the voters
-        that answered when it was planned, and do not answer now. Without them it might be one vote
-        too many."""
+        """The voters that became unreachable since the step was planned, if it gives up a vote or a
+        lock, or adds a vote that does not count yet. Without them it might be one vote too many."""
         weakens = admits_voter or step.kind in (StepKind.REMOVE, StepKind.RELEASE, StepKind.END)
         given_up = seen.node(step.address) if weakens else None
         if given_up is None or (step.kind is StepKind.REMOVE and given_up.report is None):
@@ -179,7 +178,7 @@ class Handover:
         return [address for address in others if address not in answer]
 
     def refreshed(self, last: FinalCheck, deployment: str) -> FinalCheck:
-        """``last``, or a new observation if it is no longer fresh."""
+        """Return ``last``, or a new observation if ``last`` is stale."""
         fresh = self._clock.now() - last.at <= FRESH_SECONDS
         return last if fresh else self.final_check(deployment)
 

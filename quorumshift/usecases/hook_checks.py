@@ -135,7 +135,7 @@ class HookChecks:
             reason = f"blue answers, and green does not: {unanswered}"
             return HookResult(name, False, reason, evidence)
         # The API shows new weights before the listener follows them, and a reply does not say who
-        # gave it. That is harmless only if green has itself answered all that is asked.
+        # sent it. That is harmless only if green has itself answered all that is asked.
         if unanswered or not self.addresses.port or self.trial.requests or self.own:
             self.clock.sleep(self.addresses.listener_seconds)
         url = self.addresses.test_url.rstrip("/")
@@ -211,7 +211,7 @@ class HookChecks:
         return self.own.ask(described, check)
 
     def _hold(self, deployment: str) -> None:
-        """Lock as much of a quorum as possible. After the answer *no* CodeDeploy ends green at
+        """Lock as much of a quorum as possible. After a failed hook CodeDeploy stops green at
         once, and the votes that green took would be lost with it."""
         with contextlib.suppress(ChangeRefused):
             self.locks.lock_quorum(deployment)

@@ -87,7 +87,7 @@ def answer(
     request's options: no later hook would then wait for an approval."""
     logged = log(invocation.deployment, found, evidence, retries)
     if not logged and found.passed and invocation.asked:
-        raise Transient(f"the options of {invocation.deployment} could not be logged; ask again")
+        raise Transient(f"the options of {invocation.deployment} could not be logged; try again")
     if invocation.execution:
         asked, of = invocation.execution, invocation.deployment
         retries.call(lambda: answers.answer(of, asked, found.passed))

@@ -29,7 +29,7 @@ class HealthCheck:
 
 
 def retry_until(ask: Callable[[], _T], clock: Clock, deadline: float) -> _T:
-    """Ask again while ``ask`` raises ``Transient``. After ``deadline`` (epoch seconds) this raises
+    """Retry while ``ask`` raises ``Transient``. After ``deadline`` (epoch seconds) this raises
     it too."""
     while True:
         try:
@@ -57,7 +57,7 @@ class HealthWait:
         self._policy = policy
 
     def judge_once(self, deployment: str | None) -> HealthCheck:
-        """Poll once, and judge that."""
+        """Observe the cluster once, and judge its health."""
         seen = self._observe(deployment)
         return HealthCheck(seen, self._assess(seen))
 

@@ -42,7 +42,8 @@ from quorumshift.usecases.retries import RetryBudget, other_deployment
 from quorumshift.usecases.vote_locks import VoteLocks
 
 _LONGEST_PAUSE = 30.0
-"""Before the second observation. The policy's time may be longer than ``Keep`` may run."""
+"""The longest pause before the second observation. The policy's time may be longer than ``Keep``
+may run."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -307,8 +308,8 @@ class Alerter:
             self.sent.claim(cause)  # only now, so that a message that failed is sent again
 
     def report_gaps(self, gaps: Iterable[Gap], now: float) -> None:
-        """Notify the operator of each gap once a day. If the record of sent messages is out of
-        order, as it may be for the same reason, that is at every call."""
+        """Notify the operator of each gap once a day. If the record of sent messages is
+        unavailable, as it may be for the same reason, every call notifies."""
         causes = {f"{gap.code}-{now // SAME_PROBLEM_SECONDS:.0f}": gap for gap in gaps}
         with contextlib.suppress(Exception):
             causes = {cause: gap for cause, gap in causes.items() if not self.sent.was_sent(cause)}

@@ -107,7 +107,7 @@ class HandoverResumer:
     def after(self, ended: EndedHandover, hook: HookInvocation) -> Recovery:
         """Resume the handover if that makes sense, and return what was decided.
 
-        If CodeDeploy waits for an answer it must get one, so every error here ends in ``ANSWER``.
+        If CodeDeploy waits for a result it must get one, so every error here ends in ``ANSWER``.
         Raises only if nobody waits.
         """
         try:
@@ -141,7 +141,7 @@ class NodeReplacer:
     scaling: AutoScaling
 
     def begin(self, replacement: Replacement) -> None:
-        """Want one more task, and have the node leave. Repeating it does no harm.
+        """Raise the desired count by one, and have the node leave. Idempotent.
 
         The record comes first: with it the periodic reconciler puts everything back, whatever
         happens next.
@@ -165,14 +165,14 @@ class NodeReplacer:
     def finish_if_over(
         self, seen: ClusterObservation, policy: Policy
     ) -> ReplacementProgress | None:
-        """Bring the replacement to its end if the node has left, or if it took too long. Returns
-        how far it is; ``None``: no node is replaced."""
+        """Finish the replacement if the node has left, or if it took too long. Returns
+        its progress; ``None``: no node is replaced."""
         found = seen.replacement
         if found is None:
             return None
         progress = progress_of(found, seen, policy)
         if progress is not ReplacementProgress.MOVING:
-            # First the number: then ECS itself stops the task that is not locked, and starts none.
+            # The count first: then ECS itself stops the task that is not locked, and starts none.
             self.size.change(found.tasks + 1, found.tasks)
             if progress is ReplacementProgress.LEFT and leaving_node(seen) is not None:
                 self.size.stop(found.task, "replaced by the operator (quorumshift replace)")

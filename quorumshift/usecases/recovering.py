@@ -22,7 +22,7 @@ from quorumshift.usecases.observer import PAUSE, Observer, retry_until
 from quorumshift.usecases.reconciling import Reconciler
 
 _TO_FINISH = 30.0
-"""Seconds that are kept after a restore, to see the member lead and have the others join."""
+"""Seconds reserved after a restore, to check that the member leads and have the others join."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +63,7 @@ class QuorumRecovery:
         return self.bootstrapper.plan(found, seen, has_snapshot=bool(saved))
 
     def _plan_from_data(self, seen: ClusterObservation) -> RecoveryPlan:
-        """The plan with what a voter or a snapshot has."""
+        """Plan the recovery from a voter's data or from a snapshot."""
         if self.restart is None:
             return plan_recovery(seen, None)
         running = [node.address for node in seen.nodes if node.task or node.stopping]
@@ -139,10 +139,10 @@ class Snapshots:
     policy: Policy
 
     def save(self, name: str, seconds: float, address: str = "") -> tuple[str, int]:
-        """Save what the leader has, which is the latest, within so many ``seconds``; or, if nobody
-        can lead any more, what the voter at ``address`` has.
+        """Save a snapshot within ``seconds``: of the leader, whose data is the latest, or of the
+        voter at ``address`` if nobody can lead.
 
-        Returns where it is, and its size in bytes. Raises ``SnapshotFailed`` and ``Transient``;
+        Returns its location, and its size in bytes. Raises ``SnapshotFailed`` and ``Transient``;
         then nothing is saved.
         """
         seen = self.observer.observe(None)

@@ -16,8 +16,7 @@ T = TypeVar("T")
 
 PAUSE_SECONDS = 10.0
 RESERVE_SECONDS = 200.0
-"""Kept of the function's time for the last try, which may have to wait for the cluster and for
-AWS."""
+"""Seconds reserved for the last try, which may have to wait for the cluster and for AWS."""
 IN_FLIGHT_SECONDS = 65.0
 """How long the function of ``CreateDeployment`` may still work after its execution was stopped: its
 last try, and none after it."""
@@ -59,7 +58,7 @@ def describe_asked(deployments: DeploymentReader, deployment: str) -> Deployment
     try:
         return deployments.describe(deployment)
     except MissingResource as error:
-        raise Transient(f"{error}. But a hook of it was called, so try again") from error
+        raise Transient(f"{error}. Its hook was invoked, so it exists; try again") from error
 
 
 def find_deployment(
@@ -82,7 +81,7 @@ def find_deployment(
 def other_deployment(
     deployments: DeploymentReader, deployment: str, undone_by: str | None = None
 ) -> str:
-    """The id of another deployment that is under way; empty: there is none. This deployment's own
+    """The id of another deployment that is in progress; empty: there is none. This deployment's own
     rollback does not count.
 
     ``undone_by``: the rollback, as this deployment names it. The rollback also names this

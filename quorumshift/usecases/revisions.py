@@ -122,7 +122,7 @@ class Revisions:
         return replace(choice, moved=again, warnings=(warning,))
 
     def _as_served(self, choice: Choice) -> Choice:
-        """Go back to the digest that the revision ran, wherever its tag points now."""
+        """Roll back to the digest that the revision ran, wherever its tag points now."""
         served = self.definitions.served_digest(choice.base)
         if not served:
             return self._unrecorded(choice)

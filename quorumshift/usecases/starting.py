@@ -33,7 +33,7 @@ class Preflight:
     clock: Clock
 
     def wait_until_votes_rest(self, execution: str, since: str) -> None:
-        """Return when ``execution`` may start a deployment. If it has started one already, after
+        """Wait until ``execution`` may start a deployment. If it has started one already, after
         ``since``, return at once.
 
         Raises ``DeploymentActive`` while the votes of an earlier deployment are still being moved,
@@ -46,13 +46,13 @@ class Preflight:
         while moving := self._moving():
             if not moving.startswith(RECONCILE):
                 raise DeploymentActive(
-                    f"the execution {moving} of handover is under way: it moves the votes of "
+                    f"the handover execution {moving} is still moving the votes of "
                     "another deployment; wait until it has ended (`quorumshift status`), then "
                     "deploy again"
                 )
             if self.clock.now() >= deadline:
                 raise Transient(
-                    f"the execution {moving} of handover is moving votes to where the tasks are; "
+                    f"the handover execution {moving} is moving votes to the running tasks; "
                     "deploy again when it has ended"
                 )
             self.clock.sleep(PAUSE)
@@ -156,7 +156,7 @@ class Preemptor:
         return replace(before, deployment=last.id, stopped=stopped) if ends else before
 
     def _will_be_undone(self, last: str) -> bool:
-        """Whether it has failed or was stopped, and the engine has not started the rollback yet."""
+        """Whether the deployment failed or was stopped, and its rollback has not started yet."""
         deployment = self.monitor.deployments.describe(last)
         if (
             deployment.progress is Progress.SUCCEEDED

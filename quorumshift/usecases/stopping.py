@@ -148,7 +148,7 @@ class DeploymentStopper:
         return StopResult(StopEffect.NOTHING, f"deployment {deployment} {text}", deployment)
 
     def _record(self, deployment: str) -> None:
-        """Record the request before the stop, so that whoever sees the end finds it."""
+        """Record the stop request first, so that whoever sees the deployment end finds it."""
         try:
             self.evidence.write(deployment, self.request.record)
         except Exception as error:  # noqa: BLE001 # no fault of the log may hold up a stop

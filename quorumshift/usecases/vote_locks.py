@@ -100,7 +100,7 @@ class VoteLocks:
             self.release(nodes, "It lost its vote while it was locked.")
 
     def keep_needed(self, seen: ClusterObservation) -> None:
-        """While no deployment is under way: release the locks that nothing needs, also those that
+        """Between deployments, release the locks that nothing needs, also those that
         an earlier execution left behind, and lock every vote if the votes follow the tasks."""
         if unneeded := unneeded_locks(seen, self._policy):
             self.release(unneeded)

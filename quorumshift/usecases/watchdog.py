@@ -1,4 +1,4 @@
-"""Cleans up after an execution or a hook that was ended from outside, where no ``Catch`` runs.
+"""Cleans up after an execution or a hook that was stopped from outside, where no ``Catch`` runs.
 
 The watchdog resumes a handover, fails the hook that waits for it, or rolls the deployment back.
 Every step may be repeated.

@@ -82,9 +82,9 @@ class RollbackStatus:
     undo: str | None
     """The id of the deployment that rolls back, if there is one."""
     deployment: Deployment | None = field(metadata=stored_as("rollout"))
-    """The deployment that is rolled back, as it was last seen."""
+    """The deployment that is rolled back, as it was last observed."""
     cluster: ClusterObservation | None
-    """The cluster, as it was last seen."""
+    """The cluster, as it was last observed."""
     missed: int = 0
     """How many polls have failed."""
     early: int = 0

@@ -16,7 +16,7 @@ from tasks.hooks import hook
 def _start(w: Wiring, invocation: HookInvocation) -> HookResult | None:
     deployment = w.deployments.describe(invocation.deployment)
     if not w.votes_may_move(deployment):
-        raise Transient("the checks of the metrics have not said yes with all users on green")
+        raise Transient("the metric checks have not yet passed with all traffic on green")
     if not w.approval_gate.before_handover(deployment, invocation.execution):
         return None  # `quorumshift approve` starts the handover, and `reject` fails the hook
     if w.handovers.start(invocation.deployment, invocation.execution, Colour.GREEN):

@@ -63,7 +63,7 @@ def test_votes_that_follow_their_tasks_are_waited_for() -> None:
 
 def test_a_longer_wait_is_tried_again() -> None:
     world = Moving([("reconcile-1",)])
-    with pytest.raises(Transient, match="reconcile-1 of handover is moving votes"):
+    with pytest.raises(Transient, match="reconcile-1 is moving votes"):
         wait(world)
     assert world.seconds == 1000 + WAIT_SECONDS
 
@@ -74,7 +74,7 @@ def test_an_earlier_deployment_that_still_moves_votes_refuses(others: tuple[str,
     for mover in ("back-d-1", "way-back-d-1"):
         for running in ((*others, mover), (mover, *others)):
             world = Moving([running])
-            with pytest.raises(DeploymentActive, match=f"{mover} of handover is under way"):
+            with pytest.raises(DeploymentActive, match=f"{mover} is still moving the votes"):
                 wait(world)
             assert world.seconds == 1000
 

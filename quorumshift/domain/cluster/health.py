@@ -243,7 +243,7 @@ class HealthEvidence:
     membership: Membership
     """How the member list was obtained."""
     at: float
-    """When this was seen, in epoch seconds."""
+    """When this was observed, in epoch seconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -358,7 +358,7 @@ def _judge(
 def _judge_voters(
     observation: ClusterObservation, health: ClusterHealth, policy: Policy
 ) -> tuple[Decision, tuple[str, ...]]:
-    """What follows from the number of healthy voters if the member list is right."""
+    """Judge the number of healthy voters, assuming that the member list is right."""
     voters = observation.voters
     if not voters:
         return Decision.ABORT, ("The member list holds no voter. Restore the cluster first.",)

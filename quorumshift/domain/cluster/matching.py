@@ -162,7 +162,6 @@ def _places(
 
 
 def _members_at_one_address(view: RaftView) -> list[str]:
-    """Members that are listed at the same address, a sentence for each address."""
     listed: dict[str, list[str]] = {}
     for member in view.members:
         listed.setdefault(member.address, []).append(member.raft_id)
@@ -196,7 +195,6 @@ def _members_elsewhere(view: RaftView) -> list[str]:
 
 
 def _tasks_at_one_address(tasks: Sequence[Task]) -> list[str]:
-    """Tasks with the same address, a sentence for each address."""
     shared: dict[str, list[str]] = {}
     for task in tasks:
         shared.setdefault(task.address, []).append(task.arn)

@@ -208,10 +208,10 @@ class Replacement:
 
 @dataclass(frozen=True, slots=True)
 class ClusterObservation:
-    """All nodes of a service, seen at one time."""
+    """One observation of all nodes of a service."""
 
     at: float
-    """When, in epoch seconds."""
+    """When it was made, in epoch seconds."""
     nodes: tuple[Node, ...]
     """Every task and every member, except :attr:`read_replicas`."""
     desired: int

@@ -62,7 +62,7 @@ class LimitedContract:
     """The words for messages about nodes with limited capabilities (``NodeCapabilities``)."""
 
     name: str = "a contract"
-    """What these nodes speak."""
+    """The name of the protocol that these nodes speak."""
     lacks: tuple[str, ...] = ("the removal of members", "the transfer of leadership")
     """The calls that are missing from it."""
     page: str = "docs/handover.md"
@@ -70,7 +70,7 @@ class LimitedContract:
 
 
 UNNAMED_CONTRACT = LimitedContract()
-"""For a service that is not known."""
+"""The generic wording, for a service of unknown kind."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,12 +26,12 @@ from quorumshift.domain.data import read_fields
 TAG = "quorumshift:replace"
 """The name of the tags that hold the record (see ``tags``)."""
 LONGEST_SECONDS = 1800.0
-"""How long a replacement may take. Then the service gets its number of tasks back, and the node
+"""How long a replacement may take. Then the service gets its desired count back, and the node
 stays."""
 
 
 class ReplacementProgress(StrEnum):
-    """How far a replacement is.
+    """A replacement's progress.
 
     ``MOVING``: the new task or the votes are on their way. ``LEFT``: the node has no vote and no
     lock any more, or its task has stopped. ``LATE``: it took too long.
@@ -84,7 +84,7 @@ def leaving_node(seen: ClusterObservation) -> Node | None:
 def progress_of(
     found: Replacement, seen: ClusterObservation, policy: Policy
 ) -> ReplacementProgress:
-    """Return how far the replacement is. A node has left only if the member list confirms it."""
+    """Return the replacement's progress. A node has left only if the member list confirms it."""
     node = leaving_node(seen)
     if node is None:
         return ReplacementProgress.LEFT

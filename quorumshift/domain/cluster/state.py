@@ -92,7 +92,7 @@ class ClusterState:
     stopped: bool
     """Whether the deployment has stopped, so that green's tasks are about to stop."""
     busy: str = ""
-    """If no deployment was named: the one that is under way."""
+    """If no deployment was named: the one that is in progress."""
     superseded: str = field(default="", metadata=stored_as("overtaken"))
     """Why the votes no longer belong to this deployment; empty: they do."""
     unguarded: str = ""
@@ -155,8 +155,9 @@ def _of_nodes(cluster: ClusterObservation) -> object:
 
 
 def _of_loss(lost: LostQuorum) -> object:
-    """The voters and the longest log. ECS replaces tasks that cannot join again and again, so other
-    nodes do not count. A quorum that came back and is lost again has a longer log."""
+    """What identifies a quorum loss: the voters and the longest log. ECS replaces tasks that cannot
+    join again and again, so other nodes do not count. A quorum that came back and is lost again has
+    a longer log."""
     voters = sorted(node.raft_id or "" for node in (*lost.answering, *lost.unreachable, *lost.gone))
     longest = next((node.report.last_index for node in lost.answering if node.report), 0)
     return voters, sorted(node.raft_id or "" for node in lost.gone), longest

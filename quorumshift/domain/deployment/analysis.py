@@ -45,7 +45,7 @@ Values = Mapping[str, float]
 class Metric:
     """One statistic of one metric of CloudWatch.
 
-    ``namespace``, ``name``, ``statistic``: in CloudWatch's words.
+    ``namespace``, ``name``, ``statistic``: as CloudWatch names them.
     ``dimensions``: name → value.
     """
 
@@ -93,7 +93,7 @@ class Condition:
             self._tree = ast.parse(text.strip(), mode="eval").body
         except SyntaxError as error:
             raise ValueError(error.msg) from None
-        self.holds({})  # it refuses what it does not know
+        self.holds({})  # raises for unknown syntax
         nodes = ast.walk(self._tree)
         self.names = sorted({ast.unparse(one) for one in nodes if isinstance(one, ast.Attribute)})
         if not isinstance(self._tree, ast.Compare) or not any(map(is_green, self.names)):

@@ -1,7 +1,7 @@
 """A service that ECS itself deploys, and that our stacks did not create for that: it was
 CodeDeploy's, or it is adopted.
 
-No stack of ours says how it is deployed. So each deployment does, in the words of UpdateService
+No stack of ours configures its deployments. So each deployment does, through UpdateService
 (Amazon ECS API Reference).
 """
 
@@ -39,7 +39,8 @@ Rules = Callable[[str], Sequence[str]]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExistingService:
-    """What ECS must know, and what the service may not say yet. All but the alarms are ARNs.
+    """The deployment settings that ECS needs, and that the service may still lack. All but the
+    alarms are ARNs.
 
     ``traffic_role``: with which ECS moves the traffic.
     ``hook_role``: with which it calls the hooks.

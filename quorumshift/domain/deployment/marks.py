@@ -28,7 +28,7 @@ _WAITS = {BEFORE_TRAFFIC: "approval", BEFORE_HANDOVER: "handover-approval"}
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """What the mark in a deployment's description says.
+    """The mark in a deployment's description.
 
     ``execution``: twelve hex digits derived from the execution's id.
     ``revision``: the number of the revision that is deployed.

@@ -94,14 +94,14 @@ class DeploymentObservation:
     ``waited``: seconds that the state machine has spent in its waits. They are counted instead of
     reading a clock, so a slow function does not use up the deadline.
     ``deadline``: the most that ``waited`` may become.
-    ``deployment``: what the engine says.
+    ``deployment``: as the engine reports it.
     ``alarms``: those of the deployment group.
     ``failures``: green tasks that stopped.
     ``checks``: the results of the hooks so far.
     ``cluster``: the Raft cluster, ``None`` if it was not observed.
     ``verdict``: whether that cluster is healthy.
-    ``worries``: trouble that lasts.
-    ``meaning``: what follows from all this.
+    ``worries``: problems that persist.
+    ``meaning``: the assessment.
     ``unseen``: why AWS was unreachable this time. If it is not empty, everything except ``at`` and
     ``waited`` is from the poll before.
     ``missed``: how many polls have failed so far (``domain/deployment/budgets.py``).

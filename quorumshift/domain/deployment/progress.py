@@ -18,13 +18,13 @@ WAS_STOPPED = "the rollout was stopped"
 _PERCENT = "greenPercent"
 """The key of the evidence that holds the traffic step at which a result was returned."""
 UNSENT = "unsent"
-"""The key of the evidence that marks a pass which ECS only receives if the handover ends well."""
+"""The key of the evidence that marks a pass which ECS only receives if the handover succeeds."""
 ASKED = "asked"
 """The key of the first hook's evidence with the deployment's mark: ECS may not show that again."""
 
 
 class Progress(StrEnum):
-    """How far a deployment has got."""
+    """The status of a deployment."""
 
     RUNNING = "running"
     SUCCEEDED = "succeeded"
@@ -33,7 +33,7 @@ class Progress(StrEnum):
 
 
 class StageStatus(StrEnum):
-    """How far a stage has got."""
+    """The status of a stage."""
 
     PENDING = "pending"
     RUNNING = "running"
@@ -57,8 +57,8 @@ class DeploymentStage:
     """One stage, under the name of CodeDeploy's lifecycle event, whatever the engine.
 
     ``name``: such as ``BeforeInstall``.
-    ``status``: how far it has got.
-    ``message``: why it failed, as the engine says it.
+    ``status``: its progress.
+    ``message``: why it failed, as the engine reports it.
     """
 
     name: str
@@ -82,11 +82,11 @@ class Deployment:
     """One deployment, as the engine reports it.
 
     ``id``: the deployment's id.
-    ``progress``: how far it has got.
+    ``progress``: its status.
     ``stages``: in their order.
     ``traffic``: ``None`` if it is not known.
     ``ended_by``: what ended it, if it did not succeed.
-    ``message``: what the engine says about that.
+    ``message``: the engine's explanation.
     ``undone_by``: the id of the deployment that rolls this one back.
     ``undoes``: the id of the deployment that this one rolls back.
     ``revision``: the number of the task definition, if it is known.
@@ -95,7 +95,7 @@ class Deployment:
     does not watch the alarms of such a deployment; we do.
     ``approve``: where it waits for an approval (``approval``).
     ``founds``: the service is new, so there is no blue.
-    ``unstoppable``: it runs, blue is ending, and the engine refuses to stop it.
+    ``unstoppable``: it runs, blue is stopping, and the engine refuses to stop it.
     ``replaced_by``: the id of the deployment that took its place before it had ended. Then nobody
     rolls it back.
     ``unread``: the words of its mark that this version does not know.
@@ -145,7 +145,7 @@ class HookResult:
 
     @property
     def refused(self) -> bool:
-        """Whether it gives a reason to end the deployment."""
+        """Whether this result is a reason to stop the deployment."""
         return not self.passed and not self.consequence
 
 

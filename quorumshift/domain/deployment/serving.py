@@ -105,7 +105,7 @@ def previous(serving: int, deployed: Iterable[Deployed], digest: str = "") -> in
 def served(target: int, deployed: Iterable[Deployed]) -> str:
     """Return the digest that an earlier revision last ran; empty if it is unknown."""
     for one in deployed:
-        if one.revision == target:  # something else than we replaced it
+        if one.revision == target:  # it was replaced outside quorumshift
             break
         if one.over == target:
             return one.was

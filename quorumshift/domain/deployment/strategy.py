@@ -28,9 +28,9 @@ TEST_SHIFT = "TEST_TRAFFIC_SHIFT"
 CLEAN_UP = "CLEAN_UP"
 """The stage in which blue stops. From then on ECS refuses to stop the deployment."""
 SHIFT = "PRODUCTION_TRAFFIC_SHIFT"
-"""The users' traffic moves, in one step or in several."""
+"""The stage in which production traffic shifts, in one step or in several."""
 BAKE_TIME = "BAKE_TIME"
-"""Green serves all users, and blue still runs."""
+"""The stage in which green serves all traffic, and blue still runs."""
 _OVER = (BAKE_TIME, CLEAN_UP)
 _NAMES = {
     "PRE_SCALE_UP": "BeforeInstall",
@@ -46,10 +46,10 @@ _NAMES = {
 STAGES = tuple(_NAMES.values())
 """The stages of a deployment with any engine, in order."""
 GUARDED = (RECONCILE, TEST_SHIFT)
-"""Where votes may have to go back to blue before tasks end.
+"""The stages at which votes may have to return to blue before tasks stop.
 
-In a rollback ECS would also ask hooks of ``PRODUCTION_TRAFFIC_SHIFT``. There are none: while Lambda
-is down they would keep the users on green.
+In a rollback ECS would also invoke hooks of ``PRODUCTION_TRAFFIC_SHIFT``. There are none: while
+Lambda is down they would keep the users on green.
 """
 DAY_MINUTES = 1440
 """The longest that ECS waits for a hook."""
@@ -80,7 +80,7 @@ def stage_of_hook(hook: str) -> str:
 
 
 def stages_at(stage: str) -> tuple[DeploymentStage, ...]:
-    """How far each stage has got when ECS is at ``stage``; empty: it has not begun. A stage that we
+    """The status of each stage when ECS is at ``stage``; empty: it has not begun. A stage that we
     do not know stands alone."""
     if stage and stage not in (*_NAMES, *_OVER, RECONCILE):
         return (DeploymentStage(stage, StageStatus.RUNNING),)
@@ -142,7 +142,7 @@ class Strategy:
         return self.steps[-1].minute
 
     def settings(self, bake_minutes: int = 0) -> dict[str, Any]:
-        """Its part of a service's ``deploymentConfiguration`` (Amazon ECS API Reference,
+        """The strategy's part of a service's ``deploymentConfiguration`` (Amazon ECS API Reference,
         DeploymentConfiguration).
 
         ``bake_minutes``: how long blue stays after the last hook has confirmed. That hook has

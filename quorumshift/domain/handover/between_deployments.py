@@ -40,7 +40,7 @@ def decide_without_deployment(
 
 
 def votes_belong_to(deployment: str) -> str:
-    """Why nothing is done while this deployment is under way."""
+    """Why nothing is done while this deployment is in progress."""
     return f"{deployment} is under way, and the votes belong to it."
 
 
@@ -55,7 +55,7 @@ def _deadline(seen: ClusterObservation, policy: Policy) -> float:
 
 def trouble_text(facts: Facts, found: Plan) -> str:
     """The problem that no step of the plan ``found`` solves; empty: there is none, or a deployment
-    is under way and takes care of the votes."""
+    is in progress and takes care of the votes."""
     seen, verdict = facts.observation, facts.verdict
     if votes_in_place(seen):
         if verdict.decision is not Decision.PROCEED:

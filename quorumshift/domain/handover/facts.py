@@ -40,7 +40,7 @@ class Facts:
 
     @property
     def known(self) -> bool:
-        """Whether the member list and the leader are known. No path is searched for without."""
+        """Whether the member list and the leader are known. The search needs both."""
         return not self.problems and self.health.leader is not None
 
     @property

@@ -35,7 +35,7 @@ class Course:
 
     colour: Colour
     rollback_reason: str = ""
-    """Why this is no longer the colour that was asked for; empty: it still is."""
+    """Why the handover no longer heads for the requested colour; empty: it still does."""
     baked: bool = False
     """Whether the pause of ``bake_before_majority`` is over."""
     last_resort: bool = False

@@ -43,7 +43,8 @@ DRAIN_PAUSE_SECONDS = 15
 """The pause between two counts of blue's users, in the deployment's seconds."""
 DRAIN_DEADLINE_SECONDS = 2100.0
 """After this time the handover waits for no user any more, in real seconds since it began.
-CodeDeploy wants an answer within an hour, and some of it is kept for what may still go wrong."""
+CodeDeploy needs the hook's result within an hour, and some of it is kept for what may still go
+wrong."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -195,7 +196,7 @@ def _roll_back(now: _Context, stuck: _Route) -> _Route:
 
 
 def _awaits_slots(seen: ClusterObservation, plan: Plan, began: float) -> bool:
-    """Whether the plan waits for other people's task protections that expire soon. That does not
+    """Whether the plan waits for foreign task protections that expire soon. That does not
     count as stuck: blue could not stop before they expire anyway."""
     theirs = [n for n in seen.nodes if n.colour is Colour.BLUE and is_pinned(n, seen.at)]
     soon = all((node.foreign_until or 0) <= began + PROTECTION_SECONDS for node in theirs)
@@ -229,7 +230,6 @@ def _bake_is_over(now: _Context) -> bool:
 
 
 def _is_late(now: _Context, route: _Route) -> bool:
-    """Whether there has been no progress for longer than the policy's settle deadline."""
     deadline = now.facts.policy.settle_deadline_seconds
     return route.stuck_since is not None and now.at - route.stuck_since > deadline
 
@@ -292,7 +292,7 @@ def _with_votes_locked(now: _Context, route: _Route) -> _Route:
 
 
 def _follow_plan(now: _Context, route: _Route) -> _Ruling:
-    """Decide as the planner says, and add the refused steps to its reason."""
+    """Decide as planned, and add the refused steps to its reason."""
     plan, course = route.plan, route.course
     decision, reason = IterationDecision(plan.decision.value), plan.sentence
     if who := _unconfirmed(now, plan):

@@ -31,7 +31,7 @@ RENEW_BELOW = 0.25
 RENEWED_TIMES = 3
 """How often the polls of a deployment renew a lock during its time."""
 SHORTEST_MINUTES = 60
-"""The shortest time of a lock. CodeDeploy waits this long for the handover's answer, and in this
+"""The shortest time of a lock. CodeDeploy waits this long for the handover's result, and in this
 time only the handover renews locks. It also covers three of a deployment's slowest polls."""
 
 
@@ -93,7 +93,7 @@ def quorum_lock_step(
     """The next step towards a locked quorum of the voters; ``None``: it is locked.
 
     Hooks use this too: it keeps the votes and changes no membership. ECS protects at most as many
-    tasks as the service wants, so locks that protect no healthy vote may have to be given back
+    tasks as the service wants, so locks that protect no healthy vote may have to be released
     first. An unreachable voter loses its lock only if no other is left, and never if it is green: a
     rollback would stop it. No lock is released while it is not known who votes. If there are too
     few slots for a quorum, the locks go where the loss of one colour would do harm.
@@ -137,7 +137,7 @@ def lock_all_step(
 
 
 def unneeded_locks(observation: ClusterObservation, policy: Policy) -> tuple[Node, ...]:
-    """The nodes with a lock of ours that nothing needs while no deployment is under way: those that
+    """The nodes with a lock of ours that nothing needs between deployments: those that
     do not vote, or all of them if the votes do not follow the tasks."""
     return tuple(
         node
@@ -151,7 +151,7 @@ def unlocked_votes(
 ) -> dict[str, str]:
     """The voters without a lock: address → why, as a clause.
 
-    ``deploying``: a deployment is under way, which needs only a quorum of the votes locked.
+    ``deploying``: a deployment is in progress, which needs only a quorum of the votes locked.
     """
     complaints = health_of(observation, policy).complaints
     found = {}
@@ -170,7 +170,6 @@ def unlocked_votes(
 
 
 def _why_no_lock(observation: ClusterObservation, policy: Policy, deploying: bool) -> str:
-    """Why a healthy vote has no lock."""
     protected = len(locked(observation))
     if protected >= observation.desired:
         return (

@@ -36,7 +36,7 @@ class Refusal:
     times: int
     """How often it was tried."""
     why: str
-    """The last answer."""
+    """The reason for the last refusal."""
 
     @property
     def lasted(self) -> float:
@@ -239,7 +239,7 @@ def _with_result(
 
 
 def _unhealthy(facts: Facts, before: Memory, *, gone_tasks: bool) -> list[UnhealthyMember]:
-    """The members that are not healthy now. ``gone_tasks``: also voters without a task, unless AWS
+    """The unhealthy members. ``gone_tasks``: also voters without a task, unless AWS
     is known to be stopping it."""
     since = {(one.address, one.votes): one.since for one in before.unhealthy}
     seen, found = facts.observation, []
@@ -271,7 +271,6 @@ def _removed(seen: ClusterObservation, before: Memory, step: Step | None) -> set
 def _learners(
     seen: ClusterObservation, before: tuple[Learner, ...], step: Step | None
 ) -> tuple[Learner, ...]:
-    """See :attr:`Memory.learners`."""
     known = {one.address: one.task for one in before}
     if step and step.kind is StepKind.ADMIT:
         known[step.address] = step.task

@@ -30,7 +30,7 @@ from quorumshift.domain.handover.steps import Goal, LockCover, Plan, PlanDecisio
 from quorumshift.domain.text import and_list, comma_list
 
 Obstacle = tuple[str, str]
-"""Why it cannot go on, and what the operator can do."""
+"""Why the handover cannot continue, and what the operator can do."""
 
 
 def goal_obstacle(facts: Facts, goal: Goal, policy: Policy) -> Obstacle | None:
@@ -85,7 +85,7 @@ def _too_few_voters(size: int, policy: Policy) -> Obstacle | None:
 
 
 def _lock_variants(situation: Situation) -> Iterator[tuple[Situation, LockCover]]:
-    """What the locks should protect on the way, the best first.
+    """What the locks should protect along the path, the best first.
 
     In a handover to green a quorum must be locked, unless the policy allows less. In a reverse
     handover less is accepted, because it would be worse to stay: green's locks outlive a stop, but
@@ -187,7 +187,7 @@ def _what_may_come(situation: Situation) -> str:
 
 
 def _blocked(situation: Situation) -> Obstacle:
-    """What is missing for a path, found by asking for one without it."""
+    """Find what blocks a path, by searching again without each constraint."""
     learners = situation.capabilities.learners_at_a_time or 1
     able = replace(
         situation.capabilities, removal=True, leadership_transfer=True, learners_at_a_time=learners
@@ -242,7 +242,6 @@ def _what_the_raft_lacks(situation: Situation) -> Obstacle:
 
 
 def _missing_calls(situation: Situation) -> str:
-    """Which nodes lack which calls."""
     limited = limited_nodes(situation.observation)
     lack = "lacks" if len(limited) == 1 else "lack"
     return f"{and_list(limited)} {lack} {and_list(situation.capabilities.limited_contract.lacks)}"

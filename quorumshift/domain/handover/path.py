@@ -56,9 +56,9 @@ class Situation:
     facts: Facts
     goal: Goal
     capabilities: Capabilities
-    """Those of the facts, or assumed ones."""
+    """The capabilities in the facts, or assumed ones."""
     policy: Policy
-    """That of the facts, or a relaxed one."""
+    """The policy in the facts, or a relaxed one."""
     extra_voters: frozenset[str] = frozenset()
     """Addresses of voters that keep their vote besides the goal."""
     refused: RefusedSteps = frozenset()
@@ -95,8 +95,7 @@ class Situation:
 
     @cached_property
     def groups(self) -> tuple[tuple[Key, tuple[Node, ...]], ...]:
-        """The nodes that matter. Nodes that are alike in everything the search asks for are in one
-        group."""
+        """The relevant nodes, in groups that the search treats as interchangeable."""
         groups: dict[Key, list[Node]] = {}
         for node in self.facts.nodes.values():
             wanted = node.address in self.wanted
@@ -105,7 +104,7 @@ class Situation:
         return tuple((key, tuple(groups[key])) for key in sorted(groups))
 
     def problem(self, cover: LockCover) -> Problem:
-        """What the search has to know, except where it starts."""
+        """The input of the search, without its start state."""
         refused = any(key[-2] for key, _ in self.groups)
         return Problem(
             groups=tuple(NodeGroup(*key, size=len(nodes)) for key, nodes in self.groups),
@@ -230,7 +229,7 @@ def find_path(situation: Situation, cover: LockCover = LockCover.QUORUM) -> Rows
 
 
 def present_row(situation: Situation) -> PathRow:
-    """The row of the present."""
+    """The path's first row: the cluster's current state."""
     return _PathWriter(situation).row(None)
 
 
@@ -401,7 +400,7 @@ class _PathWriter:
         self.rows.append(self.row(step))
 
     def row(self, step: Step | None) -> PathRow:
-        """How the cluster stands after ``step``."""
+        """The cluster's state after ``step``."""
         locked = tuple(sorted(self.locked))
         learners = tuple(sorted(self.learners))
         learns = (

@@ -110,7 +110,8 @@ def plan_towards(
 
 
 def fallback_goal(facts: Facts, goal: Goal, *, stuck: bool = True) -> Goal:
-    """Return the goal to follow after something went wrong on the way to ``goal``: it, or blue.
+    """Return the goal to follow after something went wrong on the way to ``goal``: the same, or
+    blue.
 
     ``stuck``: the plan is blocked, or has waited for too long. Otherwise a rollback was requested.
 

@@ -19,7 +19,7 @@ AWS functions start more slowly."""
 RETURNED = "returned"
 """The hook invocation of a handover that sends no result, because the hook reads how it ended."""
 LONGEST_SECONDS = 2400.0
-"""A handover gives up after forty minutes. CodeDeploy waits sixty for its answer."""
+"""A handover gives up after forty minutes. CodeDeploy waits sixty for the hook's result."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +76,7 @@ of its node. For a lock or a release the address does not matter."""
 
 @dataclass(frozen=True, slots=True)
 class PathRow:
-    """One row of a path: how the cluster stands after a step. Nodes are addresses, sorted."""
+    """One row of a path: the cluster's state after a step. Nodes are addresses, sorted."""
 
     step: Step | None
     """The step that leads here; ``None``: this is the present."""
@@ -192,13 +192,13 @@ class HandoverInput:
     deployment: str = ""
     """The CodeDeploy deployment; empty: it runs between deployments."""
     hook: str = ""
-    """The lifecycle hook execution that waits for an answer; empty: nobody waits."""
+    """The lifecycle hook execution that waits for a result; empty: nobody waits."""
     goal: Colour | None = None
     """The colour that should vote; ``None``: the caller only wants an observation."""
 
     @classmethod
     def read(cls, state: Mapping[str, Any]) -> HandoverInput:
-        """Read it from an execution's input or state. Never raises: whoever answers for an
+        """Parse an execution's input or state. Never raises: whoever answers for an
         execution that was started with a wrong input must be able to read the rest."""
         goal = state.get("goal")
         return cls(
@@ -215,7 +215,7 @@ class HandoverInput:
         return self.goal
 
     def text(self) -> str:
-        """As JSON, without the keys that are empty."""
+        """Return the input as JSON, without the empty keys."""
         reported = {
             "deploymentId": self.deployment,
             "lifecycleEventHookExecutionId": self.hook,

@@ -35,12 +35,12 @@ class Execution:
 
     @property
     def running(self) -> bool:
-        """Whether it has not ended."""
+        """Whether the execution has not ended."""
         return self.status in ("RUNNING", "PENDING_REDRIVE")
 
     @property
     def since(self) -> str:
-        """When it started, as CodeDeploy takes it: ISO 8601 without fractions."""
+        """The execution's start time, as CodeDeploy takes it: ISO 8601 without fractions."""
         return datetime.fromtimestamp(int(self.started), UTC).isoformat()
 
 

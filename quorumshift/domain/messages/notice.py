@@ -133,7 +133,7 @@ def handover_approval_wanted(
 def _asks(
     service: str, deployment: str, pause: Pause, title: str, text: str, link: str
 ) -> Notification:
-    """The commands name the pause, so that whoever reads this late does not answer the next one."""
+    """Ask for an approval. The commands name the pause, lest a late reader approve the next."""
     at = f"--at {pause.name}"
     # An id of ECS may begin with a hyphen, and would be taken for an option.
     which = f"{at} -- {deployment}" if deployment.startswith("-") else f"{deployment} {at}"

@@ -178,7 +178,6 @@ def _outcome(
 
 
 def _caught(error: CaughtError) -> Failure:
-    """The failure for an error that a state raised."""
     prefixed = (text for prefix, text in _ADVICE.items() if error.name.startswith(prefix))
     advice = _REPAIRS.get(error.name) or next(prefixed, "")
     return Failure(error.name, without_retry_hint(error.message), advice=advice)

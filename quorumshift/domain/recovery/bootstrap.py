@@ -27,7 +27,7 @@ from quorumshift.domain.recovery.lone_restart import PAGE, RecoveryDecision, Rec
 from quorumshift.domain.text import and_list
 
 OVERDUE_SECONDS = 540.0
-"""When a bootstrap that does not go on is reported. Tasks start within minutes, and the periodic
+"""Seconds until a stalled bootstrap is reported. Tasks start within minutes, and the periodic
 reconciler's second run comes just after this time."""
 _NOT_YET = "The Raft cluster is not bootstrapped yet."
 
@@ -202,7 +202,6 @@ def _can_form(record: BootstrapRecord, tasks: Statuses) -> bool:
 
 
 def _with_data(tasks: Statuses) -> list[str]:
-    """The addresses of the tasks that have a member's data."""
     return [address for address, status in tasks.items() if status and status.data]
 
 

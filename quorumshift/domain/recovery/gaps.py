@@ -29,7 +29,7 @@ class Gap:
     code: str
     """Its name, which stays the same while it lasts."""
     cause: str
-    """What was seen."""
+    """What was observed."""
     fix: str
     """What the operator should do."""
     deadline: float | None = None
@@ -109,7 +109,7 @@ def _unreadable(seen: ClusterObservation) -> Gap:
 
 
 def _too_few_tasks(seen: ClusterObservation, policy: Policy) -> Gap | None:
-    """ECS protects, and renews, no more tasks than the service wants."""
+    """Report too low a desired count: ECS protects, and renews, no more tasks than that."""
     least = min(policy.minimum_voters, len(seen.voters))
     if seen.desired >= least:
         return None
@@ -123,7 +123,7 @@ def _too_few_tasks(seen: ClusterObservation, policy: Policy) -> Gap | None:
 
 
 def _not_renewed(seen: ClusterObservation, policy: Policy) -> Gap | None:
-    """A periodic reconciler that works never lets a lock fall below half of its time."""
+    """Report overdue locks: a working periodic reconciler renews them before half their time."""
     half = seen.at + policy.lock_minutes * 30
     ours = (node for node in seen.voters if is_ours(node, seen.at))
     late = [node.address for node in ours if (node.locked_until or 0) < half]
@@ -135,7 +135,7 @@ def _not_renewed(seen: ClusterObservation, policy: Policy) -> Gap | None:
 
 
 def _no_slots(seen: ClusterObservation, policy: Policy) -> Gap | None:
-    """During a deployment the handover decides whether the slots are enough."""
+    """Report a lack of lock slots. During a deployment the handover decides that."""
     tasks = [node for node in seen.nodes if node.task]
     exposed = [n.address for n in tasks if n in seen.voters and not is_locked(n, seen.at)]
     others = [n.address for n in tasks if n not in seen.voters and is_pinned(n, seen.at)]

@@ -46,9 +46,9 @@ class SavedSnapshot:
     location: str
     """``s3://…``"""
     saved_at: str
-    """For messages: ``2026-12-21 04:00 UTC``."""
+    """When it was saved, for messages: ``2026-12-21 04:00 UTC``."""
     size: int
-    """In bytes."""
+    """Its size in bytes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +92,7 @@ class Recovered:
     """The result of a recovery."""
 
     plan: RecoveryPlan
-    """What was seen before anything was done."""
+    """The plan, as made before any change."""
     done: bool = False
     """Whether the task leads a cluster of its own now."""
     next: str = ""
@@ -206,7 +206,7 @@ def snapshot_name(time: str, address: str) -> str:
 
 
 def _origin(snapshot: SavedSnapshot) -> str:
-    """Who saved it. Any other file has the name of its execution."""
+    """Who saved a snapshot. Unless ``recover`` did, the file is named after its execution."""
     name = snapshot.location.rpartition("/")[2].removesuffix(".db")
     if re.fullmatch(snapshot_name("[0-9]{6}", ".+"), name):
         return "An earlier `quorumshift recover` saved it."
@@ -217,7 +217,7 @@ def _origin(snapshot: SavedSnapshot) -> str:
 
 
 def _unfitness(node: Node) -> tuple[bool, bool, bool, str]:
-    """Sorts the tasks first that stay: green stops if its deployment is rolled back."""
+    """A sort key that puts the tasks that stay first: a rollback stops green."""
     return node.colour is not Colour.BLUE, node.leaving, not node.ready, node.address
 
 
@@ -233,7 +233,6 @@ def _is_left_learner(node: Node, seen: ClusterObservation) -> bool:
 
 
 def _costs(lost: LostQuorum, best: Node, seen: ClusterObservation) -> tuple[str, ...]:
-    """What may be lost, a sentence each."""
     gone = and_list([node.address for node in (*lost.gone, *lost.unreachable)])
     costs = [
         f"Writes that only {gone} had are lost for good. {best.address} has everything up to "

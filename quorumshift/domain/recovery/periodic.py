@@ -82,13 +82,13 @@ class PeriodicObservation:
 
     ``cluster``: the Raft cluster.
     ``ours``: the last deployment that an execution of ours started, if there is one.
-    ``undoing``: the rollback of that deployment is under way.
-    ``other``: the id of any other deployment that is under way, or empty.
+    ``undoing``: the rollback of that deployment is in progress.
+    ``other``: the id of any other deployment that is in progress, or empty.
     ``followed``: the deployment's execution runs, has only just ended, or is not known.
     ``moving``: a handover runs.
     ``reverse_handovers``: how many handovers have already tried to bring the deployment's votes
     back to blue.
-    ``unanswered_hook``: the hook invocation that the deployment's handover left without an answer
+    ``unanswered_hook``: the hook invocation that the deployment's handover left without a result
     when it died.
     ``suspended_for``: the id of the deployment that scaling is suspended for.
     ``foreign``: the deployment of somebody else that runs or is being rolled back. ``cluster`` and
@@ -116,7 +116,7 @@ class PeriodicObservation:
 
     @property
     def running(self) -> bool:
-        """Whether the deployment is under way."""
+        """Whether the deployment is in progress."""
         return self.ours is not None and self.ours.progress is Progress.RUNNING
 
     @property
@@ -126,12 +126,12 @@ class PeriodicObservation:
 
     @property
     def under_way(self) -> bool:
-        """Whether any deployment or rollback is under way."""
+        """Whether any deployment or rollback is in progress."""
         return self.running or self.undoing or bool(self.other)
 
     @property
     def alone(self) -> bool:
-        """Whether no execution and no other deployment is at work."""
+        """Whether no execution and no other deployment is running."""
         return not (self.followed or self.moving or self.other)
 
     @property
@@ -212,7 +212,7 @@ def locks_to_release(facts: PeriodicObservation, policy: Policy) -> tuple[Node, 
     """Nodes with a lock of ours that nothing needs.
 
     While no handover runs, these are the nodes that are no members: a lock would only keep their
-    tasks from stopping. Once every vote is where it should be and nothing is under way, these are
+    tasks from stopping. Once every vote is where it should be and nothing is in progress, these are
     all that ``unneeded_locks`` names. A lock that is younger than the time between two calls of the
     periodic reconciler stays: the execution that made it may not be visible yet.
     """
@@ -236,8 +236,9 @@ def _waits(facts: PeriodicObservation) -> bool:
 
 
 def _foreign(facts: PeriodicObservation, votes: tuple[str, ...]) -> list[PeriodicAction]:
-    """No execution follows somebody else's deployment. With our hooks it needs nothing unless it is
-    rolled back. Without them it can never end, and a rollback is safe while green has no vote."""
+    """The actions for a foreign deployment, which no execution follows. With our hooks it needs
+    nothing unless it is rolled back. Without them it can never end, and a rollback is safe while
+    green has no vote."""
     if facts.foreign is None or facts.moving or not facts.known:
         return []
     if facts.foreign.progress in (Progress.FAILED, Progress.STOPPED):
@@ -254,7 +255,7 @@ def _foreign(facts: PeriodicObservation, votes: tuple[str, ...]) -> list[Periodi
 def _votes(
     facts: PeriodicObservation, votes: tuple[str, ...], policy: Policy
 ) -> list[PeriodicAction]:
-    """During a rollback the votes go back to blue. After it they follow the tasks."""
+    """The actions on votes: back to blue during a rollback, and to the tasks after it."""
     undone = facts.ours is not None and facts.ours.progress is not Progress.SUCCEEDED
     if votes and undone and not facts.final and facts.reverse_handovers < ATTEMPTS:
         return [PeriodicAction.REVERSE_HANDOVER]

@@ -93,7 +93,7 @@ def assess_rollback(seen: RollbackObservation) -> RollbackAssessment:
 
     A deployment that has succeeded is not rolled back: blue is gone, so nobody could take the
     votes. Otherwise the votes come first. Green must not stop while its votes are needed, and locks
-    keep it alive until blue has them. Once another deployment is under way, the votes belong to
+    keep it alive until blue has them. Once another deployment is in progress, the votes belong to
     that one, and only the outcome of this rollback is left to report.
     """
     if seen.deployment.progress is Progress.SUCCEEDED:
@@ -186,7 +186,7 @@ class Recovery(StrEnum):
     """What to do about a handover that has ended.
 
     ``RESUME``: it goes on where it was. ``ANSWER``: fail the hook in its place. ``NOTHING``: no
-    hook waits for an answer.
+    hook waits for a result.
     """
 
     RESUME = "resume"
@@ -219,7 +219,7 @@ def recovery_of(ended: EndedHandover, deployment: Deployment | None, longest: fl
     handover gives up by itself.
 
     Only a handover that was stopped is resumed: one that failed or timed out would do so again. It
-    is resumed once only, so that CodeDeploy gets an answer even if somebody stops it every time.
+    is resumed once only, so that CodeDeploy gets a result even if somebody stops it every time.
     """
     answered = deployment is None or deployment.stage(HANDOVER_STAGE) in (
         StageStatus.DONE,
@@ -232,5 +232,5 @@ def recovery_of(ended: EndedHandover, deployment: Deployment | None, longest: fl
 
 
 def _rolls_back(deployment: Deployment) -> bool:
-    """Whether the votes have to go back to blue, whatever was answered."""
+    """Whether the votes must return to blue, whatever the hook's result was."""
     return deployment.progress in (Progress.FAILED, Progress.STOPPED)

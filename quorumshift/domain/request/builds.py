@@ -13,7 +13,7 @@ class BuildStatus:
 
     ``id``: the build's.
     ``running``: it has not ended.
-    ``succeeded``: it has ended well.
+    ``succeeded``: it has succeeded.
     ``commit``: the commit that was checked out; empty before that.
     ``image``: the image that was pushed, with its digest; empty before that.
     ``phase``: the phase that it is in, or in which it failed.

@@ -92,13 +92,13 @@ def repository_of(image: str) -> str:
 
 
 def is_own(reference: ImageReference, own: str) -> bool:
-    """Whether it comes from the service's own repository (URI), by any of the registry's hosts."""
+    """Whether an image is from the service's own repository (URI), by any of its hosts."""
     return repository(reference) == _plain(own)
 
 
 def is_allowed(reference: ImageReference, own: str, allow: Sequence[str]) -> bool:
-    """Whether its repository is ``own``, or in ``allow``. An entry there is ``registry/name``, or
-    ``registry/…/*`` for all repositories below."""
+    """Whether an image's repository is ``own``, or in ``allow``. An entry there is
+    ``registry/name``, or ``registry/…/*`` for all repositories below."""
     asked = repository(reference)
     return asked == _plain(own) or any(_covers(_plain(one), asked) for one in allow)
 

@@ -320,8 +320,8 @@ def _refuse_unwatched(value: Mapping[str, Any]) -> None:
     _only_to_go_back(value, "ignoreAlarms", "watch a deployment that no alarm stops")
     if _flag(value, "ignoreAlarms") and _flag(value, "irreversible"):
         raise InvalidRequest(
-            "ignoreAlarms and irreversible: only going back ignores alarms, and an irreversible "
-            "deployment does not go back; keep one of them"
+            "ignoreAlarms and irreversible: only a rollback ignores alarms, and an irreversible "
+            "deployment has no rollback; keep one of them"
         )
 
 
@@ -332,7 +332,7 @@ def _only_to_go_back(value: Mapping[str, Any], key: str, duty: str) -> None:
         return
     if "taskDefinition" not in value:
         raise InvalidRequest(
-            f"{key}: is for going back to a revision that served before; name it in "
+            f"{key}: is only for a rollback to a revision that served before; name it in "
             f"taskDefinition, for example previous, or leave out {key}"
         )
     if "image" in value:

@@ -136,7 +136,7 @@ def test_a_request_survives_the_state_machine() -> None:
         ({"description": "a\nb"}, "control character"),
         ({"deploymentConfig": "no spaces"}, "a configuration's name"),
         ({"taskDefinition": "a:1", "ignoreAlarms": "yes"}, "ignoreAlarms: expected true or false"),
-        ({"image": "v2", "ignoreAlarms": True}, "ignoreAlarms: is for going back to a revision"),
+        ({"image": "v2", "ignoreAlarms": True}, "ignoreAlarms: is only for a rollback"),
         (
             {"taskDefinition": "previous", "ignoreAlarms": True, "whenBusy": "skip"},
             "ignoreAlarms and whenBusy skip",
@@ -145,7 +145,7 @@ def test_a_request_survives_the_state_machine() -> None:
             {"taskDefinition": "previous", "ignoreAlarms": True, "irreversible": True},
             "ignoreAlarms and irreversible",
         ),
-        ({"image": "v2", "skipSnapshot": True}, "skipSnapshot: is for going back to a revision"),
+        ({"image": "v2", "skipSnapshot": True}, "skipSnapshot: is only for a rollback"),
         (
             {"taskDefinition": "previous", "skipSnapshot": True, "whenBusy": "skip"},
             "skipSnapshot and whenBusy skip",

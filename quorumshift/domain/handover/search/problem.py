@@ -18,7 +18,7 @@ from quorumshift.domain.handover.steps import LockCover, StepKind
 
 @dataclass(frozen=True, slots=True)
 class NodeGroup:
-    """Nodes that are alike in everything the search asks for."""
+    """Nodes that the search treats as interchangeable."""
 
     goal: bool
     """Whether they should vote in the end."""
@@ -54,7 +54,7 @@ class Counts(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """What to search for, wherever it starts. One of the groups leads."""
+    """The input of the search, without its start state. One of the groups leads."""
 
     groups: tuple[NodeGroup, ...]
     """The nodes."""
@@ -168,7 +168,7 @@ class Tally(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Votes:
-    """What follows from how many nodes of each group vote."""
+    """The figures derived from how many nodes of each group vote."""
 
     total: int
     """How many vote."""
@@ -209,7 +209,7 @@ class Votes:
         return not self.quorum_without_blue and not self.quorum_without_green
 
     def while_joining(self) -> Tally:
-        """With one voter more, which has not got the log yet (dissertation, section 4.2.1)."""
+        """The tally with a new voter that lacks the log (dissertation, section 4.2.1)."""
         return Tally(quorum(self.total + 1), self.healthy, self.blue, self.green)
 
     def while_electing(self, stopped: Colour) -> Tally:
@@ -276,11 +276,11 @@ def _least_exposed(spare: int, blue: int, green: int, budget: int) -> int:
 FIELD = 5
 """The bits that count nodes of one group."""
 COUNTER = (1 << FIELD) - 1
-"""Cuts out such a count."""
+"""The bit mask of one group's count."""
 SUM = 8
 """The bits that count nodes of all groups."""
 TOTAL = (1 << SUM) - 1
-"""Cuts out such a sum."""
+"""The bit mask of a sum over all groups."""
 
 
 class Layout:
@@ -344,7 +344,7 @@ class Layout:
         return (1 << self.total_at) + (held << self.held_at) + (stray << self.stray_at)
 
     def _sums_of_vote(self, group: NodeGroup) -> int:
-        """What it adds besides if the node votes."""
+        """What that lock also adds to the sums if the node votes."""
         if not group.healthy:
             return 0
         return 1 << (self.green_at if group.colour is Colour.GREEN else self.blue_at)

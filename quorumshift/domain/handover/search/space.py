@@ -132,7 +132,7 @@ class Space(Layout):
         return self._uncovered_of(state, self.votes(state & self.voters_mask))
 
     def _uncovered_of(self, state: int, votes: Votes | Tally) -> int:
-        """The same for the locks of the state, if these were the votes."""
+        """Like :meth:`uncovered`, for the state's locks with these votes."""
         if self.problem.cover is LockCover.NONE:
             return 0
         if self.problem.cover is LockCover.QUORUM:
@@ -142,7 +142,7 @@ class Space(Layout):
         return max(0, votes.quorum - votes.healthy + max(loose_blue, loose_green))
 
     def votes(self, voters: int) -> Votes:
-        """What follows from who votes; ``voters`` are the low bits of a state."""
+        """The vote counts and tolerance of ``voters``, the low bits of a state."""
         known = self._votes.get(voters)
         if known is None:
             each = (voters >> at & COUNTER for at in self.voters_at)
@@ -163,7 +163,7 @@ class Space(Layout):
     # Edges
 
     def edges(self, state: int, weakest: int) -> Iterator[Edge]:
-        """What may be done on a path whose tolerance is never below ``weakest``."""
+        """The operations allowed on a path whose tolerance is never below ``weakest``."""
         uncovered = self.uncovered(state)
         price = OPERATION + (UNLOCKED_QUORUM if self.missing(state) or self.exposed(state) else 0)
         yield from self._lock_edges(state, uncovered, price)
@@ -202,7 +202,6 @@ class Space(Layout):
         return votes.while_electing(self.groups[self.leader(state)].colour)
 
     def _lock_edges(self, state: int, uncovered: int, price: int) -> Iterator[Edge]:
-        """The locks and releases."""
         free = state >> self.total_at & TOTAL < self.problem.budget
         for at, group in enumerate(self.groups):
             voters = state >> self.voters_at[at] & COUNTER
@@ -226,7 +225,6 @@ class Space(Layout):
                     yield Operation(Move.RELEASE, at, voting=True), after, price + loose
 
     def _may_release(self, at: int, after: int) -> bool:
-        """Whether a voter of this group may lose its lock."""
         problem, group = self.problem, self.groups[at]
         voters = after & self.voters_mask
         last = voters == self.goal_voters + (1 << self.voters_at[at])
@@ -295,7 +293,7 @@ class Space(Layout):
         return AT_TOLERANCE[min(tolerance - weakest, LEVELS - 1)]
 
     def _elections(self, plain: int, weakest: int) -> Iterator[PlainEdge]:
-        """Stopping a leader that cannot transfer leadership, and is the last that has to leave."""
+        """The edges that stop the last leaving voter, a leader that cannot transfer leadership."""
         if self.problem.transfer or not self.problem.removal:
             return
         voters, leading = plain & self.voters_mask, self.leader(plain)
@@ -361,7 +359,7 @@ class Space(Layout):
         return not self.groups[at].healthy or not votes.unhealthy_leaving
 
     def _price_of_change(self, leader: NodeGroup, votes: Votes) -> int:
-        """What a change of members costs because of what is there before it."""
+        """The cost of a membership change that depends on the configuration before it."""
         price = EXPOSED_LEADER if votes.quorum_without(leader.colour) else 0
         price += AFTER_TRANSFER if leader.goal else 0
         return price + (DEAD_VOTER if votes.gone else 0)
@@ -410,23 +408,23 @@ class Space(Layout):
 
 
 def _needs_no_lock(group: NodeGroup) -> bool:
-    """Whether its tasks outlive a rollback without one. A green voter that stands in for a missing
-    blue one does not."""
+    """Whether a group's tasks survive a rollback unlocked. A green voter that stands in for a
+    missing blue one does not."""
     return group.goal and group.colour is not Colour.GREEN
 
 
 def _price_of_release(group: NodeGroup, votes: Votes) -> int:
-    """What it costs, besides the operation, that a voter loses its lock."""
+    """The cost of releasing a voter's lock, on top of the operation itself."""
     return 0 if group.goal or not group.healthy else _missing_tolerance(votes) * WEAK_RELEASE
 
 
 def _price_of_transfer(votes: Votes) -> int:
-    """What it costs to move leadership: the less may fail meanwhile, the more."""
+    """The cost of a leadership transfer: the lower the tolerance meanwhile, the higher."""
     return TRANSFER + _missing_tolerance(votes) * WEAK_TRANSFER
 
 
 def _missing_tolerance(votes: Votes) -> int:
-    """How many levels of tolerance are missing until nothing more is gained."""
+    """How many levels a tolerance is below the highest that the search distinguishes."""
     return max(0, LEVELS - votes.tolerance)
 
 
@@ -484,7 +482,6 @@ def _cheapest(space: Space, start: int, weakest: int) -> tuple[Operation, ...] |
 
 
 def _operations(came_from: dict[int, tuple[int, Operation]], state: int) -> tuple[Operation, ...]:
-    """The operations from the start to ``state``."""
     path = []
     while state in came_from:
         state, operation = came_from[state]
