@@ -1,4 +1,4 @@
-"""The app of ``cdk.json``. It reads its arguments and reports what is wrong with them."""
+"""The CDK app that ``cdk.json`` runs: reads the arguments and reports errors in them."""
 
 from __future__ import annotations
 
@@ -17,8 +17,7 @@ from quorumshift.domain.errors import InvalidConfiguration
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
-    """The command line. An error ends it with one message; a bad configuration with exit status
-    2."""
+    """Run the app. An error prints one message; an invalid configuration exits with status 2."""
     parser = argparse.ArgumentParser(prog="python -m infra", description=__doc__)
     parser.add_argument(
         "--config",
@@ -77,7 +76,7 @@ def refuse_conflicts(loaded: Sequence[tuple[Path, Configuration]]) -> None:
 
 
 def _taken(configuration: Configuration) -> Iterator[tuple[str, str, str]]:
-    """(key, name, what to do) of each resource that only one service may have. All other names in
+    """List (key, name, remedy) for each resource that only one service may have. All other names in
     AWS are made from ``service.name``."""
     names, adopt = configuration.names, configuration.adopt
     another = "give one of them another name"

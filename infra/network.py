@@ -155,8 +155,8 @@ class SecurityGroups(Construct):
             )
 
     def _open_to_the_vpc(self, configuration: Configuration, ranges: Iterable[str]) -> None:
-        """Open an internal load balancer. Users may also go past it by the name in Cloud Map,
-        which is how gRPC reaches tasks whose target groups speak HTTP/1.1."""
+        """Open an internal load balancer to the VPC. Users may also bypass it through the Cloud Map
+        name, which is how gRPC reaches tasks whose target groups use HTTP/1.1."""
         ports = configuration.load_balancer
         for peer in map(ec2.Peer.ipv4, ranges):
             for port in filter(None, (ports.listener_port, configuration.redirecting_port)):
@@ -189,7 +189,7 @@ def is_needed(configuration: Configuration) -> bool:
 
 
 class NetworkStack(Stack):
-    """``resources``: what the other stacks use."""
+    """The stack ``<name>-network``. ``resources``: what the other stacks use."""
 
     def __init__(self, scope: Construct, configuration: Configuration) -> None:
         super().__init__(
@@ -220,22 +220,21 @@ class NetworkStack(Stack):
             self._output_who_connects()
 
     def _output_for_others(self, outgoing: list[str]) -> None:
-        """The values that another service in the same network needs for its ``[adopt]``."""
+        """Output the values that another service in the same network needs for its ``[adopt]``."""
         resources = self.resources
         values = {
             "Vpc": resources.vpc,
             "PrivateSubnets": ",".join(resources.private_subnets),
             "PublicSubnets": ",".join(resources.public_subnets),
             "OutgoingAddresses": ",".join(outgoing),
-            "OutgoingAddress": outgoing[0],  # released when there was only one
+            "OutgoingAddress": outgoing[0],  # kept from releases that had only one
             "LoadBalancerSecurityGroup": resources.balancer,
         }
         for name, value in values.items():
             CfnOutput(self, name, value=value)
 
     def _output_who_connects(self) -> None:
-        """The database belongs to somebody else, whose security group has to let these groups
-        in."""
+        """Output the security groups that the database's owner must allow to connect."""
         groups = {"Tasks": self.resources.tasks, "Functions": self.resources.functions}
         for name, group in groups.items():
             CfnOutput(self, f"{name}SecurityGroup", value=group)

@@ -1,9 +1,9 @@
 """What the stacks of a service share: resources by id, ARN or name, and stack properties.
 
-These are texts and no constructs. With a construct of another stack one could change that stack:
-a rule of a security group would then be defined where nobody looks for it. The CDK turns each
-value that another stack uses into a CloudFormation export. Nothing is looked up in AWS, so
-synthesis needs no account.
+These are strings, not constructs. With a construct of another stack one could change that stack: a
+rule of a security group would then be defined where nobody looks for it. The CDK turns each value
+that another stack uses into a CloudFormation export. Nothing is looked up in AWS, so synthesis
+needs no account.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class NetworkResources:
 
     @classmethod
     def adopted(cls, configuration: Configuration) -> NetworkResources:
-        """From the configuration, if the stack would create nothing."""
+        """Read the ids from the configuration, if the whole network is adopted."""
         adopt = configuration.adopt
         return cls(
             vpc=adopt.vpc,
@@ -54,7 +54,7 @@ class NetworkResources:
 
 @dataclass(frozen=True, slots=True)
 class TargetGroupNames:
-    """``name``: of the target group. ``full_name``: ``targetgroup/<name>/<id>``, as its metrics use
+    """The names of a target group. ``full_name``: ``targetgroup/<name>/<id>``, as its metrics use
     it."""
 
     name: str
@@ -62,7 +62,7 @@ class TargetGroupNames:
 
     @classmethod
     def adopted(cls, arn: str) -> TargetGroupNames:
-        """Read both names from its ARN."""
+        """Read both names from the target group's ARN."""
         full_name = arn.rpartition(":")[2]
         return cls(name=full_name.split("/")[1], full_name=full_name)
 
@@ -92,7 +92,7 @@ class TrafficResources:
 
     @classmethod
     def adopted(cls, configuration: Configuration) -> TrafficResources:
-        """From the configuration, if the stack would create nothing."""
+        """Read the resources from the configuration, if all of them are adopted."""
         adopt = configuration.adopt
         return cls(
             balancer=balancer_name(adopt.load_balancer),
@@ -110,15 +110,15 @@ class TrafficResources:
 
 
 def balancer_name(arn: str) -> str:
-    """``app/<name>/<id>``, as the metrics of a load balancer use it, from its ARN."""
+    """Extract ``app/<name>/<id>``, the metrics' dimension, from a load balancer's ARN."""
     return arn.partition(":loadbalancer/")[2]
 
 
 @dataclass(frozen=True, slots=True)
 class ServiceResources:
-    """``task_roles``: the ARNs of the task role and the execution role, which a deployment passes
-    to ECS. ``name``: of the service that the stack creates or that is adopted; empty if the stack
-    of deployments creates it. ``registry``: the ARN of its service in Cloud Map, or empty."""
+    """The ECS service. ``task_roles``: the ARNs of the task and execution roles, which a deployment
+    passes to ECS. ``name``: the created or adopted service's; empty if the deployment stack creates
+    it. ``registry``: the ARN of its Cloud Map service, or empty."""
 
     task_roles: tuple[str, ...]
     name: str = ""
@@ -126,7 +126,7 @@ class ServiceResources:
 
     @classmethod
     def adopted(cls, configuration: Configuration) -> ServiceResources:
-        """From the configuration. The tasks need not have a role."""
+        """Read an adopted service's resources from the configuration. The task role is optional."""
         adopt = configuration.adopt
         roles = (adopt.task_role, adopt.execution_role)
         return cls(

@@ -16,12 +16,12 @@ MACHINES = {"deploy": deploy, "handover": handover}
 
 
 def render(definition: dict[str, Any]) -> str:
-    """The text of a golden file."""
+    """Render a state machine as the text of its golden file."""
     return json.dumps(definition, indent=2, ensure_ascii=False) + "\n"
 
 
 def main(arguments: list[str] | None = None) -> int:
-    """0: written, or the same; 1: a golden file differs."""
+    """Write or check the golden files. Returns 1 if one differs, else 0."""
     parser = argparse.ArgumentParser(prog="python -m workflows", description=__doc__)
     parser.add_argument("--check", action="store_true", help="compare instead of writing")
     check = parser.parse_args(arguments).check

@@ -5,7 +5,7 @@ verify the Raft cluster, and create the deployment. Poll until it has succeeded,
 outcome and notify the operator. If it fails, takes too long or endangers the cluster: stop it, poll
 until the rollback has ended, verify the cluster again and notify the operator why.
 
-What each state does stands in ``quorumshift/states.py``.
+What each state does is described in ``quorumshift/states.py``.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from typing import Any
 from workflows import sdk
 
 TIMEOUT_SECONDS = 12 * 24 * 3600
-"""Longer than the longest possible deployment: a build, 120 h for the deployment and 120 h for the
-rollback. The deadline that operators configure is checked at each poll."""
+"""The execution's timeout. It exceeds the longest deployment: a build, 120 h to deploy and 120 h to
+roll back. The deadline that operators configure is checked at each poll."""
 
 _COMMENT = (
     "Deploys one revision of the service, blue/green, without ever costing its Raft cluster the "
@@ -37,11 +37,11 @@ _COMMENT = (
     "initiator (who asks for it). To end a deployment, run `quorumshift stop`, or stop it in the "
     "console with rollback. This execution then follows the rollback."
 )
-"""Shown in the AWS console, also to somebody who sees the state machine for the first time."""
+"""The state machine's comment in the AWS console, written for a first-time reader."""
 
 POLL_SECONDS = 120
 SETTLE_SECONDS = 900
-"""The longest that Lambda allows. How long a cluster may take to settle is set in the policy."""
+"""Lambda's maximum timeout. The policy sets how long a cluster may take to settle."""
 
 
 def deploy() -> dict[str, Any]:
@@ -157,7 +157,7 @@ def _follow_rollback(machine: sdk.Machine) -> None:
     machine.chain("StopDeployment", "DidItSucceed")
     machine.when("DidItSucceed", "$.stop.progress", "succeeded", "VerifyOutcome")
     machine.otherwise("DidItSucceed", "NotifyRollingBack")
-    machine.chain("NotifyRollingBack", "PollRollback")  # at once: votes may have to go home
+    machine.chain("NotifyRollingBack", "PollRollback")  # no wait: votes may have to move back
     machine.wait_before("PollRollback", "WaitForRollback", "PauseForRollback")
     machine.chain("PollRollback", "IsItUndone")
     machine.when("IsItUndone", "$.rollback.decision", "done", "VerifyRollback")
@@ -172,8 +172,8 @@ def _follow_rollback(machine: sdk.Machine) -> None:
 
 
 def _catch_failures(machine: sdk.Machine) -> None:
-    """A loop waits until a transient error has passed. Where any other failure leads depends on
-    whether a deployment exists by then."""
+    """Add the error handlers. A loop waits out a transient error. Where any other failure leads
+    depends on whether a deployment exists by then."""
     machine.catch_transient("PollDeployment", "CountFailedPoll", "$.unseen")
     machine.catch_transient("PollRollback", "CountFailedRollbackPoll", "$.unseen")
     machine.catch_busy(("VerifyRaft", "CreateDeployment"), "SkipOrFail")

@@ -1,10 +1,10 @@
 """The state machine ``handover``: moves the votes from the old tasks to the new ones.
 
-Observe, plan, act, and observe again: one change an iteration, planned anew from what is seen,
-until the votes are where they should be. Then answer CodeDeploy: yes, if ending every blue task now
-keeps the quorum; no, if the handover cannot be done and the votes are back with blue.
+Observe, plan, act, and observe again: one change per iteration, planned from a fresh observation,
+until the votes are in place. Then complete the hook: it passes if stopping every blue task now
+keeps the quorum, and fails if the handover cannot be done and the votes are back with blue.
 
-What each state does stands in ``quorumshift/states.py``.
+What each state does is described in ``quorumshift/states.py``.
 """
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from typing import Any
 from workflows import sdk
 
 TIMEOUT_SECONDS = 3000
-"""CodeDeploy waits for 3,600 seconds. The plan gives up after 2,400; if this timeout ends the
-execution instead, the watchdog answers CodeDeploy."""
+"""The execution's timeout. CodeDeploy waits 3,600 s, and the plan gives up after 2,400; if this
+timeout ends the execution instead, the watchdog answers CodeDeploy."""
 
 _COMMENT = (
     "Hands the votes of the Raft cluster over from the old tasks (blue) to the new ones (green), "
@@ -28,7 +28,7 @@ _COMMENT = (
 
 LOOK_SECONDS = 60
 ACT_SECONDS = 300
-"""A change of members waits until the other members are connected."""
+"""The timeout of a step: a membership change waits until the other members are connected."""
 
 
 def handover() -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""The states that the workflows are made of, and the ways between them.
+"""The states that the workflows are made of, and the transitions between them.
 
 The Step Functions SDK (2.3.0) knows neither MaxDelaySeconds and JitterStrategy nor ErrorPath and
 CausePath, and answers a misspelt attribute with ``None``. What it lacks is added here, and a test
@@ -35,9 +35,9 @@ INACTIVE = (
     "Lambda.ResourceNotReadyException",
     "Lambda.ENINotReadyException",
 )
-"""A function becomes inactive when nobody has called it for 14 days. The next call fails, and so do
-others until its code and its network are back, which may take minutes (Lambda Developer Guide,
-"Lambda function states"; for the first name boto3's issue 3788)."""
+"""The errors of an inactive function: one that nobody has invoked for 14 days. The next call fails,
+and so do others until its code and its network are back, which may take minutes (Lambda Developer
+Guide, "Lambda function states"; for the first name boto3's issue 3788)."""
 
 TRANSIENT = (
     "Lambda.ClientExecutionTimeoutException",
@@ -52,15 +52,15 @@ TRANSIENT = (
 every Lambda task, those of an inactive function, and our own."""
 
 DIED = ("Lambda.Unknown", "Runtime.ExitError", "Sandbox.Timedout", "States.Timeout")
-"""The function ended without an answer, so nobody knows what it did. Every task may be repeated.
-These get fewer attempts than ``TRANSIENT``, because each attempt may take as long as the function
-may run."""
+"""The errors of a function that crashed or timed out, so that its effect is unknown. Every task may
+be repeated. These get fewer attempts than ``TRANSIENT``, because each attempt may take as long as
+the function may run."""
 
 _WOKEN = "$.woken"
 """How a wait for an event has ended (``quorumshift/domain/deployment/budgets.py``)."""
 
 UNSETTLED = "ClusterUnsettled"
-"""An election, or a member that catches up. It passes, but may take longer than one attempt."""
+"""The error during an election or a catch-up. It is transient, but may outlast one attempt."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,11 +83,11 @@ FOR_AN_HOUR = RetryPolicy(transient=120, died=20, longest=60)
 """The policy for what must be done once a deployment exists. Jitter halves the pauses on average.
 After an hour the periodic reconciler takes over."""
 OFTEN_FOR_AN_HOUR = RetryPolicy(transient=300, died=40)
-"""The same with short pauses, for the handover, which ends by its own timeout."""
+"""The same retry policy with short pauses, for the handover, which has its own timeout."""
 
 
 class Retry(steps.Retry):
-    """Tries again with backoff, jitter and a cap."""
+    """A Step Functions retrier with backoff, jitter and a maximum delay."""
 
     def __init__(self, errors: tuple[str, ...], most: int, longest: int) -> None:
         super().__init__(
@@ -130,8 +130,8 @@ def verification(name: str, result: str, *, seconds: int) -> Any:
 
 
 def poll(name: str, result: str, *, seconds: int) -> Any:
-    """A :func:`task` without retries: it stands in a loop that polls again anyway, and that counts
-    the polls that failed (:func:`count_failed_poll`)."""
+    """A :func:`task` without retries: its loop polls again anyway, and counts the polls that failed
+    (:func:`count_failed_poll`)."""
     return _task(name, result, seconds, None)
 
 
@@ -143,8 +143,8 @@ def poll_with_retries(name: str, result: str, *, seconds: int = 60) -> Any:
 
 
 def notify(name: str) -> Any:
-    """A message while the deployment runs. It is tried for a minute at most, because the deployment
-    waits for it."""
+    """A :func:`task` that notifies during the deployment. It is retried for a minute at most,
+    because the deployment waits for it."""
     return _task(name, "$.notification", 14, _retries(RetryPolicy(transient=2, died=1)))
 
 
@@ -167,7 +167,7 @@ def _retries(policy: RetryPolicy) -> list[Retry]:
 
 
 def begin(name: str, parameters: dict[str, Any]) -> Any:
-    """Makes the data of the first task out of the input and the context."""
+    """A Pass state that builds the first task's data from the input and the context."""
     return steps.Pass(name, comment=STATES[name].comment, parameters=parameters)
 
 
@@ -186,7 +186,7 @@ def count_failed_poll(name: str, count: str) -> Any:
 
 
 def copy(name: str, source: str, target: str) -> Any:
-    """Puts what is at ``source`` at ``target`` as well."""
+    """A Pass state that copies the value at ``source`` to ``target``."""
     return steps.Pass(name, comment=STATES[name].comment, input_path=source, result_path=target)
 
 
@@ -218,7 +218,7 @@ def choice(name: str) -> Any:
 
 
 def succeed(name: str) -> Any:
-    """Ends the execution well."""
+    """A state that ends the execution successfully."""
     return steps.Succeed(name, comment=STATES[name].comment)
 
 
@@ -271,8 +271,8 @@ class Machine:
         self._catch(name, (*TRANSIENT, *DIED), then, result)
 
     def catch_busy(self, names: Iterable[str], then: str) -> None:
-        """If another deployment is in the way of one of these states, it goes to ``then``, with the
-        error at ``$.failure``. Call it before :meth:`catch`, which takes the rest."""
+        """If another deployment blocks one of these states, go to ``then``, with the error at
+        ``$.failure``. Call it before :meth:`catch`, which takes the rest."""
         for name in names:
             self._catch(name, ("DeploymentActive",), then, "$.failure")
 

@@ -56,10 +56,10 @@ class EngineResources:
         return {}
 
     def progress_events(self) -> Mapping[str, events.EventPattern]:
-        """Return the events after which a deployment is polled at once, by their subject."""
+        """Return the events that trigger an immediate poll of the deployment, keyed by subject."""
         return {}
 
 
 def resources_of(configuration: Configuration) -> type[EngineResources]:
-    """Load the part of the configured engine."""
+    """Load the configured engine's part of the deployment stack."""
     return import_module(f"{registry.ENGINES[configuration.deployment.engine]}.cdk").Resources

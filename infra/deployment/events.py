@@ -26,9 +26,9 @@ _TASK_STATES = ("RUNNING", "DEACTIVATING", "DEPROVISIONING", "STOPPED")
 """A task that ECS stops is DEACTIVATING until it has left its target groups, and still responds.
 One whose container has exited is DEPROVISIONING first."""
 _SHORTEST_SECONDS = 60
-"""SQS, Lambda and EventBridge keep nothing for a shorter time."""
+"""The shortest retention that SQS, Lambda and EventBridge allow."""
 _TWICE_A_WEEK = "cron(17 3 ? * MON,THU *)"
-"""Two pings in a row may be lost without harm, so they have no dead-letter queue."""
+"""Pings have no dead-letter queue, because losing two in a row does no harm."""
 REQUEST = {
     "taskDefinition": "current",
     "deploymentConfig": "CodeDeployDefault.ECSCanary10Percent5Minutes",
@@ -59,7 +59,7 @@ class UndeliveredEvents(Construct):
             self,
             "Queue",
             queue_name=names.undelivered,
-            # With SQS's own key, EventBridge needs no permission for a key.
+            # The SQS-managed key, for which EventBridge needs no key permission.
             encryption=sqs.QueueEncryption.SQS_MANAGED,
             enforce_ssl=True,
             retention_period=Duration.days(14),
@@ -71,8 +71,8 @@ class ReconcileRules(Construct):
     """Invokes ``Reconcile``, which moves votes to where the tasks are between deployments.
 
     ECS replaces a stopped task, but nobody gives the new one a vote; and it cannot scale in past a
-    voter. So changes of tasks and of the service count. So does the end of an execution, during
-    which those are ignored. A failed handover does not: a retry would fail too.
+    voter. So task and service events trigger it. So does the end of an execution, during which
+    those are ignored. A failed handover does not: a retry would fail too.
 
     ``reconciles``: ``False`` leaves only the events of tasks, which the bootstrap needs.
     """

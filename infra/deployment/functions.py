@@ -54,14 +54,14 @@ from quorumshift.states import SAVE_SNAPSHOT
 
 _RUNTIME = lambda_.Runtime.PYTHON_3_12
 _ARCHITECTURES = {"arm64": lambda_.Architecture.ARM_64, "x86_64": lambda_.Architecture.X86_64}
-"""The layer (``infra/packaging/libraries.py``) is built for the same processors."""
+"""The supported processors. The layer (``infra/packaging/libraries.py``) is built for the same."""
 _KEEPS_FAILED_EVENTS = frozenset({*EVENT_HANDLERS, SLACK})
 """Functions whose events go to the queue of undelivered events if they fail."""
 _UNTIL_NEXT_CALL: Mapping[str, Any] = {
     "retry_attempts": 0,
     "max_event_age": Duration.seconds(EVERY_SECONDS),
 }
-"""The schedule invokes the periodic reconciler again anyway."""
+"""The retry settings of the periodic reconciler, which the schedule invokes again anyway."""
 _WRITE_LOGS = ("CreateLogStream", "PutLogEvents")
 _SNAPSHOTS = {
     SAVE_SNAPSHOT: ("AbortMultipartUpload", "PutObject"),
@@ -128,7 +128,7 @@ class Functions(Construct):
     def _layer(
         self, names: Names, libraries: Path, configuration: Configuration
     ) -> lambda_.ILayerVersion:
-        """Every function gets it: one that talks to no node may still construct a node's client."""
+        """Create the layer. All functions get it, as any of them may build a node's client."""
         return lambda_.LayerVersion(
             self,
             "Libraries",
@@ -177,8 +177,8 @@ class Functions(Construct):
         return function
 
     def _timeout(self, spec: FunctionSpec) -> int:
-        """Functions that wait for the cluster get the policy's times in addition. The last
-        observation may begin just before the deadline and still take the stabilisation time."""
+        """Return the timeout, plus the policy's times if the function waits for the cluster: its
+        last observation may begin at the deadline and still take the stabilisation time."""
         raft = self._configuration.raft
         waits = raft.settle_deadline_seconds + 2 * raft.stabilisation_seconds if spec.settles else 0
         return min(LONGEST_SECONDS, round(spec.timeout_seconds + waits))
@@ -226,10 +226,9 @@ class Functions(Construct):
         )
 
     def _watch_hooks(self) -> None:
-        """Call the watchdog for a hook that has died, because its deployment would wait for an
-        hour. Lambda tries the hook twice more, a minute and two minutes later. After three times
-        fifteen minutes there is still time for the watchdog to answer. A hook that ends well
-        wakes the execution."""
+        """Invoke the watchdog when a hook crashes; otherwise its deployment would wait for an hour.
+        Lambda retries the hook twice, after one and two minutes. Three attempts of fifteen minutes
+        still leave the watchdog time to respond. A hook that succeeds wakes the execution."""
         wake = destinations.LambdaDestination(self.by_name[WAKE])
         watchdog = destinations.LambdaDestination(self.by_name[WATCHDOG])
         for hook in HOOKS:

@@ -56,7 +56,7 @@ _MACHINES = {
     X86_64: codebuild.LinuxBuildImage.STANDARD_7_0,
     ARM64: codebuild.LinuxArmBuildImage.AMAZON_LINUX_2023_STANDARD_3_0,
 }
-"""Docker builds for the processor that it runs on."""
+"""Architecture → build image: Docker builds for the processor that it runs on."""
 
 
 def registry() -> str:
@@ -65,7 +65,7 @@ def registry() -> str:
 
 
 class ImageBuild(Construct):
-    """The project is ``privileged`` because it runs Docker."""
+    """The CodeBuild project that builds images. It is ``privileged`` because it runs Docker."""
 
     def __init__(
         self, scope: Construct, configuration: Configuration, names: Names, arns: Arns

@@ -51,8 +51,8 @@ def target_metric(
     period: Duration,
     label: str | None = None,
 ) -> cloudwatch.Metric:
-    """``name``: as in the User Guide for Application Load Balancers, "CloudWatch metrics". The
-    dimensions are the last parts of ARNs."""
+    """Return a target group's metric. ``name``: as in the User Guide for Application Load
+    Balancers, "CloudWatch metrics". The dimensions are the last parts of ARNs."""
     return cloudwatch.Metric(
         namespace="AWS/ApplicationELB",
         metric_name=name,
@@ -148,7 +148,7 @@ class DeploymentAlarms(Construct):
     for one group would watch an empty one half of the time. An empty group sends no data, and
     missing data fires no alarm.
 
-    ``names``: theirs, and those of the team's own alarms.
+    ``names``: the names of these alarms and of the team's own alarms.
     """
 
     def __init__(
@@ -191,8 +191,8 @@ class DeploymentAlarms(Construct):
         )
 
     def _failed_percent(self, group: TargetGroupNames, period: Duration) -> cloudwatch.IMetric:
-        """One failed request of a few is no sign of a bad version, so fewer than three count as
-        none. A measurement without any has no data: the load balancer does not report a zero."""
+        """Return the percentage of 5xx responses. Fewer than three count as none: they do not prove
+        a bad version. A period without any has no data, as the load balancer reports no zero."""
         return cloudwatch.MathExpression(
             expression="IF(failed > 2, 100 * failed / requests, 0)",
             using_metrics={
@@ -344,7 +344,7 @@ class Dashboard(Construct):
         )
 
     def _words(self) -> str:
-        """The links stay inside the CloudWatch console, so they work in every partition of AWS."""
+        """Write the dashboard's text. Its links stay in CloudWatch, so any partition works."""
         group = quote(evidence_group(self._names.service), safe="").replace("%", "$25")
         return (
             f"**{self._names.service}**: what runs and what serves: `quorumshift status`. Follow a "

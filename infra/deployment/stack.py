@@ -87,7 +87,7 @@ class DeploymentStack(Stack):
     def _workflows(self, artifacts: Artifacts, settings: Settings) -> tuple[Functions, Construct]:
         """Create the functions and the state machines, and what wakes an execution."""
         wake = WakeRules(self, self._configuration)
-        # The variables of one function may have 4 KB, and these two run no checks.
+        # A function's environment is limited to 4 KB, and these two run no checks.
         own = {WAKE: replace(settings, waits=wake.queue.queue_url, checks=())}
         if of_starter := self._engine.starter_settings():
             own[CREATE_DEPLOYMENT] = replace(settings, checks=(), **of_starter)
@@ -110,7 +110,7 @@ class DeploymentStack(Stack):
         # The schedule fires as soon as it exists (EventBridge Scheduler User Guide, "Rate-based
         # schedules"), and reports what it misses.
         periodic.node.add_dependency(*needed)
-        if raft.bootstrap_port:  # that run bootstraps tasks that were there before this stack
+        if raft.bootstrap_port:  # its first run bootstraps tasks that are older than this stack
             table = BootstrapTable(self, arns.names)
             for caller in (*rules, periodic):
                 caller.node.add_dependency(table, *needed)
@@ -131,7 +131,7 @@ class DeploymentStack(Stack):
             "EvidenceOfAnAdoptedService" if adopted else "Evidence",
             log_group_name=evidence_group(configuration.names.service),
             retention=logs.RetentionDays.THREE_MONTHS,  # as long as CodeDeploy keeps a deployment
-            # Not if the stack is rolled back while it is made: the next try needs the name.
+            # Deleted if the stack's creation fails: the next attempt needs the name.
             removal_policy=RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE
             if kept
             else RemovalPolicy.DESTROY,
@@ -141,7 +141,7 @@ class DeploymentStack(Stack):
         values = {
             "Deploy": arns.state_machine(names.deploy),
             "Handover": arns.state_machine(names.handover),
-            "HandOver": arns.state_machine(names.handover),  # its first released name
+            "HandOver": arns.state_machine(names.handover),  # the name in the first release
             "Topic": arns.topic(),
             **({"Snapshots": snapshots} if snapshots else {}),
         }

@@ -13,8 +13,8 @@ from quorumshift.names import Names
 
 
 class BootstrapTable(Construct):
-    """It is deleted with its stack, so that a new service of the same name is bootstrapped. If the
-    service outlives the stack, the next stack's functions see its cluster and record that."""
+    """The table that records the bootstrap. It is deleted with its stack, so a new service of the
+    same name is bootstrapped. If the service stays, the next stack records its cluster."""
 
     def __init__(self, scope: Construct, names: Names) -> None:
         super().__init__(scope, "Bootstrap")

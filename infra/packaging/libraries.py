@@ -73,8 +73,8 @@ def _kept(installed: Path) -> Iterator[Path]:
 
 
 def _content(file: Path) -> bytes:
-    """Some libraries read their own version at run time. It is above the first empty line, and the
-    rest is left out."""
+    """Return a file's content, cutting package metadata at its first empty line. The part above
+    holds the version, which some libraries read at run time."""
     content = file.read_bytes()
     return content.partition(b"\n\n")[0] + b"\n" if file.name == _METADATA else content
 

@@ -62,7 +62,7 @@ def write_zip(
 
 
 def zip_folder(folder: Path, target: Path, compression: int = zipfile.ZIP_DEFLATED) -> Path:
-    """The same for all files under ``folder``."""
+    """Write all files under ``folder`` to a zip, as :func:`write_zip` does."""
     found: Iterable[Path] = (file for file in folder.rglob("*") if file.is_file())
     names = {file.relative_to(folder).as_posix(): file for file in found}
     return write_zip(target, names, compression)

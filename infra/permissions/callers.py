@@ -1,4 +1,4 @@
-"""The IAM actions that whoever runs a command needs. docs/permissions.md is written from them."""
+"""The IAM actions that the caller of each command needs; the source of docs/permissions.md."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Needs:
-    """What the caller of a command must be allowed."""
+    """The IAM permissions that the caller of a command needs."""
 
     actions: str = ""
-    """Separated by spaces. An action without a prefix has that of the one before it."""
+    """IAM actions, separated by spaces. One without a prefix inherits the previous prefix."""
     includes: tuple[str, ...] = ()
-    """Commands whose actions it needs too."""
+    """Other commands whose actions this command needs too."""
     note: str = ""
-    """On which resources, or when."""
+    """The resources or conditions that the actions apply to."""
 
     def each(self) -> list[str]:
         """The actions, each with its prefix."""

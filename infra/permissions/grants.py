@@ -52,11 +52,11 @@ NETWORK_INTERFACES = tuple(
 # (https://docs.aws.amazon.com/service-authorization/latest/reference/).
 WITHOUT_RESOURCE = frozenset(
     {
-        # Only with ``*`` it returns composite alarms (API reference of DescribeAlarms).
+        # Returns composite alarms only if granted on ``*`` (API reference of DescribeAlarms).
         "cloudwatch:DescribeAlarms",
         # A task set has no id before it is created. AWS's own policies for CodeDeploy grant all.
         "ecs:CreateTaskSet",
-        # Refusals in accounts name ``*`` as its resource, although a family is listed as its type.
+        # Real denials name ``*`` as its resource, although the reference lists a family.
         "ecs:RegisterTaskDefinition",
         "application-autoscaling:DescribeScalableTargets",
         "cloudwatch:GetMetricData",
@@ -116,60 +116,60 @@ class Arns:
     names: Names
 
     def state_machine(self, name: str) -> str:
-        """A state machine."""
+        """The ARN of a state machine."""
         return self.of("states", "stateMachine", name, ":")
 
     def executions(self, name: str) -> str:
-        """All executions of a state machine."""
+        """The ARN pattern of all executions of a state machine."""
         return self.of("states", "execution", f"{name}:*", ":")
 
     def service(self) -> str:
-        """The ECS service."""
+        """The ARN of the ECS service."""
         return self.of("ecs", "service", f"{self.names.cluster}/{self.names.service}")
 
     def cluster(self) -> str:
-        """The ECS cluster."""
+        """The ARN of the ECS cluster."""
         return self.of("ecs", "cluster", self.names.cluster)
 
     def tasks(self) -> str:
-        """The cluster's tasks."""
+        """The ARN pattern of the cluster's tasks."""
         return self.of("ecs", "task", f"{self.names.cluster}/*")
 
     def task_definitions(self) -> str:
-        """All revisions of the service's family."""
+        """The ARN pattern of all revisions of the service's task definition."""
         return self.of("ecs", "task-definition", f"{self.names.family}:*")
 
     def scalable_targets(self) -> str:
-        """All scalable targets, because AWS chooses their ids."""
+        """The ARN pattern of all scalable targets, because AWS chooses their ids."""
         return self.of("application-autoscaling", "scalable-target", "*")
 
     def function(self, state: str) -> str:
-        """The function of a state or hook."""
+        """The ARN of the Lambda function of a state or hook."""
         return self.of("lambda", "function", self.names.function(state), ":")
 
     def own_function(self, which: str) -> str:
-        """A function of the team's, from its name or its ARN, each with or without an alias."""
+        """The ARN of a team's own function, given by name or ARN, with or without an alias."""
         if which.startswith("arn:"):
             return which
         return self.of("lambda", "function", which, ":")
 
     def bucket(self, bucket: str) -> str:
-        """A bucket of S3."""
+        """The ARN of an S3 bucket."""
         return self.stack.format_arn(service="s3", region="", account="", resource=bucket)
 
     def objects(self, bucket: str) -> str:
-        """What a bucket of S3 holds."""
+        """The ARN pattern of all objects in an S3 bucket."""
         return self.stack.format_arn(
             service="s3", region="", account="", resource=bucket, resource_name="*"
         )
 
     def bootstrap_table(self) -> str:
-        """The table with the record of the bootstrap."""
+        """The ARN of the table that records the bootstrap."""
         return self.of("dynamodb", "table", bootstrap_table(self.names.service))
 
     def listener_rules(self, adopt: Adopt) -> list[str]:
-        """The rules of the service's listeners. AWS chooses the id of a listener that the stacks
-        create, so for that one: the rules of its load balancer."""
+        """The ARN patterns of the service's listener rules. AWS chooses the id of a listener that
+        the stacks create, so its pattern covers all rules of the load balancer."""
         balancer = f"app/{self.names.balancer}"
         if adopt.load_balancer:
             balancer = balancer_name(adopt.load_balancer)
@@ -180,35 +180,35 @@ class Arns:
         ]
 
     def repository(self) -> str:
-        """The ECR repository."""
+        """The ARN of the ECR repository."""
         return self.of("ecr", "repository", self.names.repository)
 
     def project(self) -> str:
-        """The CodeBuild project."""
+        """The ARN of the CodeBuild project."""
         return self.of("codebuild", "project", self.names.project)
 
     def topic(self) -> str:
-        """The SNS topic."""
+        """The ARN of the SNS topic."""
         return self.stack.format_arn(service="sns", resource=self.names.topic)
 
     def schedule_group(self) -> str:
-        """The default group of schedules."""
+        """The ARN of the default schedule group."""
         return self.of("scheduler", "schedule-group", "default")
 
     def undelivered(self) -> str:
-        """The queue of undelivered events."""
+        """The ARN of the dead-letter queue."""
         return self.stack.format_arn(service="sqs", resource=self.names.undelivered)
 
     def waits(self) -> str:
-        """The queue of task tokens."""
+        """The ARN of the queue of task tokens."""
         return self.stack.format_arn(service="sqs", resource=self.names.waits)
 
     def log_streams(self, group: str) -> str:
-        """The streams of a log group."""
+        """The ARN pattern of a log group's streams."""
         return self.of("logs", "log-group", f"{group}:*", ":")
 
     def secret(self, which: str) -> str:
-        """A secret, from its name or its ARN. Secrets Manager adds a hyphen and six random
+        """The ARN of a secret, given by name or ARN. Secrets Manager adds a hyphen and six random
         characters to the name (AWS Secrets Manager User Guide, "Example: Permission to read one
         secret")."""
         if which.startswith("arn:"):
@@ -217,7 +217,7 @@ class Arns:
         return self.of("secretsmanager", "secret", ending, ":")
 
     def of(self, service: str, resource: str, name: str, separator: str = "/") -> str:
-        """Any resource of this account and region."""
+        """The ARN of a resource in this account and region."""
         form = ArnFormat.SLASH_RESOURCE_NAME if separator == "/" else ArnFormat.COLON_RESOURCE_NAME
         return self.stack.format_arn(
             service=service, resource=resource, resource_name=name, arn_format=form
@@ -252,7 +252,7 @@ class Grants:
         self._of_scaling = _CHECKED_BY_SCALING | (_VIA_SERVICE if alarms_via_service else {})
 
     def statements(self, actions: Iterable[str]) -> list[dict[str, Any]]:
-        """One statement for each action, and what AWS checks beside them."""
+        """Return one statement per action, plus those that registering a scalable target needs."""
         wanted = sorted(set(actions))
         scales = "application-autoscaling:RegisterScalableTarget" in wanted
         return [*map(self._statement, wanted), *([self._of_scaling] if scales else [])]
@@ -346,7 +346,7 @@ def allow(action: str, *resources: str) -> dict[str, Any]:
 
 
 def not_by_its_code(actions: Iterable[str], function: str) -> dict[str, Any]:
-    """A statement that leaves these actions to Lambda itself: only calls from the function's code
+    """Deny these actions to the function's code, but not to Lambda itself: only the code's calls
     have the condition key (Lambda Developer Guide, "Giving Lambda functions access to resources in
     an Amazon VPC", "Security best practices")."""
     return {

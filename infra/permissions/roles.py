@@ -1,10 +1,9 @@
-"""IAM roles with exactly the given permissions. As far as AWS services say for whom they act, they
-may only assume them for this account.
+"""IAM roles with exactly the given permissions. An AWS service that passes its source account may
+assume them only for this account.
 
 A service that assumes a role says for which account and resource it does so: ``aws:SourceAccount``,
-and ``aws:SourceArn`` if its documentation says how that looks. Without these conditions the service
-could assume the role for a resource of another account (IAM User Guide, "The confused deputy
-problem").
+and ``aws:SourceArn`` if its format is documented. Without these conditions the service could assume
+the role for a resource of another account (IAM User Guide, "The confused deputy problem").
 """
 
 from __future__ import annotations
@@ -48,7 +47,7 @@ def exact_role(
 ) -> iam.IRole:
     """A role that ``service`` (such as ``lambda``) may assume for ``source`` (an ARN; by default
     any resource of the account). It allows only ``statements``: constructs that get the role cannot
-    add their own, wider ones. ``says_for_whom``: the service is known to say it."""
+    add their own, wider ones. ``says_for_whom``: the service is known to pass its source."""
     conditions = _for_us(source) if says_for_whom else {}
     principal = iam.ServicePrincipal(f"{service}.amazonaws.com", conditions=conditions)
     return role_of(scope, construct_id, principal, statements, description=description)
@@ -64,7 +63,7 @@ def role_of(
     role_name: str | None = None,
     longest: Duration | None = None,
 ) -> iam.IRole:
-    """The same for any ``principal``. ``longest``: of a session; by default an hour."""
+    """Like :func:`exact_role`, for any ``principal``. ``longest``: session limit, or an hour."""
     statements = list(statements)
     role = iam.Role(
         scope,
@@ -84,8 +83,8 @@ def role_of(
 
 
 def narrow(role: iam.IRole, service: str) -> None:
-    """Add the same conditions to a role that the CDK creates. It keeps its logical id: with another
-    id, CloudFormation would replace the role, and running tasks would lose theirs."""
+    """Add the source conditions to a role that the CDK creates. It keeps its logical id: with
+    another id, CloudFormation would replace the role, and running tasks would lose theirs."""
     for condition, values in _for_us(anything_of(role, service)).items():
         where = f"AssumeRolePolicyDocument.Statement.0.Condition.{condition}"
         role.node.default_child.add_property_override(where, values)  # ty: ignore[missing-attribute] # a role's is its CfnRole
@@ -113,7 +112,7 @@ def accept_wildcards(role: Construct, statements: Iterable[dict[str, Any]]) -> N
         each
         for statement in statements
         for each in _listed(statement["Resource"])
-        if "*" in each  # what is only known after deployment has none in its text here
+        if "*" in each  # a value that is resolved at deploy time contains no * here
     ]
     # One call for all: each goes to the CDK's own process.
     for resource in sorted({_text(each) for each in Stack.of(role).resolve(wild)}):
@@ -132,7 +131,7 @@ def _listed(resource: str | list[str]) -> list[str]:
 
 
 def _text(resolved: Any) -> str:
-    """A resource as cdk-nag writes it: what is only known after deployment is in angle brackets."""
+    """Format a resource as cdk-nag does, with deploy-time values in angle brackets."""
     if isinstance(resolved, str):
         return resolved
     if "Ref" in resolved:

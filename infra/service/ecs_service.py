@@ -43,8 +43,8 @@ _ON_ARM = ecs.RuntimePlatform(
 
 
 class EcsService(Construct):
-    """The first revision runs the image tag of the configuration. Deployments register the others.
-    ``resources``: what the stack of deployments uses."""
+    """Creates the ECS service. Its first revision runs the configured image tag; deployments
+    register the later ones. ``resources``: what the deployment stack uses."""
 
     def __init__(
         self,
@@ -70,8 +70,8 @@ class EcsService(Construct):
             # ECS accepts a target group only after a listener forwards to it. The CDK adds this
             # dependency by itself, except for adopted groups.
             service.node.add_dependency(*balancing.listeners)
-            # The CDK leaves this out, too. Then a stack cannot be deleted: its cluster would lose
-            # the capacity providers that the service still uses.
+            # The CDK omits this dependency too. Without it the stack cannot be deleted: its cluster
+            # would lose the capacity providers that the service still uses.
             if not configuration.adopt.cluster:
                 service.node.add_dependency(cluster)
             scale(service, configuration)
@@ -86,9 +86,9 @@ class EcsService(Construct):
         )
 
     def _exported_name(self) -> str:
-        """The service's name for the stack of deployments. The export goes with the service, and
-        CloudFormation removes no export that another stack uses. So a changed ``deployment.engine``
-        alone does not end all voters at once."""
+        """Export the service's name for the deployment stack. CloudFormation cannot remove an
+        export that is in use, so changing ``deployment.engine`` alone cannot delete the service and
+        stop all voters at once."""
         name = f"{Stack.of(self).stack_name}:ServiceName"
         CfnOutput(self, "Name", value=self._names.service, export_name=name).override_logical_id(
             "ServiceName"
@@ -96,8 +96,8 @@ class EcsService(Construct):
         return Fn.import_value(name)
 
     def _registry(self, vpc: ec2.IVpc) -> cloudmap.Service:
-        """The tasks' A records. With a custom health check, ECS reports each container's health
-        to Cloud Map (ECS Developer Guide, "Service discovery considerations")."""
+        """Create the tasks' A records. With a custom health check, ECS reports each container's
+        health to Cloud Map (ECS Developer Guide, "Service discovery considerations")."""
         configuration = self._configuration
         namespace = cloudmap.PrivateDnsNamespace(
             self, "Namespace", name=configuration.discovery.cloud_map, vpc=vpc
@@ -134,13 +134,13 @@ class EcsService(Construct):
             family=self._names.family,
             cpu=service.cpu,
             memory_limit_mib=service.memory,
-            # ECS takes only sizes above the included one.
+            # ECS accepts only sizes above the default.
             ephemeral_storage_gib=service.disk_gib
             if service.disk_gib > INCLUDED_DISK_GIB
             else None,
             runtime_platform=_ON_ARM if service.architecture == ARM64 else None,
         )
-        # Otherwise CloudFormation deregisters the revision before a changed one, which may serve.
+        # Otherwise an update would deregister the previous revision, which may still serve.
         definition.apply_removal_policy(RemovalPolicy.RETAIN)
         accept(
             definition,
@@ -197,8 +197,8 @@ class EcsService(Construct):
         accept_wildcards(role, statements)
 
     def _let_pull(self, role: iam.IRole) -> None:
-        """From the repositories of ECR in ``[images] allow``. The CDK grants only the one of the
-        first revision."""
+        """Let ECS pull from the ECR repositories in ``[images] allow``. The CDK grants only the
+        repository of the first revision."""
         for entry in self._configuration.images.allow:
             host, _, name = entry.partition("/")
             if registry := private_registry(host):
@@ -310,7 +310,7 @@ def _health_command(service: Service) -> list[str]:
 
 
 def rebalancing(configuration: Configuration) -> ecs.AvailabilityZoneRebalancing:
-    """On if every vote is locked, because ECS then moves only tasks that do not vote."""
+    """Enable zone rebalancing if every vote is locked: ECS then moves only non-voting tasks."""
     if configuration.raft.reconcile:
         return ecs.AvailabilityZoneRebalancing.ENABLED
     return ecs.AvailabilityZoneRebalancing.DISABLED
@@ -327,7 +327,7 @@ def scale(service: ecs.FargateService, configuration: Configuration) -> None:
 
 
 def track(count: ecs.ScalableTaskCount, configuration: Configuration) -> None:
-    """Choose the number of tasks by the use of processor and memory."""
+    """Add target tracking on CPU and memory utilization."""
     settings = configuration.scaling
     out, back = Duration.seconds(settings.out_seconds), Duration.seconds(settings.in_seconds)
     count.scale_on_cpu_utilization(

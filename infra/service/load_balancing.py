@@ -50,8 +50,8 @@ _SECONDS = 60
 
 
 class LoadBalancing(Construct):
-    """``blue``: the target group that serves when the stack is created. ``listeners``: the created
-    ones that forward to it. ``resources``: what the stack of deployments uses."""
+    """Creates the load balancing. ``blue``: the target group that serves first. ``listeners``: the
+    created ones that forward to it. ``resources``: what the deployment stack uses."""
 
     def __init__(
         self,
@@ -89,8 +89,7 @@ class LoadBalancing(Construct):
             self._redirect(configuration.redirecting_port, ports.listener_port)
 
     def output(self) -> None:
-        """The URLs for the operator, and the values that another service needs to adopt the load
-        balancer."""
+        """Output the URLs, and the values that another service needs to adopt the load balancer."""
         configuration, resources = self._configuration, self.resources
         values = {
             "LoadBalancer": self._balancer.load_balancer_arn,
@@ -177,7 +176,7 @@ class LoadBalancing(Construct):
                 healthy_threshold_count=settings.healthy_threshold,
                 unhealthy_threshold_count=settings.unhealthy_threshold,
                 healthy_http_codes=None if grpc else "200-299",
-                # Any status: ECS stops an unhealthy target, and one without a quorum has the data.
+                # Any status passes: ECS stops unhealthy targets, and one without a quorum has data.
                 healthy_grpc_codes="0-99" if grpc else None,
             ),
         )
@@ -214,8 +213,8 @@ class LoadBalancing(Construct):
         return listener.listener_arn
 
     def _rule(self, name: str, listener: str, adopted: str) -> str:
-        """A rule for all requests; on an adopted listener for those to our host, because others may
-        use it too. Returns its ARN; empty for a service that was created for CodeDeploy: there the
+        """Create a rule for all requests, or only for our host on an adopted listener, which may be
+        shared. Returns its ARN, or empty for a service that was created for CodeDeploy: there the
         listener's default action moves the traffic, even if ECS deploys it now."""
         if not self._configuration.created_for_ecs:
             return ""
@@ -349,7 +348,7 @@ class ListenerGuard(Construct):
             self,
             "Function",
             function_name=name,
-            # It is idle for months. With the digest it is updated first, which makes it active.
+            # The function is idle for months. The digest forces an update, which reactivates it.
             description=f"Refuses a stack update that would reset the weights ({digest})",
             runtime=lambda_.Runtime.PYTHON_3_12,
             code=lambda_.Code.from_inline(_CODE.read_text(encoding="utf-8")),

@@ -1,4 +1,4 @@
-"""The stack ``<name>-service``: what users reach: load balancer, target groups, cluster, tasks."""
+"""Creates the stack ``<name>-service``: load balancer, target groups, cluster and tasks."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from quorumshift.config import Configuration
 
 
 class ServiceStack(Stack):
-    """``traffic`` and ``service``: what the stack of deployments uses."""
+    """The service stack. ``traffic`` and ``service``: what the deployment stack uses."""
 
     def __init__(
         self, scope: Construct, configuration: Configuration, network: NetworkResources
