@@ -19,7 +19,7 @@ _READ_ONLY = (
     *("compatibilities", "deleteRequestedAt", "deregisteredAt", "registeredAt", "registeredBy"),
     *("requiresAttributes", "revision", "status", "taskDefinitionArn"),
 )
-"""What DescribeTaskDefinition returns and RegisterTaskDefinition refuses."""
+"""The keys that DescribeTaskDefinition returns and RegisterTaskDefinition refuses."""
 _FREE_KEYS = ("dockerLabels", "driverOpts", "labels", "options")
 """Objects whose keys and values are the user's own."""
 _TEXT = r"""(?:`[^`\n]*`|"[^"\n]*")"""
@@ -107,5 +107,5 @@ def _are_objects(value: Any) -> bool:
 
 
 def _as_text(value: Any) -> Any:
-    """ECS takes these numbers and flags only as text."""
+    """Convert numbers and flags to strings where ECS accepts only strings."""
     return json.dumps(value) if isinstance(value, int | float) else value

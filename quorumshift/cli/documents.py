@@ -49,7 +49,7 @@ _NONE = object()
 
 @dataclass(frozen=True, slots=True)
 class Together:
-    """One object with the keys of several types. Stands in ``Annotated``."""
+    """Merges the keys of several types into one object. Used inside ``Annotated``."""
 
     kinds: tuple[Any, ...]
 
@@ -127,7 +127,7 @@ def _object(kind: Any, defs: dict[str, Schema]) -> Schema:
 
 
 def _defaults(kind: Any) -> dict[str, Any]:
-    """The names of the keys that may be missing, each with what that means, if anything."""
+    """Map each optional key to its default, if it has one."""
     if not dataclasses.is_dataclass(kind):
         return dict.fromkeys(kind.__optional_keys__, _NONE)
     found = {}
@@ -155,7 +155,7 @@ def _about_fields(kind: Any) -> dict[str, str]:
 
 
 def _text(written: str | None) -> str:
-    """A docstring on one line, as named by JSON and without the marks of Sphinx."""
+    """Put a docstring on one line, with ``null`` for ``None`` and without Sphinx markup."""
     plain = re.sub(r":\w+:`[~.]?([^`]+)`", r"`\1`", written or "").replace("``", "`")
     return " ".join(plain.replace("`None`", "`null`").split())
 
@@ -196,7 +196,7 @@ class Record(TypedDict):
     ``deployment``: the id of its deployment.
     ``rollback``: the id of the deployment that rolls it back.
     ``traffic``: how the traffic is split now, in percent; only while it runs.
-    ``checks``: what the hooks, and the operator who was asked, have said.
+    ``checks``: the results of the hooks and of approvals.
     ``started``: ISO 8601, in UTC.
     ``seconds``: how long it took, or has taken so far.
     ``next``: the command that the operator most likely needs now.
@@ -228,7 +228,7 @@ class _Followed(TypedDict, total=False):
 
 
 class Declined(TypedDict):
-    """Nothing was started.
+    """The result of a command that started no deployment.
 
     ``execution``: there is none.
     ``ending``: ``refused``, or ``skipped`` for a dry run that nothing would refuse.
@@ -247,11 +247,11 @@ class _Named(TypedDict):
 
 
 class Serving(TypedDict):
-    """What serves.
+    """The revision that serves production traffic.
 
     ``taskDefinition``: the ARN of the revision.
     ``image``: its image.
-    ``users``: where users are led, as measured now.
+    ``users``: where user traffic goes, as measured now.
     """
 
     taskDefinition: str
@@ -269,7 +269,7 @@ class _Stage(TypedDict):
 
 
 class Status(TypedDict):
-    """What serves, what is being deployed, how the cluster stands.
+    """The serving revision, the running deployment, and the cluster's health.
 
     ``service``: its name.
     ``serving``: what serves.
@@ -315,7 +315,7 @@ class CheckedGroup(TypedDict):
 
 
 class Diagnosis(TypedDict):
-    """What was checked.
+    """The results of all checks.
 
     ``state``: ``ng`` if anything is wrong.
     ``counts``: how many checks have each state.
@@ -333,7 +333,7 @@ class Answer(TypedDict):
     ``deployment``: its id.
     ``at``: where it waited: ``before-traffic`` or ``before-handover``.
     ``approved``: whether it goes on.
-    ``reason``: who said it, and why.
+    ``reason``: who decided, and why.
     """
 
     deployment: str
@@ -369,7 +369,7 @@ class Replaced(TypedDict):
 
 
 class Questions(TypedDict):
-    """What an account can be asked.
+    """The probes that can be run in an account.
 
     ``questions``: each with its possible answers.
     """
@@ -378,7 +378,7 @@ class Questions(TypedDict):
 
 
 class _Left(TypedDict):
-    """``left``: what was made for it and could not be removed."""
+    """``left``: the probe's resources that could not be removed."""
 
     left: list[Left]
 

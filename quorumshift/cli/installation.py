@@ -35,8 +35,8 @@ def why_no_rehearsals() -> str:
 
 
 def how_to_add(extra: str) -> str:
-    """The line that adds an extra from where quorumshift came, with the installer that brought it
-    (PEP 610, PEP 376)."""
+    """Return the command that installs an extra from quorumshift's own source, with the installer
+    that installed it (PEP 610, PEP 376)."""
     from importlib.metadata import PackageNotFoundError, distribution  # importing it takes time
 
     try:

@@ -180,9 +180,9 @@ class _Request(BaseHTTPRequestHandler):
         try:
             length = int(self.headers.get("Content-Length") or 0)
             if length > MOST_BYTES:
-                raise ValueError("that is too long")
+                raise ValueError("the request body is too long")
             said = self._page.act(str(json.loads(self.rfile.read(length))["action"]))
-        except Exception as error:  # noqa: BLE001 # the operator who pressed the button is told
+        except Exception as error:  # noqa: BLE001 # the page shows the error
             self._refuse(HTTPStatus.CONFLICT, str(error) or type(error).__name__)
         else:
             self._answer(HTTPStatus.OK, "application/json", json.dumps({"said": said}))
@@ -306,6 +306,6 @@ class WebView:
     def _answer(self, pause: Pause, *, approved: bool) -> str:
         running = self._service.deployments.active()
         if running is None or running != table(self.model.document, "deployment").get("id"):
-            raise QuorumshiftError("the deployment on this page is not under way any more")
+            raise QuorumshiftError("the deployment on this page is no longer running")
         _, said = self._service.approver.decide(running, pause, approved=approved, who=somebody())
         return f"Deployment {running} was {said.reason}"

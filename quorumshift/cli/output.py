@@ -12,7 +12,7 @@ from quorumshift.domain.text import page
 
 
 def encode_everything() -> None:
-    """From now on no character makes printing fail. Windows would write pipes and files in a code
+    """Make the output streams accept any character. Windows would write pipes and files in a code
     page without arrows and check marks, and JSON must be UTF-8."""
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
@@ -25,7 +25,7 @@ def put_out(text: str) -> None:
     try:
         print(page(text), flush=True)
     except OSError as error:
-        # The reader left, which is EINVAL on Windows. The exit code still tells how it ended.
+        # The pipe was closed (EINVAL on Windows). The exit code still reports the result.
         if not isinstance(error, BrokenPipeError) and error.errno != errno.EINVAL:
             raise
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

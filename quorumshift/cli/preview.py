@@ -38,7 +38,7 @@ class DefinitionFile:
 
 
 def gather(service: Service, request: Request, file: DefinitionFile | None = None) -> Preview:
-    """What ``request`` would do now. ``file`` gets the digest of its image.
+    """Preview what ``request`` would do now. ``file`` gets the digest of its image.
 
     Raises ``InvalidRequest`` when what it names does not exist, and ``ObservationFailed``.
     """
@@ -214,12 +214,12 @@ def _ignored(rings: tuple[Alarm, ...]) -> list[str]:
 
 
 def _votes(service: Service) -> tuple[str, list[str], list[str]]:
-    """The handover in a sentence, why it would be refused now, and what would be waited for."""
+    """Return a summary of the handover, why it would be refused now, and what it would wait for."""
     from quorumshift.domain.handover.steps import PlanDecision
 
     cluster = Cluster(service)
     look = cluster.look(None)
-    if look.busy:  # it began after CodeDeploy was asked
+    if look.busy:  # a deployment started after we queried the engine
         return "", [_busy(look.busy)], []
     seen = look.cluster
     verdict = cluster.verdict(seen)
@@ -266,7 +266,7 @@ def fitted(service: Service, request: dict[str, Any]) -> tuple[dict[str, Any], s
 
 def why_not_copied(service: Service, request: dict[str, Any], preview: Preview) -> str:
     """Return why the stacks cannot copy the revision that the request names; empty: they can, or
-    need not. They learnt that together with ``asServed``."""
+    need not. Copying came in the same release as ``asServed``."""
     if preview.after and "image" not in request:
         return ""
     stack = service.release

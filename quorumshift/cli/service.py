@@ -118,7 +118,7 @@ class Service(Wiring):
     give the clients and the ARNs."""
 
     def __init__(self, options: argparse.Namespace) -> None:
-        """Raises ``InvalidConfiguration``."""
+        """Load the configuration. Raises ``InvalidConfiguration``."""
         from quorumshift.config import load
         from quorumshift.config.settings import RESOURCES, Settings
 
@@ -156,7 +156,7 @@ class Service(Wiring):
 
     @functools.cached_property
     def release(self) -> StackRelease | None:
-        """The release of its stacks; ``None``: their function does not answer now."""
+        """The release of the deployed stacks; ``None`` if their function does not respond."""
         try:
             return self.observe.release or self.observe_at_once.look(None).release
         except ObservationFailed:
@@ -247,7 +247,7 @@ class Cluster:
     policy."""
 
     def __init__(self, service: Service) -> None:
-        """Raises ``ObservationFailed``."""
+        """Prepare to observe the service's cluster. Raises ``ObservationFailed``."""
         from quorumshift.registry import server_kind
 
         raft = service.configuration.raft

@@ -106,7 +106,7 @@ class History:
     """Reads the events of one execution incrementally."""
 
     STEP = 100
-    """How many events a reading asks for at first."""
+    """How many events a read requests at first."""
 
     def __init__(self, execution: str) -> None:
         self._execution = execution
@@ -127,7 +127,7 @@ class History:
                 max_items=str(wanted),
             )
             events = answer["events"]
-            if not events:  # reading is eventually consistent: it was started just now
+            if not events:  # reads are eventually consistent, and the execution is new
                 return []
             if not answer.get("NextToken") or events[-1]["id"] <= self._known + 1:
                 break

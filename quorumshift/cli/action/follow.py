@@ -61,7 +61,7 @@ class ExecutionFollower:
     def start(self) -> None:
         """Start the execution, or find the one that this run has started already.
 
-        Raises ``CallFailed``, and ``BadInput`` when that one was asked for something else.
+        Raises ``CallFailed``, and ``BadInput`` if the existing one has a different input.
         """
         if self._asked.names_nothing:
             self._log.warning("Nothing new is deployed", _NOTHING_NAMED)
@@ -80,8 +80,8 @@ class ExecutionFollower:
             found = self._patiently("describe-execution", execution_arn=self._asked.execution)
             if found["input"] != self._asked.input:
                 raise BadInput(
-                    f"execution {self._asked.name} of this run exists and was asked for something "
-                    f"else: {found['input']}; deploy once a job, or in another job"
+                    f"this job's execution {self._asked.name} was asked for something else: "
+                    f"{found['input']}; a job can deploy only once, so use another job"
                 ) from None
             self._log.say(f"{_AGAIN}, whose status is {found['status']}.")
         self._put_out("execution-arn", self._asked.execution)
@@ -98,7 +98,10 @@ class ExecutionFollower:
                 raise
             return ""
         if self._environment.get("GITHUB_RUN_ATTEMPT") == "1":
-            raise BadInput(f"execution {self._asked.name} of this run exists; deploy once a job")
+            raise BadInput(
+                f"this job has already started the execution {self._asked.name}; a job can "
+                "deploy only once, so move this step to another job"
+            )
         return str(json.loads(found["input"]).get("taskDefinition") or "current")
 
     def _patiently(self, operation: str, **parameters: str) -> dict[str, Any]:
@@ -119,7 +122,7 @@ class ExecutionFollower:
         while True:
             try:
                 described = call("describe-execution", execution_arn=self._asked.execution)
-                # Read after the status: what has ended has its whole history.
+                # Read after the status, so that a finished execution's history is complete.
                 events = history.read()
                 failures = 0
             except CallFailed as error:
@@ -154,7 +157,7 @@ class ExecutionFollower:
         return code_of(ending)
 
     def _keep_report(self, deployment: str) -> None:
-        """Write the page of the deployment to where a later step can keep it."""
+        """Write the deployment's HTML report to a file that a later step can upload."""
         folder = self._environment.get("RUNNER_TEMP")
         if not folder or not self._execution:
             return
@@ -239,7 +242,7 @@ def main() -> int:
 
 
 def _interrupt(number: int, frame: FrameType | None) -> None:
-    """The runner sends SIGINT, 7.5 s later SIGTERM, and 2.5 s later ends the process."""
+    """Handle a cancelled job. The runner sends SIGINT, SIGTERM 7.5 s later, and kills at 10 s."""
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     raise KeyboardInterrupt

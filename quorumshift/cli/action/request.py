@@ -39,7 +39,7 @@ class Asked:
     definition: dict[str, Any] | None = None
 
     def naming(self, revision: str) -> Asked:
-        """Return the inputs with the revision as which their file was registered."""
+        """Return the inputs with their task definition file replaced by its registered revision."""
         request = json.loads(self.input) | {"taskDefinition": revision}
         return replace(self, input=json.dumps(request, sort_keys=True), definition=None)
 

@@ -23,7 +23,6 @@ def add_approve(command: Any) -> None:
 
 
 def _add_options(command: Any) -> None:
-    """Add the options that both commands take."""
     command.epilog = (
         "exit codes: 0 done; 1 the command broke; 2 bad usage; 4 no deployment waits for an "
         "approval, it has another answer already, or it is too late."

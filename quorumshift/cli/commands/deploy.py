@@ -87,7 +87,7 @@ def add_to(command: Any) -> None:
 
 
 def add_approval(command: Any, default: str) -> None:
-    """Add whether the operator must approve the deployment. ``default``: in words."""
+    """Add the options that require the operator's approval. ``default``: for the help text."""
     either = command.add_mutually_exclusive_group()
     either.add_argument(
         "--approval",
@@ -270,7 +270,7 @@ def _previewed(
     request: dict[str, Any],
     file: DefinitionFile | None,
 ) -> Preview:
-    """Show what it would do. Raises ``InvalidRequest``."""
+    """Preview the deployment. Raises ``InvalidRequest``."""
     from quorumshift.cli import preview as requests
     from quorumshift.cli.preview import gather
     from quorumshift.report.pages import preview_page

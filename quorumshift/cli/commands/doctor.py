@@ -1,4 +1,4 @@
-"""``quorumshift doctor``: is this account fit for a deployment?"""
+"""``quorumshift doctor``: checks whether the account is ready for a deployment."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ FIT = 0
 
 
 def add_to(verb: Any) -> None:
-    """Add what the verb does, and its options."""
+    """Define the command's description and options."""
     verb.description = (
         "Check everything that a deployment needs. Each check is OK, FAIL with the fix, or SKIP "
         "with the reason. Before the stacks exist, it checks what must be there first. Nothing "
@@ -35,7 +35,7 @@ def add_to(verb: Any) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Check; return the exit code."""
+    """Run the checks; return the exit code."""
     return explained("doctor", options, lambda service: _run(service, options))
 
 

@@ -1,4 +1,4 @@
-"""``quorumshift init``: a first description of a service."""
+"""``quorumshift init``: writes a first configuration for a service."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _SERVICE = re.compile(r"(?:arn:[\w-]+:ecs:([\w-]+):\d{12}:(?:service|cluster)/)?
 
 
 def add_to(verb: Any) -> None:
-    """Add what the verb does, and its options."""
+    """Define the command's description and options."""
     verb.description = (
         "Write a first quorumshift.toml, with comments that explain it. Nothing is overwritten, "
         "and nothing changes in AWS."
@@ -54,7 +54,7 @@ def add_to(verb: Any) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Write it; return the exit code."""
+    """Write the configuration; return the exit code."""
     return ended("init", options, _run)
 
 
@@ -86,7 +86,7 @@ def _run(options: argparse.Namespace) -> int:
 
 
 def _unreadable(file: Path, left: tuple[str, ...]) -> tuple[str, ...]:
-    """Why the draft is refused as it stands, unless ``left`` names that key."""
+    """Return the draft's validation error, unless a to-do in ``left`` already names its key."""
     from quorumshift.config import load
 
     try:

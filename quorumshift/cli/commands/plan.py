@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from quorumshift.report.forecast import Change, PlanPreview
 
 SAFE = 0
-"""There is something safe to do, or nothing left to do. Other exit codes: ``ExitCode``."""
+"""The exit code if a step is safe, or nothing is left to do. Others: ``ExitCode``."""
 
 
 def add_to(command: Any) -> None:
@@ -136,7 +136,7 @@ def _live(options: argparse.Namespace, service: Service) -> tuple[str | None, Cl
     function = service.observe
     deployment = options.deployment or function.under_way()
     look = function.look(deployment)
-    if look.busy:  # it began after CodeDeploy was asked
+    if look.busy:  # a deployment started after we queried the engine
         return look.busy, function.look(look.busy)
     return deployment, look
 

@@ -1,4 +1,4 @@
-"""``quorumshift probe``: how do the engines behave in this account, where AWS does not say it?"""
+"""``quorumshift probe``: tests undocumented behaviour of the engines in this account."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _COSTS = (
 
 
 def add_to(verb: Any) -> None:
-    """Add what the verb does, and its options."""
+    """Define the command's description and options."""
     from quorumshift.probe.questions import QUESTIONS
 
     verb.description = (
@@ -60,7 +60,7 @@ def add_to(verb: Any) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """List the questions, or ask one; return the exit code."""
+    """List the probes, or run one; return the exit code."""
     if options.question is None:
         return _list(options)
     if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
@@ -98,7 +98,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
 def _ask(
     service: Service, options: argparse.Namespace, cluster: str, name: str
 ) -> tuple[Finding, tuple[Left, ...]]:
-    """The answer, and what could not be removed. That is told whatever happens."""
+    """Run one probe. Returns its finding and the leftover resources, which are always reported."""
     import functools
 
     from quorumshift.adapters.clock import SystemClock

@@ -1,4 +1,4 @@
-"""``quorumshift raft check``: can the Raft of a team's own be handed over?"""
+"""``quorumshift raft check``: tests whether a team's own Raft supports a handover."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ TOKEN = "QUORUMSHIFT_RAFT_TOKEN"  # the variable's name
 
 
 def add_to(verb: Any) -> None:
-    """Add what the verb does, and its options."""
+    """Define the command's description and options."""
     verb.description = (
         "Test the nodes of a cluster against what a handover will ask of them. Each check is OK, "
         "FAIL with the fix, or SKIP with the reason. Nothing changes without --change. Use a test "
@@ -128,7 +128,7 @@ def _add_what_to_change(verb: Any) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Check; return the exit code."""
+    """Check the cluster; return the exit code."""
     return ended("raft", options, _run)
 
 
@@ -172,7 +172,7 @@ def _refuse_misplaced(options: argparse.Namespace) -> None:
     if options.spare and not options.change:
         raise InvalidRequest("--spare needs --change, because the node is admitted and removed")
     if options.max_learners < 1:
-        raise InvalidRequest("--max-learners needs a number from 1 on")
+        raise InvalidRequest("--max-learners needs a number of at least 1")
     if options.api and options.dialect != registry.OWN_RAFT:
         raise InvalidRequest(f"--api needs --dialect {registry.OWN_RAFT}")
     for key in ("without", "grpc", "max_learners"):  # each stands for the key of that name
@@ -183,7 +183,7 @@ def _refuse_misplaced(options: argparse.Namespace) -> None:
 
 
 def _access(options: argparse.Namespace, nodes: Nodes) -> Access:
-    """How the nodes let us in. Raises ``InvalidRequest``."""
+    """Build the credentials and TLS settings for the nodes. Raises ``InvalidRequest``."""
     from quorumshift.adapters.access import Access, NodeCredentials, read_credentials
 
     file = options.secret_file
@@ -215,5 +215,5 @@ def _secret(file: Path) -> dict[str, Any]:
 
 
 def _refuse_secret(seen: str, advice: str) -> NoReturn:
-    """The file is not named: somebody may have given the secret itself in its place."""
+    """Refuse ``--secret-file`` without quoting its value, which may be the secret itself."""
     raise InvalidRequest(f"--secret-file {seen}; {advice}") from None

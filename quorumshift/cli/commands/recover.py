@@ -16,9 +16,9 @@ if TYPE_CHECKING:
     from quorumshift.domain.recovery.lone_restart import Recovered, RecoveryPlan
 
 DONE = 0
-"""There is a quorum, again or still. Other exit codes: ``ExitCode``."""
+"""The exit code if the cluster has a quorum, restored or not. Others: ``ExitCode``."""
 _LONGEST_SECONDS = 900
-"""As long as a function may run."""
+"""The longest that a Lambda function may run."""
 
 
 def add_to(command: Any) -> None:
@@ -92,7 +92,7 @@ def _recover(function: RecoverFunction, plan: RecoveryPlan, options: argparse.Na
     tell(f"looking twice, then {who} starts a cluster of its own; this takes {long}")
     try:
         found = function.recover(plan.way)
-    except (ObservationFailed, KeyboardInterrupt):  # nothing can end a function that Lambda runs
+    except (ObservationFailed, KeyboardInterrupt):  # a running Lambda function cannot be stopped
         tell(
             f"{who} may have started a cluster of its own, or may still do so: the function does "
             f"not end with this command. Do not stop {'that' if plan.address else 'any'} task. "

@@ -48,7 +48,7 @@ def add_to(command: Any) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Replace it; return the exit code."""
+    """Replace the node; return the exit code."""
     if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
         what = "there is no terminal to ask you on; add --yes to replace without a question"
         return say(COMMAND, what, ExitCode.USAGE)
@@ -81,7 +81,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         not look.busy
         and progress_of(found, look.cluster, cluster.policy) is ReplacementProgress.MOVING
     ):
-        _begin(service, found)  # the command before may have ended after the first step
+        _begin(service, found)  # an earlier run may have stopped after the first step
     again = f"quorumshift {COMMAND} {found.task}"
     if not options.wait:
         text = f"The replacement has begun, and ends by itself. Follow it with `{again}`."
@@ -104,7 +104,7 @@ def _is_meant(found: Replacement, seen: ClusterObservation, options: argparse.Na
 def _begin(service: Service, found: Replacement) -> None:
     try:
         service.replacer.begin(found)
-    except ChangeRefused:  # of the first step
+    except ChangeRefused:  # the first step was refused
         raise
     except BaseException:
         again = f"quorumshift {COMMAND} {found.task}"
@@ -113,7 +113,7 @@ def _begin(service: Service, found: Replacement) -> None:
 
 
 def _find(seen: ClusterObservation, options: argparse.Namespace) -> Node:
-    """The node that is meant. Raises ``InvalidRequest``."""
+    """Find the node that the operator named. Raises ``InvalidRequest``."""
     from quorumshift.domain.cluster.replacement import task_id
     from quorumshift.report.nodes import Nodes
 
@@ -177,7 +177,7 @@ def _asked(look: ClusterState, node: Node, cluster: Cluster) -> str:
 
 
 def _preview(seen: ClusterObservation, node: Node, cluster: Cluster) -> str:
-    """What will happen, line by line."""
+    """Describe the replacement, line by line."""
     from quorumshift.domain.cluster.health import health_of
     from quorumshift.report.wrapping import folded
 
@@ -237,7 +237,7 @@ def _look(cluster: Cluster) -> ClusterState:
 
 
 def _standing(seen: ClusterObservation, cluster: Cluster) -> str:
-    """Tasks and members in one line."""
+    """Summarize tasks and members in one line."""
     from quorumshift.domain.data import to_json
     from quorumshift.report.findings import cluster_line
 

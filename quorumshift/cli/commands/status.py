@@ -47,7 +47,7 @@ def _status(service: Service, options: argparse.Namespace) -> int:
 
     deployment = _under_way(service)
     cluster, nodes, busy = _cluster(service, deployment)
-    if busy:  # it began after CodeDeploy was asked
+    if busy:  # a deployment started after we queried the engine
         deployment = service.deployments.describe(busy)
     last = service.executions.latest()
     record = _record(service, last)
@@ -244,7 +244,7 @@ def _report(service: Service, options: argparse.Namespace) -> int:
 def _with_logs(
     service: Service, revision: str, tasks: list[dict[str, Any]]
 ) -> list[dict[str, Any]]:
-    """Add its log to each task of this revision. An unreadable log does not fail the report."""
+    """Attach the log to each task of this revision. An unreadable log does not fail the report."""
     from quorumshift.adapters.aws.account import readable_errors
 
     try:

@@ -221,13 +221,13 @@ def _to_the_end(
     until: str | None = None,
     timeout: float | None = None,
 ) -> Execution:
-    """Follow it until it has ended, has reached the point ``until``, or ``timeout`` seconds have
-    passed. Raises ``Transient`` when AWS does not respond for long."""
+    """Follow the execution until it ends, reaches the point ``until``, or ``timeout`` seconds pass.
+    Raises ``Transient`` if AWS stays unreachable."""
     seen, answered = 0, time.monotonic()
     deadline = answered + (timeout or float("inf"))
     while True:
         try:
-            # Before its history, so that of what has ended no event is missed.
+            # Read the status first, so that a finished execution's history is complete.
             now = service.executions.describe(execution.id)
             events = service.executions.history(execution.id, seen)
             seen = events[-1].number if events else seen
