@@ -1,4 +1,4 @@
-"""Asks an account what AWS does not document, with a service that is there for nothing else."""
+"""Probes undocumented AWS behaviour in an account, using a throwaway sandbox service."""
 
 from __future__ import annotations
 
@@ -32,25 +32,25 @@ from quorumshift.probe.sandbox.port import BACK, GUARD, HANDOVER, Sandbox
 
 PAUSE_SECONDS = 5.0
 HELD_SECONDS = 90.0
-"""What ECS has not done after so long it does not do."""
+"""How long to wait before concluding that ECS will not act."""
 ALARM_SECONDS = 180.0
-"""The same of an alarm, which ECS looks at now and then."""
+"""How long to wait for ECS to react to an alarm, which it polls only periodically."""
 BACK_SECONDS = 600.0
-"""By then a rollback that no hook holds wants to end the new tasks, whatever stage it shows."""
+"""How long a rollback that no hook holds may take to try to stop the new tasks, in any stage."""
 RELEASED_SECONDS = 300.0
-"""By then a task has ended that only its protection kept."""
+"""How long a task may take to stop once its protection is removed."""
 BAKED_SECONDS = 30.0
-"""A bake time of 0 minutes is over by then."""
+"""How long a bake time of 0 minutes may really take."""
 SHIFT_SECONDS = 30.0
-"""A rule shows its new weights by then."""
+"""How long a listener rule may take to show its new weights."""
 BAKE_MINUTES = 30
-"""Longer than that, so that an alarm counts after the hook has answered."""
+"""A bake time longer than these waits, so that an alarm still counts after the hook passes."""
 LONGEST_SECONDS = 1200.0
-"""For any stage of a service with one task."""
+"""The timeout for any deployment stage of a service with one task."""
 
 
 class AccountProbes:
-    """``tell`` is told of each change. Every probe leaves the sandbox at rest."""
+    """Runs the probes, each of which leaves the sandbox idle. ``tell`` receives each change."""
 
     def __init__(self, sandbox: Sandbox, clock: Clock, tell: Callable[[str], None]) -> None:
         self._sandbox = sandbox
@@ -59,11 +59,11 @@ class AccountProbes:
         self._began = 0.0
         self._evidence: list[Evidence] = []
         self._looks: list[float] = []
-        """When each look at a deployment was over."""
+        """When each poll of a deployment finished."""
 
     def ask(self, name: str) -> Finding:
-        """Find out the answer to one of :data:`QUESTIONS`. Raises ``ObservationFailed`` if the
-        account does not get as far as the question."""
+        """Run one probe of :data:`QUESTIONS`. Raises ``ObservationFailed`` if the deployment does
+        not reach the state to be tested."""
         self._began, self._evidence, self._looks = self._clock.now(), [], []
         answer = {
             CODEDEPLOY_PROTECTS.name: self._codedeploy_protects,
@@ -86,7 +86,7 @@ class AccountProbes:
             deployment, lambda seen: seen.turned or seen.over or seen.stage == BAKE_TIME
         )
         if seen.turned or seen.over:
-            raise ObservationFailed(f"the deployment ended before the question: {seen}")
+            raise ObservationFailed(f"the deployment ended before it could be probed: {seen}")
         self._sandbox.protect(on=True, new=True)
         self._sandbox.stop(deployment)
         self._note("all traffic has moved; protected the new task, and stopped the deployment")
@@ -238,35 +238,35 @@ class AccountProbes:
     def _at_handover(
         self, *, bake_minutes: int = 0, alarmed: bool = False, back: str = BACK
     ) -> str:
-        """A deployment whose hook has been asked when all traffic had moved, and asks for more
-        time. ``back``: where it would hold a rollback."""
+        """Start a deployment, and wait until all traffic has moved and the hook holds it. ``back``:
+        the stage at which the hook would hold a rollback."""
         deployment = self._sandbox.deploy(
             HANDOVER, back, bake_minutes=bake_minutes, alarmed=alarmed
         )
         seen = self._follow(deployment, lambda seen: seen.over or self._sandbox.asked(HANDOVER))
         if seen.over:
-            raise ObservationFailed(f"the deployment ended before the question: {seen}")
+            raise ObservationFailed(f"the deployment ended before it could be probed: {seen}")
         self._note("all traffic has moved, and the hook asks for more time")
         return deployment
 
     def _measure(self, *, bad: bool) -> None:
-        """Send measurements until the alarm says the same."""
+        """Publish good or ``bad`` metric values until the alarm's state matches them."""
         deadline = self._clock.now() + LONGEST_SECONDS
         while not self._sandbox.measure(bad=bad):
             if self._clock.now() > deadline:
-                raise ObservationFailed("the alarm does not follow what is measured")
+                raise ObservationFailed("the alarm does not react to its metric")
             self._clock.sleep(PAUSE_SECONDS)
         self._note(f"the alarm {'rings' if bad else 'is quiet'}")
 
     def _follow(self, deployment: str, holds: Callable[[Seen], bool]) -> Seen:
-        """Look until it holds. Raises ``ObservationFailed`` if that never comes."""
+        """Poll the deployment until ``holds`` is true. Raises ``ObservationFailed`` on timeout."""
         seen = self._watch(deployment, holds, LONGEST_SECONDS)
         if not holds(seen):
-            raise ObservationFailed(f"nothing has changed for long: {seen}")
+            raise ObservationFailed(f"timed out waiting for the deployment: {seen}")
         return seen
 
     def _watch(self, deployment: str, holds: Callable[[Seen], bool], seconds: float) -> Seen:
-        """Look until it holds, or for so long; the last look."""
+        """Poll until ``holds`` is true or ``seconds`` have passed; return the last observation."""
         deadline = self._clock.now() + seconds
         while True:
             seen = self._sandbox.look(deployment)
@@ -277,7 +277,7 @@ class AccountProbes:
             self._clock.sleep(PAUSE_SECONDS)
 
     def _note(self, text: str) -> None:
-        """Unless it was the last that was seen."""
+        """Record and report a line of evidence, unless it repeats the previous line."""
         if not self._evidence or self._evidence[-1].text != text:
             seconds = round(self._clock.now() - self._began, 1)
             self._evidence.append(Evidence(seconds, text))
@@ -285,5 +285,5 @@ class AccountProbes:
 
 
 def _gone(seen: Seen) -> bool:
-    """No hook holds the new tasks any more."""
+    """Whether the deployment has ended or its new tasks have been stopped."""
     return seen.over or not seen.new

@@ -37,7 +37,7 @@ class Nodes:
 
 
 def read_nodes(urls: Sequence[str], spare: str) -> Nodes:
-    """The spare node has the first node's scheme and port unless it says otherwise. Raises
+    """Parse the nodes' URLs. The spare node defaults to the first node's scheme and port. Raises
     ``InvalidRequest``."""
     given = [_url(text, "http") for text in urls]
     places = [(_host(url), url.port or _PORTS[url.scheme]) for url in given]

@@ -1,5 +1,5 @@
-"""Behaviours of ECS and CodeDeploy that AWS does not document, or in two ways, and that an
-account can tell: ``quorumshift probe`` asks it.
+"""Behaviours of ECS and CodeDeploy that AWS documents ambiguously or not at all, and that
+``quorumshift probe`` tests in an account.
 
 Their names are those of the embedded AWS's settings (``rehearse --uncertain NAME=VALUE``).
 """
@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Meaning:
-    """One answer.
+    """One possible result of a probe.
 
     ``value``: its name.
     ``means``: what follows from it for the votes.
@@ -37,7 +37,7 @@ class Question:
     answers: tuple[Meaning, ...]
 
     def means(self, value: str) -> str:
-        """What an answer means; empty if there was none."""
+        """Return what a result means for the votes; empty if the probe had none."""
         return next((one.means for one in self.answers if one.value == value), "")
 
 
@@ -211,10 +211,10 @@ QUESTIONS = {
         ORDER,
     )
 }
-"""Those that matter most to the votes come first."""
+"""The probes by name. Those that matter most to the votes come first."""
 
 
-# What an account answered, and what was seen of it.
+# The result of a probe, and its evidence.
 
 
 SUCCESSFUL = "SUCCESSFUL"
@@ -225,12 +225,12 @@ _ENDED = (SUCCESSFUL, "STOPPED", ROLLED_BACK, "ROLLBACK_FAILED")
 
 @dataclass(frozen=True, slots=True)
 class Seen:
-    """One look at a deployment of the trial service.
+    """One observation of a deployment of the sandbox, the ECS service that a probe creates.
 
-    ``status``, ``stage``: in ECS's words; ``stage`` may be empty.
-    ``old``, ``new``: how many tasks of before, and of this deployment, should run.
+    ``status``, ``stage``: as ECS names them; ``stage`` may be empty.
+    ``old``, ``new``: how many old and new tasks have the desired status RUNNING.
     ``share``: percent of the production traffic that the new tasks get.
-    ``reason``: why it does not go forward, as ECS says it; may be empty.
+    ``reason``: why the deployment does not proceed, as ECS reports it; may be empty.
     """
 
     status: str
@@ -242,12 +242,12 @@ class Seen:
 
     @property
     def over(self) -> bool:
-        """The deployment has ended."""
+        """Whether the deployment has ended."""
         return self.status in _ENDED
 
     @property
     def turned(self) -> bool:
-        """It does not go forward any more."""
+        """Whether the deployment was stopped, has failed or is rolling back."""
         return self.status not in (*_RUNS, SUCCESSFUL)
 
     def __str__(self) -> str:
@@ -261,9 +261,9 @@ class Seen:
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """Something that was seen or done.
+    """One observation or action of a probe.
 
-    ``seconds``: since the probe began to ask.
+    ``seconds``: since the probe began.
     ``text``: what it was.
     """
 
@@ -273,10 +273,10 @@ class Evidence:
 
 @dataclass(frozen=True, slots=True)
 class Left:
-    """Something that could not be removed.
+    """A sandbox resource that could not be deleted.
 
     ``what``: its kind and name.
-    ``why``: what AWS said last.
+    ``why``: AWS's last error.
     ``command``: removes it.
     """
 
@@ -292,7 +292,7 @@ class Finding:
     ``question``: its name.
     ``answer``: the name of the answer; empty if the account gave none.
     ``means``: what follows from it for the votes.
-    ``evidence``: what was seen, in order.
+    ``evidence``: the observations and actions, in order.
     """
 
     question: str
@@ -302,7 +302,7 @@ class Finding:
 
 
 def order_of_rollback(held: Seen) -> str:
-    """How far a rollback has come while the hooks that it asks have not answered."""
+    """Infer the order of a rollback's steps from its progress while its hooks are pending."""
     if not held.new:
         return "move-end-ask"
     return "ask-move-end" if held.share else "move-ask-end"

@@ -23,9 +23,9 @@ from quorumshift.ports.system import Clock
 from quorumshift.servers.base import NodeApi
 
 NOBODY = "9007199254740881"
-"""The Raft id of no member, which may be a number or a text."""
+"""A Raft id that no member has, valid both as a number and as a string."""
 PAUSE = 0.2
-"""The pause between two looks, in seconds."""
+"""The pause between two polls, in seconds."""
 _PAGE = "docs/your-own-raft.md has a table of what each call must answer"
 _STATUS, _MEMBERS = "status", "members"
 _OF_A_CLUSTER = ("every node answers", "member list", "health", "handover")
@@ -33,19 +33,19 @@ _UNKNOWN, _LEADER = "members that do not exist", "leadership"
 _ADMIT, _AGAIN, _PROMOTE, _REMOVE = "admission", "repetition", "promotion", "removal"
 _OF_A_SPARE = (_ADMIT, _AGAIN, _PROMOTE)
 _LATE_SECONDS = 1.0
-"""How much later than its request a change may be made: a node gives up after that time."""
+"""How long after its request a change may still be applied; then a node gives up."""
 _HERE = {
     "tls": "write https:// in the URL",
     "secret": "give the secret with --secret-file",
     "tls_name": "give the name with --tls-name",
     "grpc": "add --grpc",
 }
-"""A key of ``[raft]`` that some advice names → what the command has in its place."""
+"""A ``[raft]`` key that advice may name → the equivalent advice for this command."""
 _NOT_SHOWN = "it was answered as done, and the leader's member list does not show it"
 
 
 class RaftCheck:
-    """``addresses``: of the cluster's nodes."""
+    """Checks that a Raft cluster supports a handover. ``addresses``: those of its nodes."""
 
     def __init__(
         self,
@@ -56,8 +56,8 @@ class RaftCheck:
         stopped: Callable[[], bool] = lambda: False,
         api: NodeApi | None = None,
     ) -> None:
-        """``stopped``: whether the operator has stopped it. Then it only undoes its changes.
-        ``api``: through which ``raft`` queries the nodes."""
+        """``stopped``: whether the operator has interrupted the check, which then only undoes its
+        changes. ``api``: the API through which ``raft`` queries the nodes."""
         self._api = api or NodeApi()
         self._stopped = stopped
         self._raft = raft
@@ -66,7 +66,7 @@ class RaftCheck:
         self._addresses = tuple(dict.fromkeys(addresses))
 
     def reads(self) -> Group:
-        """What the nodes tell. Nothing changes."""
+        """Run the read-only checks of what the nodes report."""
         checks = Checklist("what the nodes tell")
         silent = self._silent()
         view = self._raft.observe(self._addresses)
@@ -125,7 +125,7 @@ class RaftCheck:
         return checks.group()
 
     def _unconfirmed(self, checks: Checklist, view: RaftView) -> None:
-        """What can be said through an API that is not enough for a handover."""
+        """Run the checks that are possible through an API too limited for a handover."""
         where: dict[str | None, str] = {one.raft_id: one.address for one in view.members}
         named = {where.get(one.leader, "nobody") for one in view.reports.values()}
         fix = "wait for the election to end; if it does not, read the nodes' logs"
@@ -138,12 +138,12 @@ class RaftCheck:
         checks.fail("handover", "; ".join(self._api.gaps), self._api.remedy)
 
     def _silent(self) -> list[str]:
-        """Why each node that does not answer as agreed does not."""
+        """Explain, for each node without a valid response, what went wrong."""
         return [why for one in self._addresses if (why := self._raft.why_unreachable(one))]
 
     def _ask_for_nobody(self, checks: Checklist, view: RaftView) -> None:
-        """Ask each voter, so that those that do not lead are asked for a change, too. A learner
-        can make none, and its list does not count to find the leader."""
+        """Ask each voter to remove a non-member, to test that followers accept changes too.
+        Learners are skipped: they make no changes, and their lists do not identify the leader."""
         wrong = {}
         for address in (one.address for one in view.members if one.role is RaftRole.VOTER):
             try:
@@ -165,7 +165,7 @@ class RaftCheck:
         checks.require(not wrong, _UNKNOWN, seen, _PAGE)
 
     def _move_leadership(self, checks: Checklist, view: RaftView) -> None:
-        """To another voter, and back."""
+        """Transfer leadership to another voter, and back."""
         if not self._raft.dialect.leadership_transfer:
             checks.skip(because("it cannot be moved: a handover ends the leader's task"), _LEADER)
             return
@@ -190,7 +190,7 @@ class RaftCheck:
         checks.ok(_LEADER, f"moved to {other.address} and back")
 
     def _admit(self, checks: Checklist, spare: str) -> None:
-        """Make the node a learner, twice, and a voter. Without learners: a voter, twice."""
+        """Add the node as a learner twice, then promote it; without learners, as a voter twice."""
 
         def admit() -> None:
             self._raft.admit(spare, self._via())
@@ -237,8 +237,8 @@ class RaftCheck:
         return ""
 
     def _remove(self, checks: Checklist, spare: str) -> None:
-        """Whatever happened before. An admission whose reply was late may come through after the
-        first look, so there is a second one."""
+        """Remove the spare node, whatever happened before. An admission whose reply was late may
+        take effect after the first poll, so there is a second one."""
         why = self._taken_out(spare)
         self._clock.sleep(_LATE_SECONDS)
         why = why or self._taken_out(spare)
@@ -262,7 +262,7 @@ class RaftCheck:
         return self._until(remove, _stands(spare, RaftRole.NON_MEMBER), at_once=True, always=True)
 
     def _id_of(self, address: str) -> str:
-        """As the leader lists it, or of nobody. Raises ``Transient`` while no list counts."""
+        """The member's id in the leader's list, or ``NOBODY``. Raises ``Transient`` if unknown."""
         view = self._raft.observe(self._addresses)
         if view.membership is not Membership.CONFIRMED:
             raise Transient(" ".join(view.unknown))
@@ -270,7 +270,7 @@ class RaftCheck:
         return member.raft_id if member else NOBODY
 
     def _via(self) -> list[str]:
-        """The leader first."""
+        """List the nodes' addresses, the leader's first."""
         view = self._raft.observe(self._addresses)
         leader = _leader(view)
         leads = {at for at, one in view.reports.items() if one.raft_id == leader}
@@ -284,9 +284,8 @@ class RaftCheck:
         at_once: bool = False,
         always: bool = False,
     ) -> str:
-        """Do the step until a look shows it, as a handover does. ``at_once``: the first look that
-        counts must show it. ``always``: also if a person has stopped the check. Returns what went
-        wrong."""
+        """Repeat the step until a poll shows it, as a handover does; return what went wrong.
+        ``at_once``: the first valid poll must show it. ``always``: even after an interrupt."""
         ends = self._clock.now() + self._policy.settle_deadline_seconds
         said = _NOT_SHOWN
         while True:

@@ -1,4 +1,4 @@
-"""What an account can be asked, and what it answered, for a person."""
+"""Renders the probes and their results as text for the operator."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from quorumshift.report.wrapping import folded
 
 
 def questions_as_text(questions: Iterable[Question]) -> str:
-    """Each question, why it matters, and what each answer would mean."""
+    """Render each probe, why it matters, and what each result would mean."""
     pages = []
     for one in questions:
         lines = [one.name, *folded("  ", one.asks), *folded("  why: ", one.matters)]
@@ -20,7 +20,7 @@ def questions_as_text(questions: Iterable[Question]) -> str:
 
 
 def finding_as_text(found: Finding) -> str:
-    """The answer, what it means, and what was seen."""
+    """Render a probe's result, its meaning, and the evidence."""
     answer = found.answer or "no answer"
     means = found.means or "The account did something that no answer describes. What was seen:"
     seen = [
@@ -30,7 +30,7 @@ def finding_as_text(found: Finding) -> str:
 
 
 def left_as_text(left: Sequence[Left]) -> str:
-    """What a person has to remove. A command is one line, to be copied."""
+    """List the resources that the operator must delete, each with a one-line command to copy."""
     lines = ["Some of it could not be removed. Remove it in the same region, in this order:"]
     for one in left:
         lines += [*folded("", f"{one.what}: {one.why}"), f"  {one.command}"]

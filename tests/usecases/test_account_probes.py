@@ -233,9 +233,19 @@ def test_the_evidence_has_each_change_once_to_a_tenth_of_a_second() -> None:
 @pytest.mark.parametrize(
     ("question", "course", "why", "seconds"),
     [
-        ("rollback", "back", "the deployment ended before the question: ROLLBACK_SUCCESSFUL", 0),
-        ("protected", "starts", "nothing has changed for long: IN_PROGRESS at SCALE_UP", 1205),
-        ("bakes_for_alarms", "done", "the alarm does not follow what is measured", 1205),
+        (
+            "rollback",
+            "back",
+            "the deployment ended before it could be probed: ROLLBACK_SUCCESSFUL",
+            0,
+        ),
+        (
+            "protected",
+            "starts",
+            "timed out waiting for the deployment: IN_PROGRESS at SCALE_UP",
+            1205,
+        ),
+        ("bakes_for_alarms", "done", "the alarm does not react to its metric", 1205),
     ],
 )
 def test_a_probe_that_does_not_get_as_far_as_its_question_gives_up(
@@ -250,5 +260,5 @@ def test_a_probe_that_does_not_get_as_far_as_its_question_gives_up(
 
 @pytest.mark.parametrize("course", ["starts done", "starts turns"])
 def test_a_deployment_of_codedeploy_that_never_waits_is_an_error(course: str) -> None:
-    with pytest.raises(ObservationFailed, match="ended before the question"):
+    with pytest.raises(ObservationFailed, match="ended before it could be probed"):
         Account(course).ask("codedeploy_protects")

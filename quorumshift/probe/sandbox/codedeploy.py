@@ -22,12 +22,12 @@ WAIT_MINUTES = 600
 """How long the old task stays after the traffic has moved: longer than any probe."""
 _FORWARD = {"Succeeded": SUCCESSFUL, "Failed": "STOPPED", "Stopped": "ROLLBACK_REQUESTED"}
 _BACK = {"Succeeded": ROLLED_BACK, "Failed": "ROLLBACK_FAILED", "Stopped": "ROLLBACK_FAILED"}
-"""CodeDeploy's status of a deployment, and of its rollback → ECS's."""
+"""CodeDeploy's status of a deployment, and of its rollback → the equivalent ECS status."""
 
 
 class CodeDeploySandbox(EcsSandbox):
     """Implements ``ports.Sandbox`` without hook and alarm. A deployment is described in ECS's
-    words, and stays in ``BAKE_TIME`` until it is stopped."""
+    terms, and stays in ``BAKE_TIME`` until it is stopped."""
 
     def build(self, subnets: Sequence[str]) -> None:
         """See :meth:`EcsSandbox.build`."""
@@ -74,7 +74,7 @@ class CodeDeploySandbox(EcsSandbox):
         return any(one["stabilityStatus"] == "STEADY_STATE" and one["runningCount"] for one in sets)
 
     def _make_group(self) -> None:
-        """It goes with its application."""
+        """Create the deployment group, which is deleted together with its application."""
         codedeploy, name, around = self._ask("codedeploy"), self._name, self._around
 
         def remove() -> None:

@@ -1,4 +1,4 @@
-"""A small service to try ECS's deployments with."""
+"""The interface of the sandbox: a throwaway ECS service on which probes run deployments."""
 
 from __future__ import annotations
 
@@ -16,34 +16,34 @@ GUARD = "guard"
 
 
 class Sandbox(Protocol):
-    """A service of one task behind a load balancer, with a hook and an alarm. It is at rest when a
-    probe begins, and when it ends."""
+    """A service of one task behind a load balancer, with a hook and an alarm. No deployment is
+    running when a probe begins or ends."""
 
     def deploy(self, *held: str, bake_minutes: int = 0, alarmed: bool = False) -> str:
-        """Start a deployment of the same again; its ARN. ``held``: the stages, :data:`BACK` or
-        :data:`GUARD`, at which the hook asks for more time. ``alarmed``: with the alarm."""
+        """Redeploy the same revision; return the deployment's ARN. ``held``: the stages (or
+        :data:`BACK`, :data:`GUARD`) at which the hook stays pending. ``alarmed``: use the alarm."""
 
     def release(self) -> None:
-        """From now on the hook says yes."""
+        """Make the hook pass from now on."""
 
     def look(self, deployment: str) -> Seen:
-        """How the deployment stands."""
+        """Observe the deployment once."""
 
     def asked(self, moment: str) -> bool:
-        """Whether the hook of the last deployment was asked at this moment."""
+        """Whether the last deployment has invoked the hook at this stage."""
 
     def shows_details(self) -> bool:
         """Whether both the service and its last deployment show the details of the hook."""
 
     def tasks(self) -> Set[str]:
-        """The ids of those that should run."""
+        """Return the ids of the tasks whose desired status is RUNNING."""
 
     def stop(self, deployment: str) -> bool:
-        """Have it rolled back; whether ECS agrees."""
+        """Request a rollback of the deployment; return whether ECS accepted the request."""
 
     def protect(self, *, on: bool, new: bool = False) -> None:
-        """Protect the old tasks of the last deployment, or the only ones; or no longer. ``new``:
-        its new tasks instead. Raises ``ObservationFailed`` if ECS does not protect them."""
+        """Set or clear scale-in protection on the last deployment's old tasks, or the only ones.
+        ``new``: on its new tasks instead. Raises ``ObservationFailed`` if ECS refuses."""
 
     def measure(self, *, bad: bool) -> bool:
-        """Send a measurement to the alarm; whether the alarm says the same by now."""
+        """Publish one value of the alarm's metric; return whether the alarm's state matches yet."""

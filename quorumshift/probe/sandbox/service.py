@@ -25,7 +25,7 @@ from quorumshift.probe.sandbox.surroundings import (
 )
 
 START_SECONDS = 1200.0
-"""For a load balancer, and a task behind it."""
+"""How long a load balancer and a task behind it may take to come up."""
 GRACE_SECONDS = 600
 """A new load balancer needs minutes until it sees a task as healthy."""
 BEGIN_SECONDS = 60.0
@@ -35,7 +35,7 @@ MOST_DESCRIBED = 100
 _DETAILS = {"for": "a probe"}
 _TOO_LATE = ("ConflictException", "InvalidParameterException")
 HOOK_MINUTES = 600
-"""Longer than any probe."""
+"""The hook's timeout, which is longer than any probe."""
 
 
 class EcsSandbox:
@@ -50,8 +50,8 @@ class EcsSandbox:
         clock: Clock,
         port: int = PORT,
     ) -> None:
-        """``ask``: AWS service → its client. ``name``: of everything that is made. ``port``: of the
-        load balancer. All those of a rehearsal share an address."""
+        """``ask``: AWS service → its client. ``name``: given to every resource. ``port``: the load
+        balancer's; in a rehearsal all load balancers share an address."""
         self._ask = ask
         self._ecs = ask("ecs")
         self._which = {"cluster": cluster, "service": name}
@@ -65,7 +65,7 @@ class EcsSandbox:
         """The target group that gets no traffic when a deployment begins."""
 
     def subnets_of(self, cluster: str, service: str) -> list[str]:
-        """Where the tasks of another service are. Raises ``InvalidRequest`` if there is none."""
+        """Return the subnets of another service. Raises ``InvalidRequest`` if it is missing."""
         found = self._ecs.describe_services(cluster=cluster, services=[service])["services"]
         live = [one for one in found if one.get("status") == "ACTIVE"]
         for one in [*live, *(each for whole in live for each in whole.get("taskSets") or [])]:
@@ -78,8 +78,8 @@ class EcsSandbox:
         )
 
     def build(self, subnets: Sequence[str]) -> None:
-        """Make everything, and wait until the service is at rest. Raises ``ObservationFailed`` if
-        it does not come up."""
+        """Create all resources, and wait until the service is steady. Raises ``ObservationFailed``
+        if it does not come up."""
         builder = Builder(self._ask, self._name, self._removals, self._clock, self._port)
         around = self._around = builder.build(subnets)
         routes = {
@@ -218,8 +218,7 @@ class EcsSandbox:
         )
 
     def _end_tasks(self) -> None:
-        """Protection does not hold against that. Raises :class:`StillThere` until all have
-        ended."""
+        """Stop all tasks, even protected ones. Raises :class:`StillThere` while any runs."""
         cluster = self._which["cluster"]
         wanted, ending = sorted(self._tasks()), sorted(self._tasks("STOPPED"))
         for task in wanted:
@@ -228,7 +227,7 @@ class EcsSandbox:
             return
         found = self._ecs.describe_tasks(cluster=cluster, tasks=known)["tasks"]
         if left := [one for one in found if one["lastStatus"] != "STOPPED"]:
-            raise StillThere(f"{len(left)} of them have not ended yet")
+            raise StillThere(f"{len(left)} task(s) have not stopped yet")
 
     def _configuration(self, bake_minutes: int, *, alarmed: bool) -> dict[str, Any]:
         asks = {
@@ -249,7 +248,7 @@ class EcsSandbox:
         }
 
     def _newest_but(self, before: str) -> str:
-        """The ARN of the newest deployment, once that is another one."""
+        """Wait for a deployment that is newer than ``before``, and return its ARN."""
         deadline = self._clock.now() + BEGIN_SECONDS
         while self._clock.now() < deadline:
             found = self._ecs.list_service_deployments(**self._which)["serviceDeployments"]
@@ -281,7 +280,7 @@ class EcsSandbox:
         return dict(found["serviceDeployments"][0])
 
     def _tasks(self, desired: str = "RUNNING") -> set[str]:
-        """ARNs of those that should run, or that should not."""
+        """List the ARNs of the service's tasks with the given desired status."""
         found = every(
             self._ecs.list_tasks,
             "taskArns",
@@ -292,7 +291,6 @@ class EcsSandbox:
         return set(found)
 
     def _weights(self) -> dict[str, int]:
-        """Target group → weight."""
         (rule,) = self._ask("elbv2").describe_rules(RuleArns=[self._around.rule])["Rules"]
         groups = rule["Actions"][0]["ForwardConfig"]["TargetGroups"]
         return {str(one["TargetGroupArn"]): int(one["Weight"]) for one in groups}

@@ -23,7 +23,7 @@ from quorumshift.probe.sandbox.port import HANDOVER
 T = TypeVar("T")
 
 LONGEST_SECONDS = 900.0
-"""For all together. AWS lets go of a load balancer's addresses some minutes after its end."""
+"""The timeout for all deletions. AWS frees a deleted load balancer's addresses minutes later."""
 PAUSE_SECONDS = 5.0
 _GONE = (
     "ClusterNotFoundException",
@@ -38,7 +38,7 @@ _FORBIDDEN = ("AccessDenied", "AccessDeniedException", "UnauthorizedOperation")
 
 
 class StillThere(Exception):
-    """It is being removed; the message says what is left of it."""
+    """A resource is still being deleted; the message says what is left of it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +49,7 @@ class _Made:
 
 
 class Removals:
-    """What must go. The newest goes first, because it may use the others."""
+    """The resources to delete. The newest is deleted first, because it may use the others."""
 
     def __init__(self, clock: Clock, tell: Callable[[str], None]) -> None:
         self._clock = clock
@@ -59,23 +59,23 @@ class Removals:
     def made(
         self, what: str, command: str, remove: Callable[[], object], make: Callable[[], T]
     ) -> T:
-        """What ``make`` returns. It is removed even if an interrupt or a lost reply comes in the
-        middle, but not if AWS has refused it at the first try.
+        """Create a resource with ``make``, and register its deletion. It is deleted even after an
+        interrupt or a lost reply, but not if AWS refused the first attempt.
 
-        ``command``: what a person can type instead. ``remove``: is called until it raises nothing;
-        it may find nothing to remove.
+        ``command``: what the operator can run instead. ``remove``: is called until it raises
+        nothing; it may find nothing to remove.
         """
         self._made.append(_Made(what, command, remove))
         try:
             return make()
         except ClientError as error:
-            # A later try may be refused because the first one has made it.
+            # A retry may be refused because the first attempt created the resource.
             if not error.response["ResponseMetadata"].get("RetryAttempts"):
                 self._made.pop()
             raise
 
     def carry_out(self) -> tuple[Left, ...]:
-        """Remove everything; what is left. A further interrupt ends it."""
+        """Delete all resources, and return those that are left. Another interrupt aborts this."""
         left: list[Left] = []
         try:
             deadline = self._clock.now() + LONGEST_SECONDS
@@ -89,7 +89,7 @@ class Removals:
         return tuple(left)
 
     def _remove(self, made: _Made, deadline: float) -> str:
-        """Why it could not be removed; empty: it is gone."""
+        """Delete one resource; return why that failed, or empty if it is gone."""
         self._tell(f"removing {made.what}")
         while True:
             try:
@@ -113,13 +113,13 @@ class Removals:
 
 
 PORT = 28080
-"""Of the tasks, and of the load balancer unless another one is given."""
+"""The port of the tasks, and the default port of the load balancer."""
 _TO_TESTS = 100
-"""The port of the test listener is so much higher."""
+"""The offset from the production listener's port to the test listener's."""
 
 
 class Balancing:
-    """``elb``: ELBv2's client. ``name``: of all that is made. ``port``: of the load balancer."""
+    """Creates the load balancer. ``elb``: the ELBv2 client. ``name``: given to every resource."""
 
     def __init__(self, elb: Any, name: str, removals: Removals, port: int) -> None:
         self._elb = elb
@@ -130,9 +130,9 @@ class Balancing:
     def build(
         self, vpc: str, subnets: Sequence[str], security_group: str, *, rules: bool
     ) -> tuple[tuple[str, str], str, str]:
-        """ARNs of both target groups, of the production rule and of the test rule. Each weighs
-        them 100 and 0, and has a listener of its own, as those of a real service. Without
-        ``rules`` the listeners weigh them, as CodeDeploy needs, and their ARNs are returned."""
+        """Create both target groups, the production rule and the test rule; return their ARNs. Each
+        rule weights the groups 100 and 0 on its own listener, as in a real service. Without
+        ``rules`` the listeners take their place, as CodeDeploy needs."""
         groups = (self._target_group(vpc, "a"), self._target_group(vpc, "b"))
         balancer = self._balancer(subnets, security_group)
         weighed = [
@@ -191,14 +191,14 @@ class Balancing:
         return str(made["LoadBalancers"][0]["LoadBalancerArn"])
 
     def _listener(self, balancer: str, action: dict[str, Any], port: int) -> str:
-        """It goes with the load balancer."""
+        """Create a listener, which is deleted together with the load balancer."""
         made = self._elb.create_listener(
             LoadBalancerArn=balancer, Protocol="HTTP", Port=port, DefaultActions=[action]
         )
         return str(made["Listeners"][0]["ListenerArn"])
 
     def _rule(self, balancer: str, action: dict[str, Any], port: int) -> str:
-        """It goes with its listener."""
+        """Create a rule, which is deleted together with its listener."""
         nothing = {"StatusCode": "404", "ContentType": "text/plain"}
         otherwise = {"Type": "fixed-response", "FixedResponseConfig": nothing}
         made = self._elb.create_rule(
@@ -215,8 +215,8 @@ def _by_arn(kind: str, name: str, query: str) -> str:
     return f'aws elbv2 delete-{kind} --{kind}-arn "$({find})"'
 
 
-# The Lambda function that ECS asks in the sandbox. It holds a deployment where it is told to, and
-# writes down what it was asked.
+# The Lambda function that ECS invokes as the sandbox's hook. It holds a deployment at the
+# configured stages, and logs each invocation.
 
 
 STAGES = (HANDOVER, "PRODUCTION_TRAFFIC_SHIFT", "TEST_TRAFFIC_SHIFT")
@@ -250,21 +250,21 @@ def package() -> bytes:
 
 
 def asked(logs: Any, group: str) -> set[tuple[str, str]]:
-    """(ARN of the deployment, moment) of each time that the function was asked."""
+    """List (deployment ARN, stage) for each invocation of the hook function."""
     lines = every(logs.filter_log_events, "events", logGroupName=group)
     said = [str(line["message"]) for line in lines]
     return {tuple(json.loads(one.removeprefix(_ASKED))) for one in said if one.startswith(_ASKED)}
 
 
-# What a service needs around it, each with the way to remove it again. All of it has one name.
+# The resources that the service needs, each with its deletion. All have the same name.
 
 
 IMAGE = "public.ecr.aws/docker/library/busybox:stable"
 CONTAINER = "httpd"
 NAMESPACE = "quorumshift/probe"
-"""Of what the alarm measures."""
+"""The CloudWatch namespace of the alarm's metric."""
 ROLE_SECONDS = 60.0
-"""Until a new role is known everywhere."""
+"""How long a new IAM role may take to propagate."""
 _TRUSTED = ("codedeploy.amazonaws.com", "ecs.amazonaws.com", "lambda.amazonaws.com")
 _OF_TASK_SETS = ("DescribeServices", "DeleteTaskSet", "UpdateServicePrimaryTaskSet")
 _OF_THE_TRAFFIC = (
@@ -281,8 +281,8 @@ _OF_THE_TRAFFIC = (
 
 @dataclass(frozen=True, slots=True)
 class Surroundings:
-    """ARNs, but for ``network``, which is what a service gets. ``groups``: both target groups.
-    ``rule``, ``test_rule``: weigh them, for users and for tests; listeners if there are no rules.
+    """The ARNs of the sandbox's resources, and its service's ``network`` configuration. ``rule``,
+    ``test_rule``: weight both ``groups`` for users and tests; listeners if there are no rules.
     """
 
     role: str
@@ -295,7 +295,7 @@ class Surroundings:
 
 
 class Builder:
-    """Makes them. ``ask``: AWS service → its client. ``port``: of the load balancer."""
+    """Creates the sandbox's resources. ``ask``: AWS service → client. ``port``: the listener's."""
 
     def __init__(
         self,
@@ -312,9 +312,9 @@ class Builder:
         self._port = port
 
     def build(self, subnets: Sequence[str], *, rules: bool = True) -> Surroundings:
-        """Make everything. Raises ``InvalidRequest`` for subnets that cannot be used."""
+        """Create all resources. Raises ``InvalidRequest`` for subnets that cannot be used."""
         found = self._ask("ec2").describe_subnets(SubnetIds=list(subnets))["Subnets"]
-        by_zone = {one["AvailabilityZone"]: one for one in found}  # a load balancer takes no more
+        by_zone = {one["AvailabilityZone"]: one for one in found}  # one subnet per zone
         if len(by_zone) < 2:
             raise InvalidRequest("a load balancer needs subnets in two availability zones")
         used = [str(one["SubnetId"]) for one in by_zone.values()]
@@ -400,7 +400,7 @@ class Builder:
         return str(made["FunctionArn"])
 
     def once_known(self, make: Callable[[], Any]) -> Any:
-        """Repeat what is refused because the role is new."""
+        """Retry a call that AWS refuses because a new IAM role has not propagated yet."""
         deadline = self._clock.now() + ROLE_SECONDS
         while True:
             try:
