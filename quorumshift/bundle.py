@@ -1,7 +1,7 @@
 """Where the CDK app, the handlers and the rendered state machines are.
 
-In a checkout they stand beside this package; an installed distribution holds them inside it, under
-names that are nobody else's.
+In a checkout they are beside this package; an installed distribution holds them inside it, so that
+their names cannot clash with other packages.
 """
 
 from __future__ import annotations
@@ -39,6 +39,6 @@ def function_sources(root: Path) -> dict[str, Path]:
 
 
 def importable() -> None:
-    """From now on ``infra`` and ``tasks`` can be imported."""
+    """Make ``infra`` and ``tasks`` importable."""
     if str(root()) not in sys.path:
         sys.path.insert(0, str(root()))

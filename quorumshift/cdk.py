@@ -36,7 +36,7 @@ class Deployments(Construct):
         *,
         libraries: Path | None = None,
     ) -> None:
-        """``service``: its description, or the path of its ``quorumshift.toml``. ``libraries``: a
+        """``service``: its configuration, or the path of its ``quorumshift.toml``. ``libraries``: a
         folder that contains ``python/``, for the functions' layer; without it the package registry
         is asked.
 

@@ -184,8 +184,8 @@ def _refuse_undecoded(text: str, file: Path | str) -> None:
 
 
 def _check_syntax(bare: str, file: Path | str) -> None:
-    """Refuse what a parser would not explain, or would take long for. ``bare``: a file without its
-    strings and comments."""
+    """Refuse input that the parser would explain badly or parse slowly. ``bare``: a file without
+    its strings and comments."""
     if found := re.search("[\u00ab\u00bb\u2010-\u2015\u2018-\u201f\u2212]", bare):
         name = unicodedata.name(found[0]).lower()
         plain = '"' if "quotation" in name else "-"

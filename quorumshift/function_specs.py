@@ -36,7 +36,7 @@ class Need(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class FunctionSpec:
-    """One function of Lambda.
+    """The requirements of one Lambda function.
 
     ``name``: of its state or hook, or its own.
     ``actions``: IAM actions and needs; ``infra/permissions`` says on which resources.
@@ -114,18 +114,18 @@ _STOP_AND_CLEAN_UP = (
 WRITE_EVIDENCE = ("logs:CreateLogStream", "logs:PutLogEvents")
 _ANSWER_HOOK = (Need.ANSWER_HOOK, *WRITE_EVIDENCE)
 READ_SECRET = ("secretsmanager:GetSecretValue",)
-"""For functions that reach nodes, if the service keeps the nodes' ids in a database."""
+"""The actions of functions that reach nodes, if the node ids are kept in a database."""
 
 NOTIFY_SECONDS = 10
-"""For a message that the deployment waits for."""
+"""The timeout for sending a notification that the deployment waits for."""
 LONGEST_SECONDS = 900
-"""The longest that Lambda allows: for functions that wait for AWS while AWS does not answer
+"""Lambda's maximum timeout, for functions that keep retrying while AWS is unreachable
 (``quorumshift/usecases/retries.py``)."""
 _SNAPSHOT_MEMORY = 1769
-"""MB for what saves or restores a snapshot. With this much a function has a whole processor (Lambda
+"""The memory in MB of functions that save or restore a snapshot, enough for a whole vCPU (Lambda
 Developer Guide, "Configure Lambda function memory")."""
 _RESERVED = 2
-"""For functions that cannot wait for free concurrency: CodeDeploy gives a hook an hour, and the
+"""The reserved concurrency of functions that cannot wait: CodeDeploy gives a hook an hour, and the
 watchdog acts when others have failed. One for the deployment that runs, one for an earlier
 deployment that has not ended."""
 
@@ -397,11 +397,11 @@ SLACK_SPEC = FunctionSpec(
     description="Posts each message of the topic to a Slack channel",
     timeout_seconds=80,
 )
-"""Only for a service whose configuration names a webhook."""
+"""The Slack function, which exists only if the configuration names a webhook."""
 PACKAGES = (*FUNCTIONS, SLACK)
 """All functions that are packaged."""
 PINGED = tuple(name for name in PACKAGES if name != KEEP)
-"""Those that may be idle for weeks, so that a schedule must keep them active."""
+"""The functions that may be idle for weeks, so that a schedule must keep them active."""
 
 
 def resolve(actions: Iterable[str], engine: Engine) -> tuple[str, ...]:

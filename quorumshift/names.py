@@ -1,6 +1,6 @@
 """Names the functions, their modules, and the AWS resources of a service.
 
-The states of the state machines stand in ``quorumshift/states.py``.
+The states of the state machines are in ``quorumshift/states.py``.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ RECOVER = "Recover"
 SLACK = "Slack"
 """The function that posts messages to Slack."""
 _MEASURES = ("response-time", "failed-requests", "unhealthy-hosts")
-"""What the alarms of each target group watch."""
+"""The metrics that the alarms of each target group watch."""
 PING = {"quorumshift": "ping"}
 """The event that keeps a function active. The handler returns at once."""
 
@@ -73,17 +73,17 @@ class Names:
 
     @property
     def project(self) -> str:
-        """The CodeBuild project."""
+        """The name of the CodeBuild project."""
         return f"{self.root}-build"
 
     @property
     def deploy(self) -> str:
-        """The state machine that deploys."""
+        """The name of the state machine that deploys."""
         return f"{self.root}-deploy"
 
     @property
     def handover(self) -> str:
-        """The state machine that moves the votes."""
+        """The name of the state machine that moves the votes."""
         return f"{self.root}-handover"
 
     @property
@@ -103,7 +103,7 @@ class Names:
 
     @property
     def balancer(self) -> str:
-        """The load balancer."""
+        """The name of the load balancer."""
         return self.root
 
     @property
@@ -113,7 +113,7 @@ class Names:
 
     @property
     def green(self) -> str:
-        """The other target group."""
+        """The name of the target group that is empty at first."""
         return f"{self.root}-green"
 
     @property

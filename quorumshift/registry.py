@@ -1,8 +1,8 @@
 """The server kinds and the engines, by the names that a configuration gives them.
 
-Each has a package of its own, its room, which is imported only when it is asked for. So a function
-loads the kind and the engine of its service, and no other. Code outside a room asks the object; it
-never compares the name.
+Each has its own package, which is imported only on demand. So a function loads the kind and the
+engine of its service, and no other. Code outside that package asks the object; it never compares
+the name.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The composition root: builds the adapters and use cases of one service, each on first use.
 
 The caller brings the AWS clients: a Lambda function (``tasks/wiring.py``) or a command
-(``cli/service.py``). What depends on the engine or on the server kind is built in its room. Every
-module is imported where it is used, so a function compiles only what it runs.
+(``cli/service.py``). What depends on the engine or on the server kind is built in its package.
+Every module is imported where it is used, so a function compiles only what it runs.
 """
 
 from __future__ import annotations
@@ -298,7 +298,7 @@ class Wiring:
         )
 
     def votes_may_move(self, deployment: Deployment) -> bool:
-        """Whether the metrics that the team compares were good. Raises ``Transient``."""
+        """Whether the deployment passed the team's metric checks. Raises ``Transient``."""
         if not self.metric_checks:
             return True
         from quorumshift.usecases.own_checks import votes_may_move

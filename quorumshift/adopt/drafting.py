@@ -22,16 +22,16 @@ from quorumshift.domain.releases import FORMAT
 _LONGEST_WAIT_BY_ECS = 1380
 _LONGEST_GRACE = 3600
 _SPARE_MINUTES = 120
-"""Of a deadline: for green to start, and for the handover."""
+"""The part of a deadline that is reserved for green's start and for the handover."""
 
 
 def draft(name: str) -> str:
-    """A description of a new service with this name."""
+    """Draft the configuration of a new service with this name."""
     return _FRESH.replace("SERVER", "\n".join(_server_keys(Raft().dialect))).replace("NAME", name)
 
 
 def draft_of(seen: RunningService) -> str:
-    """A description of a running service."""
+    """Draft the configuration of a running service."""
     sections = [
         (None, _opening(seen)),
         ("service", _service(seen)),
@@ -90,7 +90,7 @@ def _service(seen: RunningService) -> Iterator[str]:
 
 
 def _environment(seen: RunningService) -> Iterator[str]:
-    """An adopted service has its variables in its live revision."""
+    """Draft the variables. An adopted service needs none: its live revision has them."""
     if seen.app is None or seen.is_ours_to_deploy:
         return
     for name, value in seen.app.environment.items():
@@ -199,7 +199,7 @@ def _deployment(seen: RunningService) -> Iterator[str]:
     if has.config and (by_ecs or seen.controller != "ECS"):
         yield _key("config", has.config)
     stays = usual.termination_wait_minutes if has.wait_minutes is None else has.wait_minutes
-    # ECS's bake time is the time to go back, so blue keeps its votes for as much of it as it can.
+    # ECS's bake time is the rollback window, so blue keeps its votes for as much of it as it can.
     wait = min(stays, _LONGEST_WAIT_BY_ECS) if by_ecs else stays
     if has.wait_minutes is not None:
         yield _key("termination_wait_minutes", wait)

@@ -1,4 +1,4 @@
-"""What is in the way of adopting a running service.
+"""Finds the obstacles to adopting a running service.
 
 Some services cannot be described at all: :func:`refuse_unsupported`. For all others a file is
 drafted, and :func:`to_do` lists what the operator must add or decide. Whatever the team has must
@@ -20,7 +20,7 @@ from quorumshift.domain.errors import InvalidRequest
 COUNTS = (3, 5, 7, 9)
 """How many tasks a Raft service may have. An even number survives no more failures."""
 SECRETS_MANAGER = ":secretsmanager:"
-"""In the ARN of a secret, and not in that of a parameter."""
+"""A substring that tells a secret's ARN from a parameter's."""
 
 
 def refuse_unsupported(seen: RunningService) -> None:

@@ -33,7 +33,7 @@ Ask = Callable[[str], Any]
 """AWS service → its client."""
 
 _KINDS = {"app": "application", "net": "network", "gwy": "gateway"}
-"""In the ARN of a load balancer → its type."""
+"""A part of a load balancer's ARN → the load balancer's type."""
 _STACKS = ("deployment", "network", "service")
 
 
@@ -150,8 +150,8 @@ class ServiceReader:
     def with_listeners(
         self, seen: RunningService, production: str, test: str, rules: set[str]
     ) -> RunningService:
-        """``production``, ``test``: the listeners that deployments change; empty: none is named.
-        ``rules``: those that ECS changes. CodeDeploy changes the default actions."""
+        """Add the listeners. ``production``, ``test``: those that deployments change, or empty.
+        ``rules``: the rules that ECS changes; CodeDeploy changes the default actions."""
         if not seen.balancer or seen.balancer_kind != "application":
             return seen
         listeners = self.attempt("its listeners", lambda: self._listeners(seen.balancer), {})
@@ -199,7 +199,7 @@ class ServiceReader:
         return list(every(asked, "Rules", "NextMarker", "Marker", ListenerArn=listener))
 
     def _with_namesakes(self, seen: RunningService) -> RunningService:
-        """``cdk deploy`` would replace the resources of a stack that is named like one of ours."""
+        """Look for a stack named like one of ours: ``cdk deploy`` would replace its resources."""
         name = short_name(self._name)
         for stack in (f"{name}-{part}" for part in _STACKS):
             try:
@@ -218,7 +218,7 @@ class ServiceReader:
         return seen
 
     def attempt(self, what: str, do: Callable[[], T], otherwise: T) -> T:
-        """Return what ``do`` returns. If it fails, note that ``what`` is unseen."""
+        """Return the result of ``do``. If it fails, record that ``what`` could not be read."""
         try:
             return do()
         except (ClientError, BotoCoreError, InvalidRequest, KeyError, IndexError) as error:
@@ -232,7 +232,7 @@ class ServiceReader:
 
 
 def _service(service: Json, live: Json, cluster: str, name: str, targets: int) -> RunningService:
-    """What DescribeServices says. ``live``: the task set that serves, or the service."""
+    """Parse the result of DescribeServices. ``live``: the serving task set, or the service."""
     network = (live.get("networkConfiguration") or {}).get("awsvpcConfiguration") or {}
     region, account = str(service["serviceArn"]).split(":")[3:5]
     parts = service.get("taskSets") or service.get("deployments") or ()
@@ -257,7 +257,6 @@ def _service(service: Json, live: Json, cluster: str, name: str, targets: int) -
 
 
 def _safeguards(has: Json) -> Safeguards:
-    """Of a service's ``deploymentConfiguration``."""
     config, rounded = strategy_of(has)
     alarms = has.get("alarms") or {}
     names = tuple(alarms.get("alarmNames") or ())
@@ -279,7 +278,7 @@ def _named(listener: Json) -> Mapping[str, int]:
 
 
 def _listener(found: Json, rule: Json, by_rule: bool) -> RunningListener:
-    """``rule``: the one that deployments change."""
+    """Parse a listener. ``rule``: the rule that deployments change."""
     actions = rule.get("Actions") or ()
     conditions = () if catches_all(rule) else rule.get("Conditions") or ()
     certificates = found.get("Certificates") or [{}]
@@ -325,5 +324,5 @@ def _container(found: Json, target: Json) -> RunningContainer:
 
 
 def _number(text: object) -> int:
-    """0 for what is no number, such as ``traffic-port``."""
+    """Parse a number; 0 for anything else, such as ``traffic-port``."""
     return int(str(text)) if str(text).isdecimal() else 0

@@ -18,7 +18,7 @@ _SIDECAR = re.compile(
     r"|xray|otel|collector|cloudwatch|sidecar",
     re.I,
 )
-"""In the name of a container or of its image: it serves another container of the task."""
+"""Words in a container's or image's name that mark the container as a sidecar."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,12 +46,12 @@ class RunningContainer:
 
     @property
     def registry(self) -> EcrRegistry | None:
-        """Of its image; ``None``: it is no private registry of ECR."""
+        """The private ECR registry of the container's image; ``None`` if it is from elsewhere."""
         return private_registry(self.image.partition("/")[0])
 
     @property
     def is_sidecar(self) -> bool:
-        """Whether it looks like a proxy, an agent or a job."""
+        """Whether the container looks like a proxy, an agent or a job."""
         return self.optional or bool(_SIDECAR.search(f"{self.name} {self.image.split('/')[-1]}"))
 
 
@@ -79,7 +79,7 @@ class RunningListener:
 
 @dataclass(frozen=True, slots=True)
 class Safeguards:
-    """How the team's deployments go today.
+    """The service's current deployment settings.
 
     ``config``: how traffic moves, as ``deployment.config`` writes it.
     ``traffic_minutes``: how long that takes.
@@ -127,7 +127,7 @@ class RunningService:
     ``execution_role``: ARN.
     ``container``: the one that the load balancer talks to.
     ``others``: the other containers.
-    ``launch_type``: in ECS's word.
+    ``launch_type``: as ECS names it.
     ``capacity``: capacity provider → weight.
     ``on_demand_base``: how many tasks run on demand before the weights count.
     ``grace_seconds``: how long a new task may fail its health check.
@@ -209,7 +209,7 @@ class RunningService:
 
     @property
     def name(self) -> str:
-        """For ``service.name``."""
+        """The value for ``service.name``."""
         name = short_name(self.service)
         return f"{name[: _LONGEST_NAME - 3].rstrip('-')}-qs" if self.namesake else name
 
@@ -236,13 +236,13 @@ class RunningService:
 
     @property
     def has_group(self) -> bool:
-        """Whether it is adopted with a deployment group. One that could not be read counts."""
+        """Whether the service is adopted with a deployment group. An unreadable group counts."""
         by_codedeploy = self.controller == OF_CODEDEPLOY
         return self.is_ours_to_deploy and by_codedeploy and not self.without_group
 
     @property
     def is_guarded(self) -> bool:
-        """Whether ECS invokes functions that are named as all of our hooks are."""
+        """Whether ECS already invokes all of our hooks, judging by the functions' names."""
         names = [name for name, _ in self.safeguards.hook_roles]
         return all(any(name.endswith(kebab(hook)) for name in names) for hook in HOOKS)
 
@@ -254,7 +254,7 @@ class RunningService:
 
     @property
     def containers(self) -> tuple[RunningContainer, ...]:
-        """All of them, the load balancer's first."""
+        """All containers, starting with the one behind the load balancer."""
         return (self.container, *self.others) if self.container else self.others
 
     @property
@@ -298,7 +298,7 @@ class RunningService:
 
     @property
     def has_own_repository(self) -> bool:
-        """Whether that is a repository of the service's account and region."""
+        """Whether the image's repository is in the service's account and region."""
         found = self.app.registry if self.app else None
         return found is not None and self.registry in (None, found)
 

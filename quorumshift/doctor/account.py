@@ -47,7 +47,7 @@ def read_secrets(aws: Aws) -> Mapping[str, Fact[bool]]:
 
 
 def is_usable(aws: Aws, secret: str) -> Fact[bool]:
-    """Read that of one secret, by its name or ARN."""
+    """Read whether one secret, given by name or ARN, is usable."""
     return look_up(
         lambda: aws("secretsmanager").describe_secret(SecretId=secret).get("DeletedDate") is None,
         "ResourceNotFoundException",
@@ -82,7 +82,7 @@ def read_unreserved(aws: Aws) -> int | None:
 def check_configuration(
     checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
 ) -> None:
-    """Name the file. It was read and validated before the doctor began."""
+    """Report the configuration file, which was validated before the doctor began."""
     checks.ok("file", expected.file)
     if adopted := expected.adopt.looked_for:
         checks.ok("[adopt]", f"{listed(adopted)}: checked below")

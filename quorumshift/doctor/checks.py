@@ -95,8 +95,8 @@ class Fact(Generic[T]):
 
 @dataclass(frozen=True, slots=True)
 class PendingStacks:
-    """Says why the resources of each stack need not exist yet. A reason is empty once one resource
-    of its stack exists, because then all of them must."""
+    """Explains why the resources of each stack need not exist yet. A reason is empty once one
+    resource of its stack exists, because then all of them must."""
 
     service: str
     deployment: str
@@ -158,7 +158,7 @@ class GroupCheck:
 
 
 def check(group: str) -> Callable[[Judge], GroupCheck]:
-    """Register a function that adds results to this one of ``diagnose.GROUPS``."""
+    """Register a function that adds results to a group of ``diagnose.GROUPS``."""
     return lambda judge: GroupCheck(group, judge)
 
 

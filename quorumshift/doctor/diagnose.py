@@ -39,7 +39,7 @@ GROUPS = (
     *("configuration", "account", "network", "service", "voters", "traffic", "deployment", "roles"),
     *("images", "build", "secrets", "database", "notifications", "Raft", "schedule", "limits"),
 )
-"""In the order of the report: what others depend on comes first."""
+"""The groups of checks in report order: what others depend on comes first."""
 READ_SECONDS = 6
 """The timeout of one call. There are three attempts, and AWS needs less than a second."""
 _WITHOUT_ACCOUNT = ("configuration", "account")
@@ -99,7 +99,7 @@ def all_queries() -> list[Query[Any]]:
 
 
 def _modules(expected: Expected) -> tuple[ModuleType | None, ...]:
-    """Within a group, the engine's results come first, and the server kind's last."""
+    """List the modules with checks, in report order: the engine first, the server kind last."""
     engine = registry.engine(expected.configuration.deployment.engine)
     return engine.checks(), *SUBJECTS, registry.server_kind(expected.raft.dialect).checks()
 

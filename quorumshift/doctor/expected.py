@@ -78,27 +78,27 @@ class Expected:
 
     @property
     def names(self) -> Names:
-        """The names of everything."""
+        """The names of the service's AWS resources."""
         return self.configuration.names
 
     @property
     def service(self) -> Service:
-        """``[service]``."""
+        """The configuration's ``[service]`` table."""
         return self.configuration.service
 
     @property
     def raft(self) -> Raft:
-        """``[raft]``."""
+        """The configuration's ``[raft]`` table."""
         return self.configuration.raft
 
     @property
     def load_balancer(self) -> LoadBalancer:
-        """``[load_balancer]``."""
+        """The configuration's ``[load_balancer]`` table."""
         return self.configuration.load_balancer
 
     @property
     def adopt(self) -> Adopt:
-        """``[adopt]``."""
+        """The configuration's ``[adopt]`` table."""
         return self.configuration.adopt
 
     @property
@@ -114,17 +114,17 @@ class Expected:
 
     @property
     def raft_ports(self) -> tuple[int, int]:
-        """The peers' port first: a proxy may stand before the other one."""
+        """The Raft ports, the peer port first: the other one may belong to a proxy."""
         return self.raft.peer_port, self.raft.port
 
     @property
     def hooks(self) -> tuple[str, ...]:
-        """The functions of the hooks."""
+        """The names of the hooks' Lambda functions."""
         return tuple(self.names.function(hook) for hook in HOOKS)
 
     @property
     def functions(self) -> tuple[str, ...]:
-        """All functions."""
+        """The names of all Lambda functions."""
         has_slack = bool(self.configuration.notifications.slack_secret)
         states = (*FUNCTIONS, SLACK) if has_slack else FUNCTIONS
         return tuple(self.names.function(state) for state in states)
@@ -141,12 +141,12 @@ class Expected:
 
     @property
     def machines(self) -> tuple[str, ...]:
-        """The state machines."""
+        """The names of the state machines."""
         return self.names.deploy, self.names.handover
 
     @property
     def reserved(self) -> int:
-        """The concurrent executions that functions have to themselves."""
+        """The functions' reserved concurrency."""
         reserves = self.configuration.functions.reserve
         return sum(spec.reserved for spec in SPECS) if reserves else 0
 

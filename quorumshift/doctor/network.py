@@ -191,7 +191,7 @@ def _describe(aws: Aws, operation: str, key: str, by: str, ids: set[str]) -> lis
 def _parse_subnet(
     found: Mapping[str, Any], gateways: Mapping[str, str], public: Mapping[str, tuple[str, ...]]
 ) -> Subnet:
-    """A subnet without a route table of its own uses the VPC's main table."""
+    """Parse a subnet. One without its own route table uses the VPC's main table."""
     subnet, vpc = str(found["SubnetId"]), str(found["VpcId"])
     zone, cidr = str(found["AvailabilityZone"]), str(found.get("CidrBlock") or "")
     gateway = gateways.get(subnet, gateways.get(vpc, ""))
@@ -367,9 +367,9 @@ def _route_to_aws(
     place: Placement,
     subnets: Mapping[str, Subnet],
 ) -> None:
-    """Tasks pull images and read secrets, and functions call AWS. A function has no public address,
-    so an internet gateway is no use to it (AWS Lambda Developer Guide, "Enable internet access for
-    VPC-connected Lambda functions")."""
+    """Check that tasks (for images and secrets) and functions can reach AWS. A function has no
+    public address, so an internet gateway is no use to it (AWS Lambda Developer Guide, "Enable
+    internet access for VPC-connected Lambda functions")."""
     name = f"way out of {who}"
     mine = [subnets[one] for one in place.subnets if one in subnets]
     public = place.public_ip and who == _TASKS
@@ -431,15 +431,15 @@ def _connections(
 def _test_listener(
     checks: Checklist, expected: Expected, facts: Facts, known: _Network, pending: PendingStacks
 ) -> None:
-    """The name of an internet-facing load balancer leads to its public addresses, also inside the
-    VPC. So the load balancer sees the functions at the public address of their NAT gateway."""
+    """Check that the functions can reach the test listener. An internet-facing load balancer
+    resolves to public addresses even in the VPC, so it sees their NAT gateway's address."""
     name, balancer = "functions → test listener", facts[read_balancer].value
     if balancer is None or _FUNCTIONS not in known.places:
         checks.skip(because("functions or load balancer are not known"), name)
         return
     adopt, internal = expected.adopt, balancer.scheme == "internal"
     by_stack = not adopt.functions_security_group if internal else adopt.outgoing_addresses
-    if by_stack and pending.deployment:  # if a person added the rule, the stack could not
+    if by_stack and pending.deployment:  # a rule added by hand would make the stack fail
         checks.skip(pending.deployment, name)
         return
     functions = side(known.places[_FUNCTIONS], known.subnets)
@@ -469,7 +469,7 @@ def _test_listener(
 
 
 def side(placement: Placement, subnets: Mapping[str, Subnet]) -> Side:
-    """The end of a connection that is placed there."""
+    """Build one end of a connection from its placement."""
     known = (subnets[one].cidr for one in placement.subnets if one in subnets and subnets[one].cidr)
     return Side(frozenset(placement.groups), tuple(known))
 
@@ -492,7 +492,7 @@ def closed(
 def allows(rules: Sequence[SecurityGroupRule], peer: Side, port: int) -> bool:
     """Whether the rules allow TCP on ``port`` with ``peer``, whichever of its addresses it uses.
 
-    A prefix list counts as a yes, because its addresses are not read.
+    A prefix list counts as a match, because its addresses are not read.
     """
     fits = [rule for rule in rules if _concerns(rule, port)]
     if any(rule.groups & peer.groups or rule.lists for rule in fits):

@@ -102,7 +102,7 @@ def read_scheduled(aws: Aws) -> Mapping[str, int]:
 
 
 def _is_over(action: Mapping[str, Any]) -> bool:
-    """``at(…)`` is in the action's time zone, so it counts until a day after."""
+    """Whether a scheduled action is past. ``at(…)`` is in local time, so allow one more day."""
     now, schedule = datetime.now(UTC), str(action["Schedule"])
     if schedule.startswith("at("):
         return schedule < f"at({now - timedelta(days=1):%Y-%m-%dT%H:%M:%S})"
@@ -145,7 +145,7 @@ def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: Pen
 
 
 def _guard(checks: Checklist, seen: ClusterState, policy: Policy) -> None:
-    """Add a FAIL for each gap in the guard, except those that the member list has shown."""
+    """Add a FAIL for each gap in the quorum's guard that the member list has not shown already."""
     for gap in find_gaps(seen.cluster, policy, seen.unguarded):
         if gap.code not in (QUORUM_LOST, MEMBERSHIP_UNKNOWN):
             checks.fail("guard", gap.cause, gap.advice)
@@ -233,7 +233,7 @@ def check_voters(
 
 
 def _zones(checks: Checklist, facts: Facts, pending: PendingStacks) -> None:
-    """Whether a quorum is left without any one zone."""
+    """Check that a quorum survives the loss of any one zone."""
     seen = facts[read_observation].value
     if seen is None:
         checks.skip(pending.deployment or because("the voters are not known"), _ZONES)
@@ -259,7 +259,7 @@ def _zones(checks: Checklist, facts: Facts, pending: PendingStacks) -> None:
 
 
 def _spot(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
-    """Whether a quorum is left if AWS takes back all Spot capacity."""
+    """Check that a quorum survives if AWS reclaims all Spot capacity."""
     providers = found.primary.providers if found.primary else found.providers
     if not providers.get(SPOT):
         checks.ok(_SPOT, "no task runs on it")
@@ -283,7 +283,7 @@ def _spot(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
 
 
 def _rebalancing(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:
-    """Rebalancing is safe only while every vote is locked: then ECS moves only other tasks."""
+    """Check that zone rebalancing is on exactly if votes are locked: then ECS moves no voter."""
     if not found.rebalancing:
         checks.skip(because("ECS does not tell"), _REBALANCING)
         return
@@ -304,7 +304,7 @@ def _rebalancing(checks: Checklist, expected: Expected, found: ServiceFacts) -> 
 
 
 def _fewest_tasks(checks: Checklist, expected: Expected, facts: Facts) -> None:
-    """Whether scaling in leaves as many tasks as there must be voters."""
+    """Check that scaling in leaves at least as many tasks as desired voters."""
     least, scaling = expected.raft.minimum_voters, expected.configuration.scaling
     fewest = facts[read_scaling].value
     if facts[read_scaling].unknown:
@@ -326,7 +326,7 @@ def _fewest_tasks(checks: Checklist, expected: Expected, facts: Facts) -> None:
 
 
 def _scheduled(checks: Checklist, expected: Expected, facts: Facts) -> None:
-    """A scheduled action sets new limits, which the present ones do not show."""
+    """Check the limits that scheduled scaling actions will set; the current ones hide them."""
     name, least = "scheduled scaling", expected.raft.minimum_voters
     if facts[read_scheduled].unknown:
         checks.skip(facts[read_scheduled].unknown, name)

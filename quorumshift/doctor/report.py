@@ -31,8 +31,8 @@ def as_json(groups: Sequence[Group]) -> dict[str, Any]:
 
 
 def as_text(groups: Sequence[Group], colour: bool = False, *, brief: bool = False) -> str:
-    """A line for each group and each check. A check that failed has its fix below. Neighbours with
-    the same checks share their lines. ``brief``: only groups that failed list their checks."""
+    """Render a line for each group and check, with the fix below a failed check. Adjacent groups
+    with the same checks share their lines. ``brief``: only failed groups list their checks."""
     lines = []
     for same, alike in itertools.groupby(groups, lambda group: (group.state, group.checks)):
         state, checks = same
@@ -58,7 +58,7 @@ def coloured() -> bool:
 
 
 def _summary(checks: Sequence[Check]) -> str:
-    """How many passed, and why the others were skipped: a missing permission before all else."""
+    """Count the passed checks and say why others were skipped, missing permissions first."""
     reasons = [check.seen for check in checks if check.state is CheckState.SKIP]
     passed = f"{len(checks) - len(reasons)} OK"
     if not reasons:
@@ -68,7 +68,7 @@ def _summary(checks: Sequence[Check]) -> str:
 
 
 def _gathered(checks: Sequence[Check]) -> list[Check]:
-    """Put neighbours that were skipped for the same reason into one line."""
+    """Merge adjacent checks that were skipped for the same reason into one line."""
     lines: list[Check] = []
     for check in checks:
         last = lines[-1] if lines else check

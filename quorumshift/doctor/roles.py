@@ -123,8 +123,7 @@ def get_role(aws: Aws, arn: str) -> Fact[Role]:
 
 
 def _trusts(found: Mapping[str, Any]) -> frozenset[str]:
-    """The services in all Allow statements. botocore returns the document as an object or as
-    text."""
+    """List the services in a trust policy's Allow statements. It may be an object or a string."""
     document = found.get("AssumeRolePolicyDocument") or {}
     if isinstance(document, str):
         document = json.loads(urllib.parse.unquote(document))

@@ -377,13 +377,13 @@ def _providers(
 
 
 def _same(has: Mapping[str, int], wanted: Mapping[str, int]) -> bool:
-    """Whether both are the same. The weight of a single provider does not matter."""
+    """Whether two capacity provider strategies match. A single provider's weight is ignored."""
     used = {one: weight for one, weight in has.items() if weight}
     return used.keys() == wanted.keys() and (len(wanted) == 1 or used == wanted)
 
 
 def _shown(providers: Mapping[str, int], base: int) -> str:
-    """``FARGATE_SPOT 1, after 3 on demand``."""
+    """Format a capacity provider strategy: ``FARGATE_SPOT 1, after 3 on demand``."""
     weights = ((name, weight) for name, weight in sorted(providers.items()) if weight)
     text = ", ".join(f"{name} {weight}" for name, weight in weights)
     return f"{text}, after {base} on demand" if base else text
@@ -447,8 +447,8 @@ def _container(
 
 
 def _mapped(checks: Checklist, expected: Expected, facts: Facts, found: Definition) -> None:
-    """All containers of a task share its address. With awsvpc only the load balancer's port needs a
-    mapping, so another owner's service may lack the others."""
+    """Check the port mappings of all containers, which share the task's address. With awsvpc only
+    the load balancer's port needs one, so an adopted service may lack the others."""
     service, primary = expected.service, facts[read_service].required.primary
     mapped = {port for one in found.containers for port in one.ports}
     needed = {service.port, service.health[0], *expected.raft_ports}
@@ -472,7 +472,7 @@ def _mapped(checks: Checklist, expected: Expected, facts: Facts, found: Definiti
 
 
 def _stop_timeout(checks: Checklist, expected: Expected, node: Container, whose: str) -> None:
-    """A task that AWS ends gets SIGTERM, and SIGKILL after this time."""
+    """Check the stop timeout: the time between SIGTERM and SIGKILL when AWS stops a task."""
     timeout = FARGATE_SECONDS if node.stop_timeout is None else node.stop_timeout
     wanted = DEPARTURE_SECONDS if expected.adopt.service else expected.service.stop_timeout_seconds
     checks.require(

@@ -153,7 +153,6 @@ def _parse_balancer(found: Mapping[str, Any]) -> Balancer:
 
 
 def _our_groups(expected: Expected) -> frozenset[str]:
-    """The names of both target groups."""
     adopt, names = expected.adopt, expected.names
     if adopt.blue_target_group:
         return frozenset(map(group_name, (adopt.blue_target_group, adopt.green_target_group)))
@@ -234,7 +233,7 @@ def _read_group(elbv2: Any, found: Mapping[str, Any]) -> TargetGroup:
 
 
 def _state(health: Mapping[str, Any]) -> str:
-    """``unhealthy: Target.Timeout``, or the state alone."""
+    """Format a target's health: ``unhealthy: Target.Timeout``, or the state alone."""
     state, reason = str(health["State"]), health.get("Reason")
     return f"{state}: {reason}" if reason else state
 
@@ -396,8 +395,8 @@ def _listener(
     *,
     by_rule: bool,
 ) -> None:
-    """Between deployments each listener sends all requests to one of the two groups. A deployment
-    sets weights while it shifts traffic: of the default action, or of a rule if ECS deploys."""
+    """Check that a listener sends all requests to one of the two groups. Only a deployment splits
+    them, by weights: of the default action, or of a rule if ECS deploys."""
     used = {arn: weight for arn, weight in found.weights.items() if weight}
     foreign = used.keys() - known.keys() if known else set()
     shown = ", ".join(
@@ -500,8 +499,8 @@ def _health_check(checks: Checklist, expected: Expected, group: TargetGroup) -> 
 def _foreign_health_check(
     checks: Checklist, expected: Expected, group: TargetGroup, port: int
 ) -> None:
-    """The hooks request ``service.health_path`` by HTTP, and want 200 to 299. If the owner's check
-    is of another kind, the two may differ."""
+    """Compare an adopted health check with the hooks' request: ``service.health_path`` by HTTP,
+    expecting 200 to 299. If the check is of another kind, the two may differ."""
     ours = expected.service.health
     if group.health_secured:
         how, fits = "by HTTPS", ours[0] != port
@@ -520,7 +519,7 @@ def _foreign_health_check(
 def _healthy(
     checks: Checklist, groups: Sequence[TargetGroup], service: ServiceFacts | None
 ) -> None:
-    """Only one of the groups serves. The other one is empty between deployments."""
+    """Check the targets' health. Only one group serves; the other is empty between deployments."""
     name = "healthy targets"
     if service is None:
         checks.skip(because("the service is not known"), name)

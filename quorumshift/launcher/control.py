@@ -37,7 +37,7 @@ class Bootstrap:
 
 
 class Controlled(Protocol):
-    """The task's member of the cluster, of any server."""
+    """The task's Raft member, as the control port sees it for any server kind."""
 
     @property
     def has_data(self) -> bool:
@@ -48,7 +48,7 @@ class Controlled(Protocol):
         """Whether the task has never been a member, nor seen a cluster."""
 
     def bootstrap(self, record: Bootstrap) -> None:
-        """Start as one of the first voters. It has no data."""
+        """Start the member, which has no data, as one of the first voters."""
 
     async def restart_alone(self, raft_id: str) -> None:
         """Start again on the same data, without other members. Raises :class:`Conflict`."""
@@ -121,7 +121,8 @@ class ControlPort:
 
 
 def _record(asked: Any) -> Bootstrap:
-    """Raises ``ValueError``, ``LookupError`` or ``TypeError``. The words become server options."""
+    """Parse a bootstrap record, whose words become server options. Raises ``ValueError``,
+    ``LookupError`` or ``TypeError``."""
     record = Bootstrap(asked["cluster"], {one["address"]: one["node"] for one in asked["nodes"]})
     for word in (record.cluster, *record.nodes, *record.nodes.values()):
         if not re.fullmatch(r"[A-Za-z0-9.-]+", word):

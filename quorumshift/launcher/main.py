@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from importlib import import_module
 
 HEALTH_SOCKET = "launcher.sock"
-"""In the working directory, which a container shares with its health check."""
+"""The health socket, in the working directory that a container shares with its health check."""
 _HEALTH_SECONDS = 4.0
 
 
@@ -26,8 +26,8 @@ def main(server: str, module: str, arguments: Sequence[str]) -> int | str:
 
 
 def _health() -> int | str:
-    """Pass while the launcher answers, with a quorum or without. ECS stops an unhealthy task, and
-    its disk may hold the last copy of the data."""
+    """Pass while the launcher responds, even without a quorum. ECS stops an unhealthy task, and its
+    disk may hold the last copy of the data."""
     with socket.socket(socket.AF_UNIX) as connection:
         connection.settimeout(_HEALTH_SECONDS)
         try:

@@ -40,13 +40,13 @@ class Task:
     peer_port: int
     control_port: int
     stop_seconds: float
-    """From SIGTERM to SIGKILL."""
+    """The time from SIGTERM to SIGKILL."""
     directory: Path = field(default_factory=Path.cwd)
     node: str = field(default_factory=lambda: os.urandom(8).hex())
-    """Tells this task from an earlier one that had its address."""
+    """An id that distinguishes this task from an earlier one with the same address."""
 
     async def peers(self) -> frozenset[str]:
-        """Its own address, and those that Cloud Map gives now: up to eight, not always the same."""
+        """Return the task's address, and those from Cloud Map: up to eight, not always the same."""
         try:
             found = await asyncio.get_running_loop().getaddrinfo(
                 self.peers_name, None, family=socket.AF_INET, type=socket.SOCK_STREAM
@@ -163,7 +163,7 @@ async def output(*command: str) -> str:
 
 
 async def stop(process: asyncio.subprocess.Process, seconds: float) -> None:
-    """SIGTERM, and SIGKILL after ``seconds``; with 0 only SIGKILL. Returns when it has ended."""
+    """Stop a process and wait for it: SIGTERM, then SIGKILL after ``seconds`` (0: at once)."""
     with contextlib.suppress(ProcessLookupError):
         if seconds:
             process.terminate()
@@ -186,20 +186,20 @@ def ending(code: int) -> str:
 
 CA, CA_KEY = "QUORUMSHIFT_TLS_CA", "QUORUMSHIFT_TLS_CA_KEY"
 _DAYS = 3650
-"""A task cannot renew its certificate, and its key ends with it."""
+"""The certificate's lifetime. A task cannot renew it, and its key is lost when it stops."""
 
 
 @dataclass(frozen=True, slots=True)
 class Certificate:
-    """Three PEM files."""
+    """The three PEM files of a task's TLS identity."""
 
     authority: Path
     certificate: Path
     key: Path
 
     def client(self, protocol: str = "http/1.1", *, anonymous: bool = False) -> ssl.SSLContext:
-        """For connections to other tasks. ``anonymous``: without this task's certificate, so that a
-        forwarded request gains no right by it."""
+        """Build the TLS context for connections to other tasks. ``anonymous``: omit this task's
+        certificate, so that a forwarded request gains no rights from it."""
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         context.load_verify_locations(self.authority)
         context.set_alpn_protocols([protocol])

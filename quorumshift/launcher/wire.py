@@ -16,11 +16,11 @@ Writer = asyncio.StreamWriter
 PIECE = 65536
 _CONNECT_SECONDS = 2.0
 _IDLE_CONNECTIONS = 64
-"""Kept for one address."""
+"""The most idle connections that are kept for one address."""
 
 
 class Malformed(Exception):
-    """The bytes are not HTTP/1.1, or are too many."""
+    """The received bytes are not HTTP/1.1, or exceed a size limit."""
 
 
 class NotSent(OSError):
@@ -53,24 +53,24 @@ class Head:
         return ",".join(value for key, value in self.headers if key.lower() == name)
 
     def replaced(self, **headers: str) -> Head:
-        """The same with these headers, where ``_`` stands for ``-``. An empty one is removed."""
+        """Return a copy with these headers (``_`` stands for ``-``). An empty value removes one."""
         new = {name.replace("_", "-"): value for name, value in headers.items()}
         kept = [pair for pair in self.headers if pair[0].lower() not in new]
         return Head(self.line, (*kept, *(pair for pair in new.items() if pair[1])))
 
     def encode(self) -> bytes:
-        """As it is sent."""
+        """Encode the start line and headers for sending."""
         lines = (self.line, *(f"{name}: {value}" for name, value in self.headers), "", "")
         return "\r\n".join(lines).encode("latin-1")
 
     def with_body(self, body: bytes) -> bytes:
-        """The whole message."""
+        """Encode the whole message, with this body."""
         sized = self.replaced(content_length=str(len(body)), transfer_encoding="", expect="")
         return sized.encode() + body
 
 
 async def read_head(reader: Reader, first: bytes = b"") -> Head:
-    """The next head; ``first``: what was read of it already. Raises one of :data:`BROKEN`."""
+    """Read the next head; ``first``: its bytes that were already read. Raises a :data:`BROKEN`."""
     line, *rest = (first + await _until(reader, b"\r\n\r\n"))[:-4].decode("latin-1").split("\r\n")
     pairs = [each.partition(":") for each in rest]
     if line.count(" ") < 2 or not all(colon for _, colon, _ in pairs):
@@ -107,7 +107,7 @@ async def read_body(head: Head, reader: Reader, limit: int) -> bytes:
 
 
 def json_response(status: int, body: object, *, close: bool = False) -> bytes:
-    """A whole response."""
+    """Encode a complete HTTP response with a JSON body."""
     head = Head(f"HTTP/1.1 {status} {HTTPStatus(status).phrase}").replaced(
         content_type="application/json", connection="close" if close else ""
     )
@@ -117,7 +117,7 @@ def json_response(status: int, body: object, *, close: bool = False) -> bytes:
 async def serve(
     address: str, port: int, handle: Callable[[Reader, Writer], Awaitable[None]]
 ) -> asyncio.Server:
-    """Listen, and give each connection to ``handle``. One that breaks is closed without a word."""
+    """Listen, and pass each connection to ``handle``. A broken one is closed silently."""
 
     async def connected(reader: Reader, writer: Writer) -> None:
         with contextlib.closing(writer), contextlib.suppress(*BROKEN, asyncio.CancelledError):
@@ -127,7 +127,7 @@ async def serve(
 
 
 class Connections:
-    """Connections to one port of any task. Those that have served a request are used again."""
+    """A pool of reusable connections to one port of any task."""
 
     def __init__(self, port: int, tls: ssl.SSLContext | None = None) -> None:
         self._port = port
@@ -161,7 +161,7 @@ class Connections:
 
     def _take(self, address: str) -> tuple[Reader, Writer] | None:
         for other in self._idle.keys() - {address}:
-            self._prune(other, 0)  # else those to a task that is gone would stay for ever
+            self._prune(other, 0)  # else connections to a stopped task would stay forever
         self._prune(address, -1)
         return self._idle[address].pop() if self._idle[address] else None
 

@@ -87,7 +87,7 @@ def approval(document: Document, pause: Pause | None = None) -> Approval:
 
 
 def stop_request(document: Document) -> StopRequest | None:
-    """Who stopped it and why, from an execution's data or from its record."""
+    """Who stopped the deployment and why, from an execution's data or from its record."""
     rows = _rows(document, "checks", "name", "passed", "reason")
     return find_stop(map(_result, rows or checks(document)), str(document.get("cause") or ""))
 
@@ -111,7 +111,7 @@ def failures(document: Document) -> list[Document]:
 
 
 def nodes(document: Document) -> list[Document]:
-    """The nodes of the cluster, as they were last seen: ``address``, ``colour``, ``standing``."""
+    """The cluster's nodes, as last observed: ``address``, ``colour``, ``standing``."""
     looks = (table(table(document, key), "cluster") for key in ("rollback", "observation"))
     known = (_rows(look, "nodes", "address", "colour", "standing") for look in looks)
     return next(filter(None, known), [])

@@ -61,7 +61,7 @@ class PredictedOutcome(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class TaskLoss:
-    """What would happen if one task ended at one row of the path."""
+    """What would happen if one task stopped at one row of the path."""
 
     address: str
     """The task's address."""
@@ -70,7 +70,7 @@ class TaskLoss:
     tolerance: int
     """How many more voters could fail then; negative: the quorum is lost."""
     election: bool
-    """Whether it leads, so that another leader must be elected first."""
+    """Whether the node leads, so that another leader must be elected first."""
     outlook: PredictedOutcome = field(metadata=also_written_as("fate"))
     """How the handover would continue."""
 
@@ -87,9 +87,9 @@ class Objective:
     dialect: Capabilities
     """What the service's Raft can do."""
     policy: Policy
-    """What the team requires."""
+    """The team's policy for the cluster."""
     least: int = 0
-    """How many of its tasks should vote at least, even if the service wants fewer."""
+    """The least number of voters of that colour, even if the service wants fewer tasks."""
 
     def plan(self, seen: ClusterObservation) -> Plan:
         """The next step. If that only takes or renews locks, the step after them."""
@@ -123,7 +123,7 @@ def forecast(
 
 
 def caught_up(row: PathRow) -> PathRow:
-    """The row for :func:`reached`, once the voter that its step has admitted is healthy."""
+    """Return the row as it is once the voter that its step admitted is healthy."""
     if row.step is None or row.step.kind is not StepKind.ADMIT:
         return row
     return replace(row, unhealthy=tuple(at for at in row.unhealthy if at != row.step.address))
@@ -306,7 +306,7 @@ def _after_election(node: Node, winner: Node, term: int | None, logs: Mapping[st
 
 
 def _without(seen: ClusterObservation, gone: Node) -> ClusterObservation:
-    """The observation after the node's task has ended. A member stays in the list."""
+    """The observation after the node's task has stopped. A member stays in the list."""
     dead = replace(gone, colour=Colour.NONE, task=None, ready=False, locked_until=None, report=None)
     nodes = tuple(dead if node is gone else node for node in seen.nodes)
     return replace(
@@ -317,7 +317,7 @@ def _without(seen: ClusterObservation, gone: Node) -> ClusterObservation:
 def _with_locks(
     seen: ClusterObservation, tasks: Sequence[str], until: float | None
 ) -> ClusterObservation:
-    """The observation after these tasks were locked until then; ``None``: after a release."""
+    """The observation with these tasks locked until the given time; ``None``: unlocked."""
     nodes = (
         replace(node, locked_until=until) if node.task in tasks else node for node in seen.nodes
     )
@@ -331,7 +331,7 @@ def _standing(address: str, row: PathRow) -> RaftRole:
 
 
 def _raft_id(node: Node) -> str:
-    """Its Raft id, or a placeholder while it is no member."""
+    """Return the node's Raft id, or a placeholder while it is not a member."""
     return node.raft_id or f"?{node.address}"
 
 
@@ -349,7 +349,7 @@ def _unhealthy_report(node: Node, pattern: Report) -> Report | None:
 
 
 def _what_a_plan_sees(node: Node, at: float) -> object:
-    """All of a node that a plan depends on, except its address."""
+    """Return the node's properties that the planner reads, except its address."""
     report = node.report
     return (
         node.colour,
@@ -363,7 +363,7 @@ def _what_a_plan_sees(node: Node, at: float) -> object:
 
 
 COMMIT, NEW_IMAGE, SCALES = "a commit is deployed", "the image is new", "the service scales"
-"""What ``plan`` does not know."""
+"""The conditions of actions that ``quorumshift plan`` cannot evaluate in advance."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -457,16 +457,15 @@ class PlanPreview:
     outlook: PredictedOutcome
     """How a running handover would continue."""
     forecast: tuple[TaskLosses, ...]
-    """For each row of the path, what the end of each task would do."""
+    """For each row of the path, the effect of losing each task."""
     ending: Verdict | None
-    """Whether the other colour may end at the end of the path; ``None``: no path leads to the
-    goal."""
+    """Whether the other colour may stop after the last step; ``None``: no path reaches the goal."""
     observation: ClusterObservation
-    """What all this rests on, with the imagined tasks."""
+    """The observation that the preview is based on, including the assumed tasks."""
     dialect: Capabilities
     """What the service's Raft can do."""
     policy: Policy
-    """What the team requires."""
+    """The team's policy for the cluster."""
     deployment: str | None = None
     """The deployment that was asked about."""
     stopped: bool = False
@@ -479,7 +478,7 @@ class PlanPreview:
     busy: str = ""
     """The running deployment, if the plan was not requested for one."""
     changes: tuple[Change, ...] = ()
-    """What the next deployment will change; empty while one is under way, or if none is safe."""
+    """What the next deployment will change; empty while one is running, or if none is safe."""
 
 
 def preview_handover(
@@ -511,7 +510,7 @@ def preview_handover(
 
 
 def _from_now(path: tuple[PathRow, ...], seen: ClusterObservation) -> tuple[PathRow, ...]:
-    """The path of a later moment, when more was locked, with the locks of now in its first row."""
+    """Put the current locks into the first row of a path that was planned with more locks."""
     held = tuple(sorted(node.address for node in locked(seen)))
     return tuple(replace(row, locked=held) if row.step is None else row for row in path)
 
@@ -519,8 +518,8 @@ def _from_now(path: tuple[PathRow, ...], seen: ClusterObservation) -> tuple[Path
 def imagine_green(
     observation: ClusterObservation, goal: Colour
 ) -> tuple[ClusterObservation, tuple[str, ...]]:
-    """If green should vote and no green task exists: the observation with as many ready green tasks
-    as the service wants, and their addresses."""
+    """Return the observation with the desired number of ready green tasks, and their addresses, if
+    green should vote but has no task yet."""
     if goal is not Colour.GREEN or any(node.colour is Colour.GREEN for node in observation.nodes):
         return observation, ()
     names = tuple(f"green-{at}" for at in range(1, observation.desired + 1))
@@ -531,7 +530,7 @@ def imagine_green(
 def imagine_replacement(
     seen: ClusterObservation, address: str, policy: Policy
 ) -> ClusterObservation:
-    """The observation once the node at ``address`` should leave: with one ready task more."""
+    """Return the observation with the node at ``address`` leaving, and one more ready task."""
     new = Node("a new task", Colour.BLUE, RaftRole.NON_MEMBER, "a new task", ready=True)
     nodes = (replace(node, leaving=node.address == address) for node in seen.nodes)
     wanted = seen.desired + 1

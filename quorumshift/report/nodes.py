@@ -37,7 +37,7 @@ class Nodes:
         self._by_task |= {node.task: node.address for node in observation.nodes if node.task}
 
     def _is_named(self, address: str, colour: Colour) -> bool:
-        """Whether it has a name that fits its colour. A task may get the address of another one."""
+        """Whether the node's short name fits its colour. A new task may reuse an address."""
         name = self._names.get(address, "")
         return bool(name) and (colour is Colour.NONE or name.startswith(_LETTERS[colour]))
 
@@ -76,7 +76,7 @@ class Nodes:
 
 
 def _natural(address: str) -> list[tuple[str, int]]:
-    """10.0.0.9 before 10.0.0.10."""
+    """Return a sort key that puts 10.0.0.9 before 10.0.0.10."""
     return [(text, int(number or 0)) for text, number in re.findall(r"(\D*)(\d*)", address)]
 
 
@@ -108,7 +108,7 @@ class NodeRow:
     ours: bool
     """Whether the lock is ours."""
     why_unlocked: str
-    """If it votes without a lock: why, as a clause."""
+    """Why the node votes without a lock, as a clause, if it does."""
 
 
 def node_rows(seen: ClusterObservation, policy: Policy, *, deploying: bool) -> tuple[NodeRow, ...]:
@@ -137,8 +137,8 @@ def node_rows(seen: ClusterObservation, policy: Policy, *, deploying: bool) -> t
 
 
 def count_line(seen: ClusterObservation, assumed: Collection[str] = ()) -> str:
-    """``4 tasks; 3 should vote, 3 do``. Says so if another number of tasks is wanted. ``assumed``:
-    addresses of tasks that do not exist yet."""
+    """Summarize the tasks: ``4 tasks; 3 should vote, 3 do``, and the desired count if it differs.
+    ``assumed``: addresses of tasks that do not exist yet."""
     running = [node for node in seen.nodes if node.task and node.address not in assumed]
     serving = [node for node in running if node.colour is Colour.BLUE]
     wanted = f", {seen.desired} are wanted" if len(serving) != seen.desired else ""

@@ -67,7 +67,7 @@ _STATES = 4
 
 @dataclass(frozen=True, slots=True)
 class Scene:
-    """What is known at one time.
+    """The state of a deployment that one picture shows.
 
     ``execution``: the execution.
     ``place``: where it is.
@@ -249,7 +249,7 @@ def _standings(standing: str, those: list[Document], leader: object) -> str:
 
 
 class Drawn:
-    """Holds the last scene for the thread that draws it. ``redraw``: has it draw at once."""
+    """Holds the last scene for the drawing thread. ``redraw``: triggers an immediate redraw."""
 
     def __init__(self, execution: Execution, page: str = "") -> None:
         self.redraw: Callable[[], None] = lambda: None

@@ -343,7 +343,7 @@ def _changes(prospect: PlanPreview, width: int) -> list[str]:
 
 def _wrapped(prospect: PlanPreview, width: int) -> list[str]:
     """The last lines: whether the loss of one node can cost the quorum, and whether the other
-    colour may end."""
+    colour may stop."""
     lost = [
         at
         for at, deaths in enumerate(prospect.forecast)

@@ -1,6 +1,6 @@
 """Reads an execution's history into a timeline of states and events.
 
-The history is the only store. Watching, reports and later questions all read the same events.
+The history is the only store. ``watch``, reports and later queries all read the same events.
 """
 
 from __future__ import annotations
@@ -95,7 +95,7 @@ class Timeline:
     def take(self, event: Event) -> list[TimelineEntry]:
         """Add one event, and return the new entries."""
         if event.type is EventType.FAILED and self.state in WAITS:
-            return []  # no event has come, or none could: the next poll follows anyway
+            return []  # the wait timed out or could not begin: the next poll follows anyway
         self._visit(event)
         found = [
             TimelineEntry(event.at, kind, " ".join(text.split()), data, self.chapter)

@@ -82,14 +82,14 @@ class SnapshotSeries:
         hour is counted from here: rather a poll too early than too late."""
         self._says = ""
         self._looked = 0.0
-        """When the cluster was seen as it is shown."""
+        """When the displayed state of the cluster was observed."""
 
     def take(self, event: Event) -> None:
         """Add one event of ``deploy``."""
         if event.type is EventType.ENTERED and event.state in STATES:
             if not STATES[event.state].quiet:
                 self._add(event.at, says=_first_sentence(STATES[event.state].comment))
-        # A wait ends with the poll before it, which the handover may have superseded.
+        # A wait's output repeats the previous poll, which the handover may have superseded.
         elif event.type is EventType.LEFT and event.document and event.state not in WAITS:
             self._add(event.at, **self._deployment(event.document), **self._approval(event))
 
@@ -114,11 +114,10 @@ class SnapshotSeries:
             self.frames.append({"at": max(last, round(at, 2)), **changed})
 
     def _deployment(self, document: Document) -> dict[str, Any]:
-        """What a poll of ``deploy`` shows."""
         found: dict[str, Any] = {}
         if known := stages(document):
             found["stages"] = [{"name": one["name"], "status": one["status"]} for one in known]
-        if rollout(document):  # ECS tells no stages of what it rolls back
+        if rollout(document):  # ECS reports no stages during a rollback
             found["says"] = self._says_of(document, known)
         if weights := traffic(document):
             found["traffic"] = {colour: weights[colour] for colour in ("blue", "green")}
@@ -259,7 +258,7 @@ def _node(
 
 
 def _only_blue_is_in(document: Document) -> bool:
-    """Whether all members are blue. ECS has green watched in the last stage, before votes move."""
+    """Whether all members are blue. ECS bakes green in its last stage, before the votes move."""
     members = (node for node in nodes(document) if node["standing"] in ("voter", "learner"))
     return {node["colour"] for node in members} == {"blue"}
 
