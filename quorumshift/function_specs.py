@@ -412,7 +412,7 @@ def resolve(actions: Iterable[str], engine: Engine) -> tuple[str, ...]:
 
 
 def specs_for(engine: Engine) -> dict[str, FunctionSpec]:
-    """Return the functions by name, with IAM actions only."""
+    """Return the functions' specs by name, with each need resolved to IAM actions."""
     specs = {spec.name: spec for spec in SPECS}
     if not engine.has_async_hooks:
         # The handover cannot complete the last hook, so the hook itself observes the votes and the

@@ -76,7 +76,7 @@ def read_snapshots(aws: Aws) -> bool | None:
 
 @query("application-autoscaling:DescribeScalableTargets")
 def read_scaling(aws: Aws) -> int | None:
-    """Read the fewest tasks that automatic scaling leaves; absent: the service does not scale."""
+    """Read the service's minimum capacity in auto scaling; absent if it does not scale."""
     names = aws.expected.names
     return ServiceScaling(
         aws("application-autoscaling"), names.cluster, names.service

@@ -149,7 +149,7 @@ class Definition:
 
     @property
     def short(self) -> str:
-        """``family:revision``."""
+        """The task definition's short name, ``family:revision``."""
         return self.arn.rpartition("/")[2]
 
     def running_raft(self, ports: Iterable[int], otherwise: str) -> Container | None:

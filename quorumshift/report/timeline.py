@@ -40,7 +40,7 @@ class TimelineEntry:
 
     @property
     def is_failure(self) -> bool:
-        """Whether it reports an error or a failed hook."""
+        """Whether the entry reports an error or a failed hook."""
         return self.kind == "error" or (self.kind == "hook" and not self.data.get("passed"))
 
 

@@ -86,7 +86,7 @@ class PageModel(Timeline):
         return super().take(event)
 
     def take_all(self, events: Iterable[Event], of_handovers: Iterable[Event]) -> None:
-        """Add whole histories."""
+        """Add the complete histories of ``deploy`` and its handovers."""
         for event in events:
             self.take(event)
         self.take_handovers(of_handovers)
