@@ -172,7 +172,7 @@ def _messages(pieces: Iterator[bytes]) -> Iterator[bytes]:
             if compressed:  # we offer no compression
                 raise ValueError(f"{_NOT_GRPC}, or compresses its messages")
             if (end := _PREFIX.size + length) > MOST_BYTES:
-                raise ValueError(f"a message of more than {MOST_BYTES:,} bytes")
+                raise ValueError(f"a response message has more than {MOST_BYTES:,} bytes")
             if end > len(buffered):
                 break
             yield buffered[_PREFIX.size : end]

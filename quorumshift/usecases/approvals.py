@@ -138,8 +138,8 @@ class Approver:
         while (said := approval_of(self.evidence.read(deployment), pause).answer) is None:
             if self.clock.now() >= deadline:
                 raise Transient(
-                    f"the evidence of deployment {deployment} does not show your answer yet, so it "
-                    "is not known whether it counts; give it again"
+                    f"the evidence of deployment {deployment} does not show your decision yet, so "
+                    "it is not known whether it counts; repeat the command"
                 )
             self.clock.sleep(_PAUSE_SECONDS)
         return said

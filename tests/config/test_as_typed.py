@@ -89,7 +89,7 @@ def test_variables_and_commands_stay_as_they_are():
         ("alarms.own", ["arn:aws:cloudwatch:us-east-1:123456789012:alarm:slow"], 'name "slow"'),
         ("github.repository", "owner/name.git", "without github.com and .git"),
         ("notifications.email", "<ops@example.com>", "bare address"),
-        ("deployment.freeze", ["Fri 18:00-06:00"], "is no time like"),
+        ("deployment.freeze", ["Fri 18:00-06:00"], "is not a period like"),
         ("deployment.freeze", ["24.12.2026"], "YYYY-MM-DD"),
         ("deployment.freeze", [f"{year}-12-24" for year in range(2030, 2200)], "Lambda takes"),
         ("service.secrets", {"A": "key", "B": "key"}, "must differ from A"),

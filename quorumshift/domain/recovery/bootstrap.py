@@ -85,7 +85,7 @@ Statuses = Mapping[str, TaskStatus | None]
 
 @dataclass(frozen=True, slots=True)
 class BootstrapStep:
-    """What to do next."""
+    """The bootstrap's next action."""
 
     reason: str = ""
     """Why there is no cluster to reconcile; empty: there is one, or there may be."""

@@ -83,7 +83,7 @@ def parse_freeze(text: str) -> Freeze:
             raise ValueError(f"{text!r} ends before it begins")
         return Freeze(begins, ends, weekly=False)
     raise ValueError(
-        f"{text!r} is no time like Fri 16:00 - Mon 06:00, 2026-12-23 - 2027-01-02, or "
+        f"{text!r} is not a period like Fri 16:00 - Mon 06:00, 2026-12-23 - 2027-01-02, or "
         "2026-12-23 12:00 - 2027-01-02 08:00"
     )
 

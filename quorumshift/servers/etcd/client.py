@@ -155,7 +155,7 @@ class EtcdClient:
             response = self._send(address, _SIGN_IN, user, _SIGNS_IN_SECONDS, plain)
         except NoReply as error:
             raise NotSent(
-                f"it runs, but did not sign us in, which needs a quorum: {error}"
+                f"etcd runs, but the sign-in (which needs a quorum) failed: {error}"
             ) from None
         if not response.ok and _NO_USERS not in response.message:
             return response

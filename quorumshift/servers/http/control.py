@@ -437,7 +437,7 @@ def is_done(change: Change, address: str, response: JsonResponse) -> bool:
         return True
     seen = f"Cannot {change.what}: {address} answered {response}"
     if response.status == http.client.CONFLICT:
-        raise ChangeRefused(f"{seen}, which means never (503: not yet). {READ_THE_LOG}")
+        raise ChangeRefused(f"{seen}, a final refusal (503 asks for a retry). {READ_THE_LOG}")
     if response.status in _NOT_YET:
         raise Transient(f"{seen}. {LOOK_AGAIN}")
     if response.status in STRANGERS:

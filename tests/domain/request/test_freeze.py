@@ -73,8 +73,8 @@ def test_each_week_is_like_the_first(begin: int, lasts: int, now: int) -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("Friday 16:00 - Mon 06:00", "is no time like"),
-        ("Fri 24:00 - Mon 06:00", "is no time like"),
+        ("Friday 16:00 - Mon 06:00", "is not a period like"),
+        ("Fri 24:00 - Mon 06:00", "is not a period like"),
         ("Fri 16:00 - Fri 16:00", "begins when it ends"),
         ("2027-01-02 - 2026-12-23", "ends before it begins"),
         ("2026-12-23 - 2026-12-22", "ends before it begins"),

@@ -141,7 +141,7 @@ def test_a_token_that_a_node_repeats_is_not_quoted(start: Start, as_object: bool
 
 
 def test_no_is_no_whatever_the_body(start: Start) -> None:
-    with pytest.raises(ChangeRefused, match="which means never"):
+    with pytest.raises(ChangeRefused, match="a final refusal"):
         HttpRaft(PORT, timeout=PATIENCE).promote("9", [start(1, (409, None))])
 
 
