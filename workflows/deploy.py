@@ -5,7 +5,7 @@ verify the Raft cluster, and create the deployment. Poll until it has succeeded,
 outcome and notify the operator. If it fails, takes too long or endangers the cluster: stop it, poll
 until the rollback has ended, verify the cluster again and notify the operator why.
 
-What each state does stands in ``quorumshift/states.py``.
+What each state does is described in ``quorumshift/states.py``.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from quorumshift.states import POLLING_COMMENTS
 from workflows import sdk
 
 TIMEOUT_SECONDS = 12 * 24 * 3600
-"""Longer than the longest possible deployment: a build, 120 h for the deployment and 120 h for the
-rollback. The deadline that operators configure is checked at each poll."""
+"""The execution's timeout. It exceeds the longest deployment: a build, 120 h to deploy and 120 h to
+roll back. The deadline that operators configure is checked at each poll."""
 
 _COMMENT = (
     "Deploys one revision of the service, blue/green, without ever costing its Raft cluster the "
@@ -54,7 +54,7 @@ POLL_SECONDS = 120
 STEPPING_SECONDS = 300
 """For a poll that also does the deployment's steps."""
 SETTLE_SECONDS = 900
-"""The longest that Lambda allows. How long a cluster may take to settle is set in the policy."""
+"""Lambda's maximum timeout. The policy sets how long a cluster may take to settle."""
 
 
 def deploy() -> dict[str, Any]:
@@ -184,7 +184,7 @@ def _follow_rollback(machine: sdk.Machine) -> None:
     machine.chain("StopDeployment", "DidItSucceed")
     machine.when("DidItSucceed", "$.stop.progress", "succeeded", "VerifyOutcome")
     machine.otherwise("DidItSucceed", "NotifyRollingBack")
-    machine.chain("NotifyRollingBack", "PollRollback")  # at once: votes may have to go home
+    machine.chain("NotifyRollingBack", "PollRollback")  # no wait: votes may have to move back
     machine.wait_before("PollRollback", "WaitForRollback", "PauseForRollback")
     machine.chain("PollRollback", "IsItUndone")
     machine.when("IsItUndone", "$.rollback.decision", "done", "VerifyRollback")
@@ -199,8 +199,8 @@ def _follow_rollback(machine: sdk.Machine) -> None:
 
 
 def _catch_failures(machine: sdk.Machine) -> None:
-    """A loop waits until a transient error has passed. Where any other failure leads depends on
-    whether a deployment exists by then."""
+    """Add the error handlers. A loop waits out a transient error. Where any other failure leads
+    depends on whether a deployment exists by then."""
     machine.catch_transient("PollDeployment", "CountFailedPoll", "$.unseen")
     machine.catch_transient("PollRollback", "CountFailedRollbackPoll", "$.unseen")
     machine.catch_busy(("VerifyRaft", "CreateDeployment"), "SkipOrFail")

@@ -1,4 +1,4 @@
-"""The stack ``<name>-service``: what users reach: load balancer, target groups, cluster, tasks."""
+"""Creates the stack ``<name>-service``: load balancer, target groups, cluster and tasks."""
 
 from __future__ import annotations
 

@@ -155,7 +155,7 @@ class Adopt:
 
     @property
     def looked_for(self) -> tuple[str, ...]:
-        """The keys with a value that ``quorumshift doctor`` looks for in the account."""
+        """The keys with a value that ``quorumshift doctor`` checks in the account."""
         given = (one.name for one in fields(self) if getattr(self, one.name))
         return tuple(name for name in given if name not in _NOT_CHECKED)
 

@@ -101,27 +101,27 @@ class Expected:
 
     @property
     def names(self) -> Names:
-        """The names of everything."""
+        """The names of the service's AWS resources."""
         return self.configuration.names
 
     @property
     def service(self) -> Service:
-        """``[service]``."""
+        """The configuration's ``[service]`` table."""
         return self.configuration.service
 
     @property
     def raft(self) -> Raft:
-        """``[raft]``."""
+        """The configuration's ``[raft]`` table."""
         return self.configuration.raft
 
     @property
     def load_balancer(self) -> LoadBalancer:
-        """``[load_balancer]``."""
+        """The configuration's ``[load_balancer]`` table."""
         return self.configuration.load_balancer
 
     @property
     def adopt(self) -> Adopt:
-        """``[adopt]``."""
+        """The configuration's ``[adopt]`` table."""
         return self.configuration.adopt
 
     @property
@@ -137,17 +137,17 @@ class Expected:
 
     @property
     def raft_ports(self) -> tuple[int, int]:
-        """The peers' port first: a proxy may stand before the other one."""
+        """The Raft ports, the peer port first: the other one may belong to a proxy."""
         return self.raft.peer_port, self.raft.port
 
     @property
     def hooks(self) -> tuple[str, ...]:
-        """The functions of the hooks."""
+        """The names of the hooks' Lambda functions."""
         return tuple(self.names.function(hook) for hook in HOOKS if self.shifts_traffic)
 
     @property
     def functions(self) -> tuple[str, ...]:
-        """All functions."""
+        """The names of all Lambda functions."""
         return tuple(map(self.names.function, specs_of(self.configuration)))
 
     @property
@@ -162,13 +162,13 @@ class Expected:
 
     @property
     def machines(self) -> tuple[str, ...]:
-        """The state machines."""
+        """The names of the state machines."""
         static = self.configuration.membership == STATIC
         return (self.names.deploy,) if static else (self.names.deploy, self.names.handover)
 
     @property
     def reserved(self) -> int:
-        """The concurrent executions that functions have to themselves."""
+        """The functions' reserved concurrency."""
         specs = specs_of(self.configuration).values()
         return sum(one.reserved for one in specs) if self.configuration.functions.reserve else 0
 

@@ -60,7 +60,7 @@ def coloured() -> bool:
 
 
 def _summary(checks: Sequence[Check]) -> str:
-    """How many passed, and why the others were skipped: a missing permission before all else."""
+    """Count the passed checks and say why others were skipped, missing permissions first."""
     reasons = [check.seen for check in checks if check.state is CheckState.SKIP]
     passed = f"{len(checks) - len(reasons)} OK"
     if not reasons:
@@ -70,7 +70,7 @@ def _summary(checks: Sequence[Check]) -> str:
 
 
 def _gathered(checks: Sequence[Check]) -> list[Check]:
-    """Put neighbours that were skipped for the same reason into one line."""
+    """Merge adjacent checks that were skipped for the same reason into one line."""
     lines: list[Check] = []
     for check in checks:
         last = lines[-1] if lines else check

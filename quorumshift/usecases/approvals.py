@@ -127,7 +127,7 @@ class Approver:
             _refuse_opposite(deployment, said, approved=approved)
         if not (approved and known.pause is HANDOVER):
             self.answers.answer(deployment, known.question, approved)
-        elif known.question:  # a yes to CodeDeploy ends blue, so only the handover says it
+        elif known.question:  # a pass stops blue, so only the handover sends it
             self.handovers.start(deployment, known.question, Colour.GREEN)
         return known.pause, said
 
@@ -138,8 +138,8 @@ class Approver:
         while (said := approval_of(self.evidence.read(deployment), pause).answer) is None:
             if self.clock.now() >= deadline:
                 raise Transient(
-                    f"the evidence of deployment {deployment} does not show your answer yet, so it "
-                    "is not known whether it counts; give it again"
+                    f"the evidence of deployment {deployment} does not show your decision yet, so "
+                    "it is not known whether it counts; repeat the command"
                 )
             self.clock.sleep(_PAUSE_SECONDS)
         return said
@@ -148,4 +148,4 @@ class Approver:
 def _refuse_opposite(deployment: str, said: HookResult, *, approved: bool) -> None:
     if said.passed is not approved:
         then = "to end it: `quorumshift stop`" if said.passed else "it is rolled back"
-        raise InvalidRequest(f"deployment {deployment} has its answer ({said.reason}); {then}")
+        raise InvalidRequest(f"deployment {deployment} is already decided ({said.reason}); {then}")

@@ -90,7 +90,7 @@ class SnapshotSeries:
         self._says = ""
         self._node_by_node = False
         self._looked = 0.0
-        """When the cluster was seen as it is shown."""
+        """When the displayed state of the cluster was observed."""
 
     def take(self, event: Event) -> None:
         """Add one event of ``deploy``."""
@@ -124,11 +124,10 @@ class SnapshotSeries:
             self.frames.append({"at": max(last, round(at, 2)), **changed})
 
     def _deployment(self, document: Document) -> dict[str, Any]:
-        """What a poll of ``deploy`` shows."""
         found: dict[str, Any] = {}
         if known := stages(document):
             found["stages"] = [{"name": one["name"], "status": one["status"]} for one in known]
-        if rollout(document):  # ECS tells no stages of what it rolls back
+        if rollout(document):  # ECS reports no stages during a rollback
             found["says"] = self._says_of(document, known)
         if weights := traffic(document):
             found["traffic"] = {colour: weights[colour] for colour in ("blue", "green")}
@@ -294,7 +293,7 @@ def _node(
 
 
 def _only_blue_is_in(document: Document) -> bool:
-    """Whether all members are blue. ECS has green watched in the last stage, before votes move."""
+    """Whether all members are blue. ECS bakes green in its last stage, before the votes move."""
     members = (node for node in nodes(document) if node["standing"] in ("voter", "learner"))
     return {node["colour"] for node in members} == {"blue"}
 
