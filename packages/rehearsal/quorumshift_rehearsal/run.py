@@ -245,7 +245,7 @@ class Rehearsal:
             self._wait_until(self._quiet, "the alarms to be quiet under load")
 
     def _adopt_node_services(self) -> None:
-        """Create the team's services, and when they run, the guard's stack."""
+        """Create the team's network, and configure the guard for their services."""
         world = self.world
         self.options = replace(self.options, network=create_network(world))
         self.overrides = self.options.overrides
@@ -259,9 +259,14 @@ class Rehearsal:
             f"{service.name}.internal",
             service.container,
         )
+        self.install(self.services, f"{registry()}/{names.repository}:{service.image_tag}")
+
+    def install(self, services: NodeServices, image: str) -> None:
+        """Create the team's services, and when they run, the guard's stack."""
+        world = self.world
         folder = self._assembly({}) if self.options.way.guarded else None
-        world.events.say("stage", f"the team creates {', '.join(self.services.names)}")
-        self.services.create(f"{registry()}/{names.repository}:{service.image_tag}")
+        world.events.say("stage", f"the team creates {', '.join(services.names)}")
+        services.create(image)
 
         def runs() -> bool:
             check_first_tasks(world, self.ecs)

@@ -45,13 +45,16 @@ class Outside(Execution):
 
     def start(self) -> None:
         """Return when the execution is there."""
-        world, configuration = self._now.world, self._now.configuration
-        before = self._newest()
-        for service in configuration.ecs_services:
-            update_service(world, configuration, service, self._tag)
+        world, before = self._now.world, self._newest()
+        self.update()
         seconds = _FOLLOW_SECONDS + world.real(_SCHEDULE_SECONDS)
         wait_for(world, lambda: self._newest() != before, "an execution that follows it", seconds)
         self.arn = self._newest()
+
+    def update(self) -> None:
+        """Update all services at once."""
+        for service in self._now.configuration.ecs_services:
+            update_service(self._now.world, self._now.configuration, service, self._tag)
 
     def _newest(self) -> str:
         machine = machine_arn(self._names.deploy)
