@@ -35,7 +35,13 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.policy import Capabilities, Policy
     from quorumshift.domain.deployment.marks import StopRequest
     from quorumshift.domain.deployment.progress import Deployment
-    from quorumshift.ports.deployments import AlarmReader, Deployments, DeploymentStarter, Evidence
+    from quorumshift.ports.deployments import (
+        AlarmReader,
+        Deployments,
+        DeploymentStarter,
+        Evidence,
+        NodeByNode,
+    )
     from quorumshift.ports.raft import RaftControl
     from quorumshift.ports.system import Clock, SentMessages
     from quorumshift.ports.tasks import TaskDiscovery
@@ -447,8 +453,8 @@ class Wiring:
     def approver(self) -> Approver:
         from quorumshift.usecases.approvals import Approver
 
-        answers = self.engine.hook_answers(self.client)
-        return Approver(self.evidence(), answers, self.handovers, self.clock)
+        answers, by_node = self.engine.hook_answers(self.client), not self.engine.shifts_traffic
+        return Approver(self.evidence(), answers, self.handovers, self.clock, by_node)
 
     @cached_property
     def checks(self) -> HookChecks:
@@ -488,6 +494,11 @@ class Wiring:
     # What only commands use.
 
     @cached_property
+    def node_by_node(self) -> NodeByNode | None:
+        """``None``: the engine shifts traffic."""
+        return self.engine.node_by_node(self)
+
+    @cached_property
     def executions(self) -> StepFunctionsExecutions:
         from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
 
@@ -511,9 +522,7 @@ class Wiring:
         observe: Callable[[str], ClusterObservation],
         notify: Callable[[str], None],
     ) -> DeploymentStopper:
-        from quorumshift.usecases.stopping import DeploymentStopper
-
-        return DeploymentStopper(
+        return self.engine.stopper_class()(
             executions=self.executions,
             deployments=self.deployments,
             look=observe,

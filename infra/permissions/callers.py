@@ -43,7 +43,7 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "elasticloadbalancing:DescribeListeners DescribeRules DescribeTargetHealth",
         ("watch", "verify"),
     ),
-    ("deploy", "rollback"): Needs(
+    ("deploy", "rollback", "resume"): Needs(
         "states:StartExecution codedeploy:GetDeploymentConfig cloudwatch:DescribeAlarms "
         "ecs:ListTaskDefinitions ecr:DescribeImages DescribeRepositories BatchGetImage",
         ("status",),
@@ -121,7 +121,8 @@ ROLLING = Needs(
     "TagResource UpdateService ListServiceDeployments StopServiceDeployment iam:PassRole "
     "logs:GetLogEvents",
     note="On all services, their roles and the evidence log group. Only `stop`, which starts the "
-    "rollback itself, needs those that change something.",
+    "rollback itself, needs those that change something. With a service for each node, `replace` "
+    "needs those of `deploy` instead of its own.",
 )
 """Takes the place of CodeDeploy's and the load balancer's actions for rolling deployments."""
 

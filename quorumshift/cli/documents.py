@@ -31,6 +31,7 @@ from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.lone_restart import Recovered
 from quorumshift.domain.request.preview import Preview
+from quorumshift.ports.deployments import Hold
 from quorumshift.probe.questions import Finding, Left, Question
 from quorumshift.report.forecast import PlanPreview
 from quorumshift.report.nodes import NodeRow
@@ -277,7 +278,7 @@ class Serving(TypedDict):
 
     ``taskDefinition``: the ARN of the revision.
     ``image``: its image.
-    ``users``: where user traffic goes, as measured now.
+    ``users``: where user traffic goes, as measured now; with rolling deployments, which revisions run.
     """
 
     taskDefinition: str
@@ -294,7 +295,11 @@ class _Stage(TypedDict):
     waits: str
 
 
-class Status(TypedDict):
+class _Held(TypedDict, total=False):
+    hold: Hold | None
+
+
+class Status(_Held):
     """The serving revision, the running deployment, and the cluster's health.
 
     ``service``: its name.
@@ -307,6 +312,7 @@ class Status(TypedDict):
     ``nodes``: the tasks and the members of the cluster.
     ``gaps``: why the quorum is not guarded.
     ``trouble``: why the cluster could not be observed, or empty.
+    ``hold``: only with rolling deployments: the one that is held.
     """
 
     service: str
@@ -420,6 +426,7 @@ DOCUMENTS: Mapping[str, Any] = {
     "reject": Answer,
     "verify": Annotated[dict[str, Any], Together((Verdict, _Busy))],
     "stop": _EXECUTION | Annotated[dict[str, Any], Together((_Named, StopResult))],
+    "resume": _EXECUTION,
     "rollback": _EXECUTION | Declined,
     "replace": Replaced,
     "recover": Recovered,

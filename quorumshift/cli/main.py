@@ -27,6 +27,7 @@ COMMANDS = {
     "reject": "roll back a deployment that waits for an approval",
     "verify": "run the Raft check of every deployment now",
     "stop": "stop a deployment and roll it back, at any stage",
+    "resume": "go on with a rolling deployment that is held",
     "rollback": "deploy the previous revision, or another one, again",
     "replace": "replace one node, without a deployment",
     "recover": "plan the recovery of a lost quorum, ask twice, and carry it out",
@@ -83,8 +84,7 @@ def parser(only: str | None = None) -> argparse.ArgumentParser:
     top = Parser(
         prog="quorumshift",
         usage="%(prog)s COMMAND [options]",
-        description="Blue/green deployments on Amazon ECS for services whose tasks form a Raft "
-        "cluster.",
+        description="Deployments on Amazon ECS for services whose tasks form a Raft cluster.",
         epilog="`quorumshift COMMAND --help` lists the options and exit codes of a command.",
         allow_abbrev=False,
     )

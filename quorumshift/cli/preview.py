@@ -21,6 +21,7 @@ from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.images import with_digest
 from quorumshift.domain.request.preview import Change, Preview, changes
 from quorumshift.domain.request.request import CURRENT, REPLACE, Request, parse_request
+from quorumshift.ports.deployments import NodeByNode
 from quorumshift.report.forecast import PlanPreview, preview_handover
 from quorumshift.usecases.revisions import Choice, Revisions
 
@@ -42,10 +43,12 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
 
     Raises ``InvalidRequest`` when what it names does not exist, and ``ObservationFailed``.
     """
-    shifts = service.engine.traffic_plan(service)
+    nodes = service.node_by_node
+    shifts = None if nodes else service.engine.traffic_plan(service)
     choice, differ = _of_file(service, request, file) if file else _of_request(service, request)
     live, after = choice.live, None if choice.copy else choice.base
-    active = service.deployments.active()
+    hold = nodes.hold() if nodes else None
+    active = None if hold else service.deployments.active()
     replaces = bool(active) and request.when_busy == REPLACE
     refusals, notes = ([], []) if replaces else _running(service, active)
     refusals += choice.refusals
@@ -57,23 +60,30 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
     rings = ringing(service)
     if request.ignore_alarms:
         notes += _ignored(rings)
+    elif hold and not hold.frozen:
+        notes += [f"alarm {one.name} fires already, so it does not stop this one" for one in rings]
     elif replaces:
         notes += [_must_end(alarm) for alarm in rings]
     else:
         refusals += [_stops(alarm) for alarm in rings]
-    handover = ""
-    if active is None:
-        handover, unsafe, waits = _votes(service)
+    handover = others = ""
+    if hold:
+        notes.append(f"it takes the place of {hold.deployment}, which is held: {hold.cause}")
+    elif active is None:
+        handover, unsafe, waits = _order(service, nodes) if nodes else _votes(service)
         refusals += unsafe
         notes += waits
+    if nodes:  # a file is judged once it is registered
+        refusals += [] if file else nodes.refusals(choice.base)
+        others = nodes.others(request, choice.base, same=after == live)
     return Preview(
         before=live,
         after=after,
         image=choice.image or None,
         changes=differ,
         config=request.deployment_config,
-        steps=shifts.steps(request.deployment_config),
-        termination_minutes=shifts.termination_minutes(),
+        steps=shifts.steps(request.deployment_config) if shifts else (),
+        termination_minutes=shifts.termination_minutes() if shifts else 0,
         handover=handover,
         irreversible=request.irreversible and (after != live or choice.moved),
         bake_minutes=service.configuration.deployment.bake_minutes,
@@ -86,6 +96,7 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
         region=service.account.region,
         asked=_asked(request, file),
         as_served=choice.as_served,
+        others=others,
     )
 
 
@@ -229,6 +240,25 @@ def _votes(service: Service) -> tuple[str, list[str], list[str]]:
     if prospect.plan.decision is PlanDecision.BLOCKED and not refusals:
         refusals.append(f"the votes cannot be handed over: {prospect.plan.sentence}")
     return _path(prospect), refusals, notes
+
+
+def _order(service: Service, nodes: NodeByNode) -> tuple[str, list[str], list[str]]:
+    """The same for a rolling deployment."""
+    from quorumshift.cli.node_by_node import observe_fleet, predict
+    from quorumshift.report.node_plan import summary
+
+    state = observe_fleet(service, nodes)
+    if state.busy:
+        return "", [_busy(state.busy)], []
+    verdict = Cluster(service).verdict(state.seen)
+    if verdict.decision is Decision.ABORT:
+        return "", [verdict.sentence], []
+    if verdict.decision is Decision.WAIT:
+        return "", [], [f"waited for: {verdict.sentence}"]
+    prospect = predict(service, state, service.settings.ecs_services)
+    if not prospect.safe:
+        return "", [f"not all nodes can be replaced: {prospect.plan.sentence}"], []
+    return f"{summary(prospect)}; `quorumshift plan` shows each step", [], []
 
 
 def _path(prospect: PlanPreview) -> str:

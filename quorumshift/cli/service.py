@@ -166,7 +166,9 @@ class Service(Wiring):
         """The revision that should serve, its image, and what users reach, as measured now."""
         live = self.definitions.live()
         image = self.definitions.image(live)
-        return {"taskDefinition": live, "image": image, "users": self.traffic_meter.describe()}
+        nodes = self.node_by_node
+        users = nodes.running() if nodes else self.traffic_meter.describe()
+        return {"taskDefinition": live, "image": image, "users": users}
 
     def stopping(
         self, tell: Callable[[str], None], who: str = "", why: str = ""

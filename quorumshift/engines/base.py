@@ -23,12 +23,14 @@ if TYPE_CHECKING:
         Deployments,
         DeploymentStarter,
         HookAnswers,
+        NodeByNode,
         TrafficPlan,
     )
     from quorumshift.ports.raft import RaftControl
     from quorumshift.ports.tasks import TaskDiscovery
     from quorumshift.ports.traffic import TrialRoute
     from quorumshift.usecases.hooks import HookInvocation
+    from quorumshift.usecases.stopping import DeploymentStopper
     from quorumshift.wiring import Wiring
 
 Handler = Callable[[dict[str, Any]], dict[str, Any]]
@@ -140,6 +142,16 @@ class Engine:
     def test_route(self, w: Wiring) -> TrialRoute:
         """Build the adapter that reads which tasks get the test traffic."""
         raise NotImplementedError
+
+    def node_by_node(self, w: Wiring) -> NodeByNode | None:
+        """Build what commands read instead of ``traffic_plan``. ``None``: it ``shifts_traffic``."""
+        return None
+
+    def stopper_class(self) -> type[DeploymentStopper]:
+        """Return what stops its deployments for the operator."""
+        from quorumshift.usecases.stopping import DeploymentStopper
+
+        return DeploymentStopper
 
     def task_sets(self, w: Wiring) -> TaskSets | None:
         """Build what groups the tasks by deployment. ``None``: ECS's own task sets do."""

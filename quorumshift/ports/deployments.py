@@ -11,8 +11,10 @@ if TYPE_CHECKING:
     from quorumshift.domain.deployment.marks import Mark
     from quorumshift.domain.deployment.progress import Alarm, Deployment, HookResult, TrafficStep
     from quorumshift.domain.deployment.serving import Deployed
+    from quorumshift.domain.handover.rolling import ServiceTasks
     from quorumshift.domain.messages.execution import Execution, Position
     from quorumshift.domain.recovery.rollback import ReverseHandovers
+    from quorumshift.domain.request.request import Request
 
 RECONCILE = "reconcile-"
 """The name of a handover that belongs to no deployment begins with this."""
@@ -98,6 +100,58 @@ class TrafficPlan(Protocol):
 
     def termination_minutes(self) -> int:
         """How long blue stays after the traffic has shifted."""
+
+
+@dataclass(frozen=True, slots=True)
+class Hold:
+    """A rolling deployment that gets no further node until somebody acts. Its votes stay locked.
+
+    ``deployment``: its id.
+    ``cause``: why it is held.
+    ``ways``: what ends the hold, as a clause.
+    ``before``: ARN of the revision that a rollback deploys.
+    ``irreversible``: that revision cannot read what the new one stores.
+    ``frozen``: only a freeze holds it.
+    """
+
+    deployment: str
+    cause: str
+    ways: str
+    before: str
+    irreversible: bool = False
+    frozen: bool = False
+
+    @property
+    def sentence(self) -> str:
+        """Why it is held, and what to do."""
+        return f"deployment {self.deployment} is held: {self.cause}. Next: {self.ways}"
+
+
+class NodeByNode(Protocol):
+    """What commands read of services that are deployed one node at a time. A request is for the
+    first service."""
+
+    def hold(self) -> Hold | None:
+        """The deployment that is held now."""
+
+    def execution_of(self, hold: Hold) -> Execution | None:
+        """The execution that has left it."""
+
+    def is_deploying(self) -> bool:
+        """Whether ECS has outdated tasks to replace."""
+
+    def services(self) -> tuple[ServiceTasks, ...]:
+        """Each service with its tasks."""
+
+    def running(self) -> str:
+        """Which revisions run, as a sentence."""
+
+    def refusals(self, revision: str) -> list[str]:
+        """Why ECS could not deploy this revision (ARN) one node at a time."""
+
+    def others(self, request: Request, revision: str, *, same: bool) -> str:
+        """What the other services get, in words; empty: there are none. ``revision``: ARN of what
+        is deployed or copied. ``same``: the first service keeps its revision."""
 
 
 class HookAnswers(Protocol):

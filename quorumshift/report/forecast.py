@@ -442,6 +442,20 @@ def changes(
 
 
 @dataclass(frozen=True, slots=True)
+class NodeTurn:
+    """One node that a rolling deployment replaces."""
+
+    address: str
+    """Its address."""
+    service: str
+    """The ECS service of its task."""
+    restarts: bool
+    """Whether its task stops while it is a member, before its successor has its vote."""
+    leads: bool
+    """Whether it still leads then, so that an election follows."""
+
+
+@dataclass(frozen=True, slots=True)
 class PlanPreview:
     """The result of ``quorumshift plan``: the next step, the path, the effect of losing each task,
     and how the handover ends."""
@@ -457,7 +471,7 @@ class PlanPreview:
     outlook: PredictedOutcome
     """How a running handover would continue."""
     forecast: tuple[TaskLosses, ...]
-    """For each row of the path, the effect of losing each task."""
+    """For each row of the path, the effect of losing each task. Empty for a rolling deployment."""
     ending: Verdict | None
     """Whether the other colour may stop after the last step; ``None``: no path reaches the goal."""
     observation: ClusterObservation
@@ -479,6 +493,9 @@ class PlanPreview:
     """The running deployment, if the plan was not requested for one."""
     changes: tuple[Change, ...] = ()
     """What the next deployment will change; empty while one is running, or if none is safe."""
+    order: tuple[NodeTurn, ...] = ()
+    """The nodes that a rolling deployment replaces, in their order. There, blue tasks are outdated,
+    and green ones are current."""
 
 
 def preview_handover(

@@ -90,7 +90,7 @@ def _natural(address: str) -> list[tuple[str, int]]:
     return [(text, int(number or 0)) for text, number in re.findall(r"(\D*)(\d*)", address)]
 
 
-_HEAD = ("node", "address", "zone", "raft", "task")
+_HEAD = ("node", "address", "zone", "service", "revision", "raft", "task")
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +119,10 @@ class NodeRow:
     """Whether the lock is ours."""
     why_unlocked: str
     """Why the node votes without a lock, as a clause, if it does."""
+    service: str = ""
+    """With rolling deployments: the ECS service of its task."""
+    revision: str = ""
+    """With rolling deployments: what its task runs, as ``family:number``."""
 
 
 def node_rows(seen: ClusterObservation, policy: Policy, *, deploying: bool) -> tuple[NodeRow, ...]:
@@ -146,11 +150,13 @@ def node_rows(seen: ClusterObservation, policy: Policy, *, deploying: bool) -> t
     )
 
 
-def count_line(seen: ClusterObservation, assumed: Collection[str] = ()) -> str:
+def count_line(
+    seen: ClusterObservation, assumed: Collection[str] = (), *, all_serve: bool = False
+) -> str:
     """Summarize the tasks: ``4 tasks; 3 should vote, 3 do``, and the desired count if it differs.
-    ``assumed``: addresses of tasks that do not exist yet."""
+    ``assumed``: addresses of tasks that do not exist yet. ``all_serve``: green tasks count too."""
     running = [node for node in seen.nodes if node.task and node.address not in assumed]
-    serving = [node for node in running if node.colour is Colour.BLUE]
+    serving = [node for node in running if all_serve or node.colour is Colour.BLUE]
     wanted = f", {seen.desired} are wanted" if len(serving) != seen.desired else ""
     line = f"{_tasks(running)}{wanted}; {seen.desired_voters} should vote, {len(seen.voters)} do"
     if seen.read_replicas:
@@ -164,8 +170,15 @@ def count_line(seen: ClusterObservation, assumed: Collection[str] = ()) -> str:
 
 def node_table(rows: Sequence[NodeRow], assumed: Collection[str] = ()) -> list[str]:
     """A line for each node. ``assumed``: addresses of tasks that do not exist yet."""
-    lines = (_cells(row, row.address in assumed) for row in rows)
-    cells = [_HEAD, *(tuple(map(one_line, line)) for line in lines)]
+    lines = [_HEAD, *(_cells(row, row.address in assumed) for row in rows)]
+    shown = {
+        "service": len({row.service for row in rows} - {""}) > 1,
+        "revision": any(row.revision for row in rows),
+    }
+    cells = [
+        [one_line(cell) for name, cell in zip(_HEAD, line, strict=True) if shown.get(name, True)]
+        for line in lines
+    ]
     widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
     return [
         "  ".join(f"{cell:<{width}}" for cell, width in zip(line, widths, strict=True)).rstrip()
@@ -198,6 +211,8 @@ def _cells(row: NodeRow, assumed: bool) -> tuple[str, ...]:
         row.name,
         row.address,
         row.zone or "-",
+        row.service or "-",
+        row.revision or "-",
         "leader" if row.leads else raft,
         "assumed" if assumed else _task(row),
     )

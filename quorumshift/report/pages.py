@@ -18,9 +18,9 @@ from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.lone_restart import RecoveryPlan
 from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.domain.text import one_line
-from quorumshift.report.findings import cluster_line, short, stop_request
+from quorumshift.report.findings import cluster_line, short, stop_request, table
 from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
-from quorumshift.report.record import HEADS, clock, what
+from quorumshift.report.record import clock, head, what
 from quorumshift.report.wrapping import WIDTH, folded
 
 _HEADS = {
@@ -30,11 +30,14 @@ _HEADS = {
 }
 
 
-def verdict_as_text(verdict: Verdict, busy: str = "") -> str:
-    """The verdict on the Raft cluster. ``busy``: the deployment that is in progress, or empty."""
+def verdict_as_text(verdict: Verdict, busy: str = "", *, held: bool = False) -> str:
+    """The verdict on the Raft cluster. ``busy``: the deployment that is in progress or ``held``, or
+    empty."""
     lines = folded(f"{_HEADS[verdict.decision]}: ", verdict.sentence)
     lines += folded("  cluster    ", cluster_line(to_json(verdict.evidence)))
-    if busy:
+    if held:
+        lines += folded("  deployment ", f"{busy} is held; `quorumshift status` says what to do")
+    elif busy:
         lines += folded("  deployment ", f"{busy} is under way, so another one would be refused")
     return "\n".join(lines)
 
@@ -43,9 +46,11 @@ def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: 
     """The page of ``quorumshift status``: what was found, and then a table of the nodes."""
     rows = [
         ("service", found["service"]),
-        ("revision", _revision(found["serving"])),
-        ("users", found["serving"]["users"]),
-        ("deployment", _deployment(found["deployment"], begun=found["execution"] is not None)),
+        (
+            "deploys" if "hold" in found and found["deployment"] else "revision",
+            _revision(found["serving"]),
+        ),
+        *(_of_rolling(found) if "hold" in found else _of_blue_green(found)),
         ("approval", _approval(found["deployment"] or {})),
         ("traffic", _traffic(found["deployment"])),
         ("execution", _execution(found["execution"])),
@@ -60,6 +65,29 @@ def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: 
         line for name, text in rows if text for line in folded(f"{name:<11}", str(text), width)
     ]
     return "\n".join([*lines, *(["", *node_table(nodes)] if nodes else [])])
+
+
+def _of_blue_green(found: Mapping[str, Any]) -> list[tuple[str, str]]:
+    deployment = _deployment(found["deployment"], begun=found["execution"] is not None)
+    return [("users", found["serving"]["users"]), ("deployment", deployment)]
+
+
+def _of_rolling(found: Mapping[str, Any]) -> list[tuple[str, str]]:
+    deployment, execution, hold = found["deployment"], found["execution"], found["hold"]
+    progress = table(execution or {}, "nodeByNode")
+    if hold and not execution:
+        text = f"{hold['deployment']} is HELD: {hold['cause']}. Its votes stay locked."
+        return [("deployment", text), ("next", hold["ways"])]
+    if deployment is None:
+        return [("deployment", _deployment(None, begun=execution is not None))]
+    text = f"{deployment['id']} is under way"
+    if deployment["undoes"]:
+        text = f"{deployment['undoes']} is being rolled back"
+    elif progress.get("nodes"):
+        text += f": {progress['replaced']} of {progress['nodes']} nodes are replaced"
+    if not execution:
+        text += "; no execution follows it yet, and the locks keep ECS waiting"
+    return [("deployment", text), ("now", progress.get("waitsFor", ""))]
 
 
 def _revision(serving: Mapping[str, Any]) -> str:
@@ -96,7 +124,7 @@ def _execution(execution: Mapping[str, Any] | None) -> str:
 def _last(last: Mapping[str, Any] | None) -> str:
     if last is None:
         return "nothing has been deployed yet"
-    how = HEADS[ExecutionResult(last["ending"])].lower()
+    how = head(last).lower()
     return f"{last['execution']}, {last['started']}: {how}. {last['cause']}".strip()
 
 
@@ -134,6 +162,8 @@ def last_rollback(records: Iterable[Mapping[str, Any]], image: str) -> str:
     last = next((one for one in records if (one["revision"] or {}).get("image") == image), None)
     if last is None or last["ending"] != ExecutionResult.ROLLED_BACK:
         return ""
+    if table(last, "nodeByNode").get("superseded"):
+        return ""
     why = f" ({last['error']})" if last["error"] else ""
     return (
         f"this image was rolled back when it was deployed on {_minute(last)} UTC{why}; "
@@ -150,7 +180,7 @@ def _row(record: Mapping[str, Any]) -> tuple[str, ...]:
     to = short(revision.get("to")) or _cut(what(record["request"]))
     return (
         str(record["started"]).replace("T", " ").removesuffix("Z"),
-        HEADS[ExecutionResult(record["ending"])],
+        head(record),
         to,
         clock(float(record["seconds"])),
         _cut(str(record["request"].get("initiator") or "-")),
@@ -182,11 +212,7 @@ def preview_page(preview: Preview) -> str:
         ("from", short(preview.before)),
         ("to", short(preview.after) or "a new revision"),
         *_changed(preview),
-        ("approval", _asks(preview, TRAFFIC, "an hour")),
-        ("traffic", f"{_traffic_steps(preview.steps)} ({preview.config})"),
-        ("blue", f"ends {preview.termination_minutes + bake} min after the last step"),
-        ("approval", _asks(preview, HANDOVER, f"{HANDOVER_MINUTES} minutes")),
-        ("votes", preview.handover),
+        *(_shifts(preview, bake) if preview.steps else _rolls(preview)),
         ("CAUTION", _NO_WAY_BACK if preview.irreversible else ""),
         ("CAUTION", risk_of_baking(bake) if bake else ""),
         *(("CAUTION", text) for text in preview.warnings),
@@ -196,6 +222,25 @@ def preview_page(preview: Preview) -> str:
     return "\n".join(
         line for name, text in rows if text for line in folded(f"{name:<{_LABEL_WIDTH}}", text)
     )
+
+
+def _shifts(preview: Preview, bake: int) -> list[tuple[str, str]]:
+    return [
+        ("approval", _asks(preview, TRAFFIC, "an hour")),
+        ("traffic", f"{_traffic_steps(preview.steps)} ({preview.config})"),
+        ("blue", f"ends {preview.termination_minutes + bake} min after the last step"),
+        ("approval", _asks(preview, HANDOVER, f"{HANDOVER_MINUTES} minutes")),
+        ("votes", preview.handover),
+    ]
+
+
+def _rolls(preview: Preview) -> list[tuple[str, str]]:
+    asks = (one.then_by_node for one in (TRAFFIC, HANDOVER) if one.name in preview.approve)
+    return [
+        ("others", preview.others),
+        ("nodes", preview.handover or "one at a time, the leader last"),
+        *(("approval", f"needed before {then}: `quorumshift approve`") for then in asks),
+    ]
 
 
 def _changed(preview: Preview) -> list[tuple[str, str]]:

@@ -34,7 +34,7 @@ _NARROW = (
 def path_table(rows: Sequence[PathRow], nodes: Nodes, width: int) -> list[str]:
     """The lines of the table, with as much space as ``width`` allows. A line marks the step from
     which the quorum needs green, or no longer does."""
-    cells = [_cells(at, row, nodes) for at, row in enumerate(rows)]
+    cells = [row_cells(at, row, nodes) for at, row in enumerate(rows)]
     for head, gap in ((_WIDE, 2), (_MIDDLE, 2), (_NARROW, 1)):
         lines = columns([*head, *cells], gap)
         whole = max(map(len, lines))
@@ -71,7 +71,8 @@ def columns(lines: Sequence[Sequence[str]], gap: int) -> list[str]:
     ]
 
 
-def _cells(at: int, row: PathRow, nodes: Nodes) -> tuple[str, ...]:
+def row_cells(at: int, row: PathRow, nodes: Nodes) -> tuple[str, ...]:
+    """The cells of one row of the path. ``at``: its number."""
     marks: dict[str, str] = {
         address: "*" * (address in row.locked) + "!" * (address in row.unhealthy)
         for address in (*row.voters, *row.learners)
@@ -171,7 +172,7 @@ def _legend(cells: set[str], width: int) -> list[str]:
 
 
 WIDTH = 100
-_HEADS = {
+HEADS = {
     PlanDecision.STEP: "Next",
     PlanDecision.WAIT: "Wait",
     PlanDecision.DONE: "Done",
@@ -195,7 +196,7 @@ def as_text(prospect: PlanPreview, width: int = WIDTH) -> str:
     nodes = Nodes(prospect.observation)
     parts = [
         [line for text in _head(prospect, nodes) for line in textwrap.wrap(text, width)],
-        [line for name, text in _facts(prospect, nodes) for line in _row(name, text, width)],
+        [line for name, text in _facts(prospect, nodes) for line in labelled(name, text, width)],
         node_table(rows := _nodes(prospect), prospect.imagined),
         [line for text in lock_remarks(rows) for line in textwrap.wrap(text, width)],
     ]
@@ -215,12 +216,12 @@ def _head(prospect: PlanPreview, nodes: Nodes) -> list[str]:
     if prospect.imagined:
         count = len(prospect.imagined)
         lines.append(
-            f"{_why_imagined(prospect)}, so this plan assumes {_count(count, 'new task')}."
+            f"{_why_imagined(prospect)}, so this plan assumes {counted(count, 'new task')}."
         )
     elif prospect.busy:
         lines.append(f"{_busy(prospect)}.")
     what = f"{step_text(found.step, nodes)}. " if found.step else ""
-    lines.append(f"{_HEADS[found.decision]}: {what}{found.sentence}")
+    lines.append(f"{HEADS[found.decision]}: {what}{found.sentence}")
     if not prospect.safe:
         lines.append(_unsafe(prospect))
     if found.needs_green and found.decision is not PlanDecision.DONE:
@@ -286,7 +287,7 @@ def _facts(prospect: PlanPreview, nodes: Nodes) -> list[tuple[str, str]]:
         ("goal", _goal(prospect, nodes)),
         (
             "policy",
-            f"tolerance {policy.tolerance}, at least {_count(policy.minimum_voters, 'voter')}"
+            f"tolerance {policy.tolerance}, at least {counted(policy.minimum_voters, 'voter')}"
             f"; Raft as {prospect.dialect.name} does it"
             + ("" if prospect.dialect.learners_at_a_time else _NO_LEARNERS)
             + ("; pause before the quorum needs green" if policy.bake_before_majority else ""),
@@ -330,14 +331,14 @@ def _goal(prospect: PlanPreview, nodes: Nodes) -> str:
                 f"leadership cannot be moved, so step {at} ends the leader's task, and writes wait "
                 "for one election"
             )
-    return f"{text}, in {_count(len(rows) - 1, 'step')}; tolerance never below {lowest}; {leader}"
+    return f"{text}, in {counted(len(rows) - 1, 'step')}; tolerance never below {lowest}; {leader}"
 
 
 def _changes(prospect: PlanPreview, width: int) -> list[str]:
     lines = ["What the deployment changes, and with which calls"] if prospect.changes else []
     for change in prospect.changes:
         lines.append(f"  {change.does}{change.only_if and f', if {change.only_if}'}")
-        lines += _row("", " ".join(change.calls), width)
+        lines += labelled("", " ".join(change.calls), width)
     return lines
 
 
@@ -365,11 +366,12 @@ def _steps(rows: Sequence[int]) -> str:
     return f"step{'' if len(rows) == 1 else 's'} {named}"
 
 
-def _count(number: int, what: str) -> str:
+def counted(number: int, what: str) -> str:
+    """``1 task``, ``2 tasks``."""
     return f"{number} {what}{'' if number == 1 else 's'}"
 
 
-def _row(name: str, text: str, width: int) -> list[str]:
+def labelled(name: str, text: str, width: int) -> list[str]:
     """``text`` after ``name``, folded. Long words stay whole."""
     if not text:
         return []

@@ -84,6 +84,7 @@ class Approver:
     answers: HookAnswers
     handovers: Handovers
     clock: Clock
+    node_by_node: bool = False
 
     def waits(self, deployment: str) -> str:
         """Return the pause at which a running deployment waits for an approval, or empty."""
@@ -107,7 +108,7 @@ class Approver:
         """
         known = approval_of(self.evidence.read(deployment), pause)
         if known.question is None:
-            which = f" before {pause.then}" if pause else ""
+            which = f" before {pause.leads_to(self.node_by_node)}" if pause else ""
             raise InvalidRequest(
                 f"deployment {deployment} does not wait for an approval{which}; "
                 "`quorumshift watch` shows when it does"

@@ -124,12 +124,12 @@ class DeploymentStopper:
     def _stop(self, deployment: str, execution: Execution) -> StopResult:
         described = self.deployments.describe(deployment)
         if may_be_final(described) and is_final(described, self.look(deployment)):
-            return _too_late(deployment)
+            return too_late(deployment)
         if described.progress is Progress.RUNNING:
             self._record(deployment)
             self.deployments.stop(deployment)
             if self.deployments.describe(deployment).unstoppable:
-                return _too_late(deployment)
+                return too_late(deployment)
             follows = "the execution follows" if execution.running else "the watchdog follows"
             return StopResult(
                 StopEffect.STOPPED_DEPLOYMENT,
@@ -161,7 +161,8 @@ class DeploymentStopper:
         return DeployState.read(self.executions.place(execution.id).document).deployment.id or None
 
 
-def _too_late(deployment: str) -> StopResult:
+def too_late(deployment: str) -> StopResult:
+    """Return the result for a deployment that has passed its point of no return."""
     return StopResult(
         StopEffect.NOTHING,
         f"deployment {deployment} cannot be undone any more, because the last old voter has left. "

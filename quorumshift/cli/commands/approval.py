@@ -16,7 +16,8 @@ def add_approve(command: Any) -> None:
     """Define ``quorumshift approve``."""
     command.description = (
         "Approve the deployment that is in progress. Then users get the new version, or the votes "
-        "move to it. Only a deployment that asks for an approval waits for one."
+        "move to it; a rolling one replaces its first node, or the others. Only a deployment that "
+        "asks for an approval waits for one."
     )
     _add_options(command)
     command.set_defaults(run=with_service("approve", partial(_decide, approved=True)))
@@ -48,7 +49,9 @@ def _add_options(command: Any) -> None:
 
 def _decide(service: Service, options: argparse.Namespace, *, approved: bool) -> int:
     command = "approve" if approved else "reject"
-    running = service.deployments.active()
+    running, nodes = service.deployments.active(), service.node_by_node
+    if nodes and (hold := nodes.hold()):
+        return say(command, f"nothing waits for an approval; {hold.sentence}", ExitCode.REFUSED)
     if running is None or options.deployment not in (None, running):
         text = f"{running} is under way, not {options.deployment}"
         return say(command, text if running else "no deployment is under way", ExitCode.REFUSED)
@@ -68,7 +71,8 @@ def _decide(service: Service, options: argparse.Namespace, *, approved: bool) ->
         "approved": approved,
         "reason": said.reason,
     }
-    then = f"{pause.then} next" if approved else "it is rolled back"
+    ends = "no further node gets it" if nodes else "it is rolled back"
+    then = f"{pause.leads_to(nodes is not None)} next" if approved else ends
     text = f"Deployment {running} was {said.reason}; {then}. Follow it with `quorumshift watch`."
     put(options.output, document, lambda: text)
     return ExitCode.OK
@@ -78,7 +82,8 @@ def add_reject(command: Any) -> None:
     """Define ``quorumshift reject``."""
     command.description = (
         "Reject the deployment that is in progress and waits for an approval. It is rolled back: "
-        "users keep the old version, or get it back. To end any other deployment, use "
+        "users keep the old version, or get it back. A rolling one that somebody else started is "
+        "held instead. To end any other deployment, use "
         "`quorumshift stop`."
     )
     _add_options(command)

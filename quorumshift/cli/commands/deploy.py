@@ -11,7 +11,13 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.commands.watch import add_timeout, add_wait_until, conclude, follow
+from quorumshift.cli.commands.watch import (
+    add_timeout,
+    add_wait_until,
+    check_wait_until,
+    conclude,
+    follow,
+)
 from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import (
     CODES,
@@ -217,6 +223,7 @@ def _start(
     from quorumshift.cli.definition_file import read_definition
     from quorumshift.cli.preview import DefinitionFile, fitted, without_defaults
 
+    check_wait_until(service, options.wait_until)
     file = DefinitionFile(path, read_definition(path, os.environ)) if path else None
     looks = options.execution_name and not options.dry_run
     known = service.executions.find(name) if looks else None
@@ -235,6 +242,13 @@ def _start(
         request = without_defaults(request, service.configuration.deployment, known.request)
     else:
         request, _ = fitted(service, request)
+    return launch(command, service, name, request, options)
+
+
+def launch(
+    command: str, service: Service, name: str, request: dict[str, Any], options: argparse.Namespace
+) -> int:
+    """Start the execution, and follow it if the options say so. Returns the exit code."""
     execution, new = service.executions.start(name, request)
     tell(f"{'started' if new else 'was started before'}: {execution.id}")
     if link := execution_page(execution.id):
@@ -277,8 +291,9 @@ def _previewed(
 
     checked = requests.checked(request, service.configuration.deployment)
     if (pause := ASKS.get(options.wait_until)) and pause.name not in checked.approval:
+        then = pause.leads_to(not service.engine.shifts_traffic)
         raise InvalidRequest(
-            f"--wait-until {options.wait_until}: nobody is asked before {pause.then}; add "
+            f"--wait-until {options.wait_until}: nobody is asked before {then}; add "
             f"--approval-at {pause.name}"
         )
     goes_back = command == "rollback"
@@ -288,7 +303,7 @@ def _previewed(
         if not file and not (checked.source or (checked.image and not checked.task_definition)):
             too_old = too_old or requests.why_not_copied(service, request, preview)
         preview = replace(preview, refusals=(too_old,) if too_old else ())
-    if goes_back and (minutes := preview.steps[-1].minute):
+    if goes_back and preview.steps and (minutes := preview.steps[-1].minute):
         offer = f"the traffic takes {minutes} min to go back; --now moves all of it at once"
         preview = replace(preview, notes=(offer, *preview.notes))
     tell(preview_page(preview))

@@ -10,11 +10,12 @@ from typing import TYPE_CHECKING, Any
 from quorumshift.cli.errors import ExitCode, broke, say
 from quorumshift.cli.output import put_out
 from quorumshift.cli.service import Service, add_options
-from quorumshift.domain.errors import InvalidConfiguration, ObservationFailed
+from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest, ObservationFailed
 from quorumshift.report.wrapping import width
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.state import ClusterState
+    from quorumshift.ports.deployments import NodeByNode
     from quorumshift.report.forecast import Change, PlanPreview
 
 SAFE = 0
@@ -25,8 +26,9 @@ def add_to(command: Any) -> None:
     """Define the command's description and options."""
     command.description = (
         "Show the path of the handover from now on, and what would happen if any one node died at "
-        "any step. Nothing changes. The command asks the deployed service (or a rehearsal that "
-        "runs with --keep), or reads an observation from a file."
+        "any step; or the order of the nodes and the steps of a rolling deployment. Nothing "
+        "changes. The command asks the deployed service (or a rehearsal that runs with --keep), or "
+        "reads an observation from a file."
     )
     command.epilog = (
         "exit codes: 0 a step is safe, a wait ends by itself, or everything is done; 1 the state "
@@ -58,7 +60,7 @@ def run(options: argparse.Namespace) -> int:
         return _run(options)
     try:
         return _run(options)
-    except (InvalidConfiguration, BadObservation) as error:
+    except (InvalidConfiguration, InvalidRequest, BadObservation) as error:
         return say("plan", error, ExitCode.USAGE)
     except ObservationFailed as error:
         return say("plan", error, ExitCode.BROKEN)
@@ -69,8 +71,49 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _run(options: argparse.Namespace) -> int:
-    prospect = _prospect(options, Service(options))
+    service = Service(options)
+    if nodes := service.node_by_node:
+        return _of_rolling(options, service, nodes)
+    prospect = _prospect(options, service)
     put_out(_page(prospect, options.output))
+    return SAFE if prospect.safe else ExitCode.REFUSED
+
+
+def _of_rolling(options: argparse.Namespace, service: Service, nodes: NodeByNode) -> int:
+    from quorumshift.adapters.aws.account import readable_errors
+    from quorumshift.cli.node_by_node import observe_fleet, predict, with_services
+    from quorumshift.report import node_plan
+    from quorumshift.report.plan import as_json
+
+    if options.goal:
+        raise InvalidRequest("--goal: a rolling deployment has one goal; leave the option out")
+    if options.observation:
+        raise InvalidRequest(
+            "--observation: a rolling deployment is planned from its services too, and an "
+            "observation lacks them; leave the option out"
+        )
+    with readable_errors(service.names):
+        state, hold = observe_fleet(service, nodes), nodes.hold()
+        under_way = service.deployments.describe(state.busy) if state.busy else None
+        deployment = under_way and (under_way.undoes or under_way.id)
+        if options.deployment not in (None, deployment):
+            now = f"{deployment} is" if deployment else "none is"
+            raise InvalidRequest(f"--deployment: {options.deployment} is not under way; {now}")
+        prospect = replace(
+            predict(service, state, () if under_way else service.settings.ecs_services),
+            deployment=deployment,
+            stopped=bool(hold or (under_way and under_way.undoes)),
+            irreversible=(under_way or service.configuration.deployment).irreversible,
+        )
+        rows = with_services(service, state.services, node_plan.rows_of(prospect))
+    about = "No deployment is under way, so this plan is for the next one."
+    if hold:
+        about = f"Deployment {deployment} is held. This is what `quorumshift resume` would do."
+    elif deployment:
+        how = "being rolled back" if prospect.stopped else "under way"
+        about = f"Deployment {deployment} is {how}."
+    is_json = options.output == "json"
+    put_out(as_json(prospect) if is_json else node_plan.as_text(prospect, about, rows, width()))
     return SAFE if prospect.safe else ExitCode.REFUSED
 
 

@@ -5,18 +5,20 @@ from __future__ import annotations
 import argparse
 import sys
 import time
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.commands.deploy import confirmed
-from quorumshift.cli.commands.watch import PATIENCE_SECONDS
+from quorumshift.cli.commands.deploy import confirmed, default_name
+from quorumshift.cli.commands.watch import PATIENCE_SECONDS, show_to_the_end
 from quorumshift.cli.errors import ExitCode, say
-from quorumshift.cli.service import Service, add_options, add_wait, explained, put, tell
+from quorumshift.cli.service import Service, add_options, add_wait, explained, put, somebody, tell
 from quorumshift.domain.errors import ChangeRefused, InvalidRequest, ObservationFailed
 
 if TYPE_CHECKING:
     from quorumshift.cli.service import Cluster
     from quorumshift.domain.cluster.observation import ClusterObservation, Node, Replacement
     from quorumshift.domain.cluster.state import ClusterState
+    from quorumshift.ports.deployments import NodeByNode
 
 COMMAND = "replace"
 REPLACED = 0
@@ -29,7 +31,9 @@ def add_to(command: Any) -> None:
     command.description = (
         "Replace a node that misbehaves. The service gets one more task; when that one votes, the "
         "node hands leadership over, gives up its vote, and is stopped. Then the service wants as "
-        "many tasks as before. Ctrl-C ends the command, not the replacement."
+        "many tasks as before. With a service for each node, that service is deployed again "
+        "instead, when the cluster can spare its node. Ctrl-C ends the command, not the "
+        "replacement."
     )
     command.epilog = (
         "exit codes: 0 replaced, or begun with --no-wait; 1 the command broke, or the node could "
@@ -39,7 +43,8 @@ def add_to(command: Any) -> None:
     command.add_argument(
         "node",
         metavar="NODE",
-        help="its address, the id of its task, or its short name in `quorumshift status`",
+        help="its address, the id of its task, its short name in `quorumshift status`, or its own "
+        "service",
     )
     command.add_argument("--yes", action="store_true", help="do not ask")
     add_wait(command, "follow the replacement to its end")
@@ -60,6 +65,11 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.cluster.observation import Replacement
     from quorumshift.domain.cluster.replacement import ReplacementProgress, progress_of, task_id
 
+    nodes = service.node_by_node
+    if nodes and (hold := nodes.hold()):
+        return say(COMMAND, f"nothing was changed: {hold.sentence}", ExitCode.REFUSED)
+    if nodes and service.settings.services:
+        return _redeploy(service, nodes, options)
     cluster = Cluster(service)
     look = cluster.look(None)
     if look.release and COMMAND in look.release.cannot:
@@ -92,6 +102,55 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     except KeyboardInterrupt:
         text = f"the replacement goes on, and ends by itself; to follow it again: {again}"
         return say(COMMAND, text, ExitCode.INTERRUPTED)
+
+
+def _redeploy(service: Service, nodes: NodeByNode, options: argparse.Namespace) -> int:
+    """Replace a node that has a service of its own, by a deployment of that service."""
+    from quorumshift.cli.node_by_node import observe_fleet, predict
+    from quorumshift.domain.cluster.replacement import task_id
+    from quorumshift.domain.messages.execution import ExecutionResult, ending
+    from quorumshift.report.node_plan import summary
+    from quorumshift.report.wrapping import folded
+
+    state = observe_fleet(service, nodes)
+    named = next((one for one in state.services if one.name == options.node), None)
+    task = min(named.tasks, default=None) if named else _find(state.seen, options).task
+    its = next((one for one in state.services if task in one.tasks), None)
+    if state.busy or its is None:
+        why = f"{options.node} has no task that runs on, and ECS starts another by itself"
+        why = f"deployment {state.busy} is under way" if state.busy else why
+        return say(COMMAND, f"nothing was changed: {why}", ExitCode.REFUSED)
+    prospect = predict(service, state, [its.name])
+    if not prospect.safe:
+        why = f"the cluster cannot spare it: {prospect.plan.sentence}"
+        return say(COMMAND, f"nothing was changed: {why}", ExitCode.REFUSED)
+    restarts = any(turn.restarts for turn in prospect.order)
+    rows = {
+        "deploys": f"the service {its.name} again, with the revision that it has",
+        "leaves": summary(prospect),
+        "successor": f"starts {'after' if restarts else 'before'} the node has stopped",
+    }
+    tell("\n".join(line for name, text in rows.items() for line in folded(f"{name:<11}", text)))
+    if not options.yes and not confirmed(f"replace the node of {its.name}? [y/N] "):
+        return say(COMMAND, "nothing was changed, because you said no", ExitCode.REFUSED)
+    name, request = default_name(datetime.now(UTC), who := somebody()), {"restart": its.name}
+    execution, _ = service.executions.start(name, {**request, "initiator": who})
+    document = {"task": task_id(task), "tasks": its.desired, "ending": "running"}
+    goes_on = f"ends by itself. Follow it with `quorumshift watch {name}`"
+    if not options.wait:
+        put(options.output, document, lambda: f"The replacement has begun, and {goes_on}.")
+        return REPLACED
+    try:
+        execution = show_to_the_end(service, execution, options)
+    except KeyboardInterrupt:
+        return say(COMMAND, f"the replacement goes on, and {goes_on}", ExitCode.INTERRUPTED)
+    if execution.status != "SUCCEEDED":
+        refused = ending(execution.status, service.executions.place(execution.id))
+        code = ExitCode.REFUSED if refused is ExecutionResult.REFUSED else ExitCode.BROKEN
+        return say(COMMAND, execution.cause or f"the execution {name} was stopped", code)
+    text = f"Replaced. The service {its.name} has a new task, which votes."
+    put(options.output, {**document, "ending": "replaced"}, lambda: text)
+    return REPLACED
 
 
 def _is_meant(found: Replacement, seen: ClusterObservation, options: argparse.Namespace) -> bool:

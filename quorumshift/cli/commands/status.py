@@ -43,16 +43,17 @@ def add_status(command: Any) -> None:
 
 
 def _status(service: Service, options: argparse.Namespace) -> int:
+    from quorumshift.domain.data import to_json
     from quorumshift.report.pages import status_page
 
-    deployment = _under_way(service)
+    deployment, fleet = _under_way(service), service.node_by_node
     cluster, nodes, busy = _cluster(service, deployment)
     if busy:  # a deployment started after we queried the engine
         deployment = service.deployments.describe(busy)
     last = service.executions.latest()
     record = _record(service, last)
     running = record if last is not None and last.running else None
-    found = {
+    found: dict[str, Any] = {
         "service": service.names.service,
         "serving": service.serving(),
         "deployment": _deployment(service, deployment),
@@ -60,6 +61,10 @@ def _status(service: Service, options: argparse.Namespace) -> int:
         "last": None if running else record,
         **cluster,
     }
+    if fleet:
+        found["hold"] = to_json(fleet.hold())
+    if found["deployment"] and found.get("hold"):
+        found["deployment"]["waits"] = ""
     put(options.output, found, lambda: status_page(found, nodes, width()))
     return ExitCode.BROKEN if found["trouble"] else ExitCode.OK
 
@@ -106,9 +111,13 @@ def _cluster(
         return {**unknown, "trouble": str(error)}, (), ""
     seen = look.cluster
     nodes = node_rows(seen, cluster.policy, deploying=bool(deployment or look.busy))
+    if fleet := service.node_by_node:
+        from quorumshift.cli.node_by_node import with_services
+
+        nodes = with_services(service, fleet.services(), nodes)
     found = {
         "cluster": to_json(cluster.verdict(seen)),
-        "tasks": count_line(seen),
+        "tasks": count_line(seen, all_serve=fleet is not None),
         "nodes": to_json(nodes),
         "gaps": to_json(find_gaps(seen, cluster.policy, look.unguarded)),
         "trouble": "",
@@ -153,7 +162,8 @@ def _verify(service: Service, options: argparse.Namespace) -> int:
     settling = HealthWait(look, cluster.dialect.limited_contract, SystemClock(), cluster.policy)
     verdict = settling.wait_until_steady(None).verdict
     document = {**to_json(verdict), "busy": busy}
-    put(options.output, document, lambda: verdict_as_text(verdict, busy))
+    held = bool(busy and service.node_by_node and service.node_by_node.hold())
+    put(options.output, document, lambda: verdict_as_text(verdict, busy, held=held))
     return ExitCode.OK if verdict.decision is Decision.PROCEED else ExitCode.REFUSED
 
 

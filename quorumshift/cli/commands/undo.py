@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import argparse
+import time
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.deploy import add_approval, add_start_options, start
-from quorumshift.cli.commands.watch import follow
-from quorumshift.cli.errors import ExitCode
+from quorumshift.cli.commands.watch import PAUSE_SECONDS, follow
+from quorumshift.cli.errors import ExitCode, say
 from quorumshift.cli.service import (
     CODES,
     Service,
@@ -20,12 +21,17 @@ from quorumshift.cli.service import (
     tell,
     with_service,
 )
-from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.request.request import PREVIOUS
 
 if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution
+    from quorumshift.ports.deployments import NodeByNode
     from quorumshift.usecases.stopping import StopResult
+
+_FOLLOWED_SECONDS = 660
+"""An event starts an execution for a rolling deployment in seconds, and the periodic reconciler
+within ten minutes."""
 
 
 def add_stop(command: Any) -> None:
@@ -33,7 +39,7 @@ def add_stop(command: Any) -> None:
     command.description = (
         "Stop a deployment and roll it back. The execution follows the rollback, moves the votes "
         "back and ends as rolled back. If no deployment exists yet, stop the execution itself. "
-        "The result says which of the two was done."
+        "The result says which of the two was done. A held deployment is rolled back too."
     )
     command.epilog = f"with --wait, {CODES} With --no-wait: 0 as soon as the stop is acknowledged."
     add_execution(command)
@@ -54,16 +60,45 @@ def add_stop(command: Any) -> None:
 
 def _stop(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.data import to_json
+    from quorumshift.usecases.stopping import StopEffect
 
-    execution = service.execution(options.execution)
+    latest, nodes = service.execution(options.execution), service.node_by_node
+    execution = latest
+    if nodes and options.execution == "latest" and not latest.running and (hold := nodes.hold()):
+        execution = nodes.execution_of(hold) or latest  # later ones were refused
     stopping = service.stopping(tell, options.initiator, options.reason)
     done = _with_what_goes_on(service, stopping.stop(execution))
     execution = service.executions.describe(execution.id)
+    stopped = done.deed is StopEffect.STOPPED_DEPLOYMENT
+    if options.wait and nodes and stopped and not execution.running:
+        tell(done.text)
+        if successor := _successor(service, nodes, execution):
+            code = follow("stop", service, successor, options)
+            return ExitCode.ROLLED_BACK if code == ExitCode.DEPLOYED else code
+        if nodes.is_deploying():
+            why = "no execution follows the rollback, and ECS waits; run `quorumshift doctor`"
+            return say("stop", why, ExitCode.BROKEN)
+        done = replace(done, text=f"deployment {done.deployment} is rolled back")
+        put(options.output, {"execution": execution.name, **to_json(done)}, lambda: done.text)
+        return ExitCode.ROLLED_BACK
     if options.wait and execution.running:
         tell(done.text)
         return follow("stop", service, execution, options, from_now=True)
     put(options.output, {"execution": execution.name, **to_json(done)}, lambda: done.text)
     return ExitCode.OK
+
+
+def _successor(service: Service, nodes: NodeByNode, ended: Execution) -> Execution | None:
+    """Wait for the execution that follows the rollback of a deployment whose own has ended."""
+    deadline = time.monotonic() + _FOLLOWED_SECONDS
+    while time.monotonic() < deadline:
+        deploying, last = nodes.is_deploying(), service.executions.latest()
+        if last and last.id != ended.id and last.running:
+            return last
+        if not deploying:
+            break
+        time.sleep(PAUSE_SECONDS)
+    return None
 
 
 def _with_what_goes_on(service: Service, done: StopResult) -> StopResult:
@@ -83,6 +118,8 @@ def _with_what_goes_on(service: Service, done: StopResult) -> StopResult:
     except ObservationFailed as error:  # what was done must still be reported
         text = f"{done.text}. It is not known whether another deployment is under way: {error}"
         return replace(done, text=text)
+    if service.node_by_node and (hold := service.node_by_node.hold()):
+        return replace(done, text=f"{done.text}. But {hold.sentence}")
     text = (
         f"{done.text}. Deployment {other} is under way, and was not stopped: name its execution "
         "(`quorumshift history` lists them), or stop it in the AWS console if it has none"
@@ -136,6 +173,11 @@ def _request(
     it, so alarms are then ignored. ``known``: an earlier execution of the same name."""
     from quorumshift.cli.preview import ringing
 
+    if options.now and not service.engine.shifts_traffic:
+        raise InvalidRequest(
+            "--now: a rolling deployment replaces one node at a time, and nothing makes it faster; "
+            "leave the option out"
+        )
     target = {
         **_target(options.to, service, known),
         "approval": options.approval_at or bool(options.approval),
@@ -154,5 +196,6 @@ def _target(to: str | None, service: Service, known: Execution | None) -> dict[s
     if known is not None and to in (None, PREVIOUS):
         return {"taskDefinition": known.request.get("taskDefinition")}
     if to in (None, PREVIOUS):
-        return {"taskDefinition": service.definitions.resolve(PREVIOUS)}
+        hold = service.node_by_node.hold() if service.node_by_node else None
+        return {"taskDefinition": hold.before if hold else service.definitions.resolve(PREVIOUS)}
     return {"taskDefinition": to}

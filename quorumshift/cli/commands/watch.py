@@ -22,8 +22,8 @@ from quorumshift.cli.service import (
     put,
     tell,
 )
-from quorumshift.domain.errors import Transient
-from quorumshift.report.timeline import POINTS, Timeline, TimelineEntry, has_reached
+from quorumshift.domain.errors import InvalidRequest, Transient
+from quorumshift.report.timeline import ASKS, POINTS, Timeline, TimelineEntry, has_reached
 
 if TYPE_CHECKING:
     from quorumshift.cli.live_page import WebView
@@ -85,7 +85,17 @@ def run(options: argparse.Namespace) -> int:
     return explained("watch", options, lambda service: _run(service, options))
 
 
+def check_wait_until(service: Service, point: str | None) -> None:
+    """Raise ``InvalidRequest`` if no deployment of this service reaches ``point``."""
+    if point and point not in ASKS and not service.engine.shifts_traffic:
+        raise InvalidRequest(
+            f"--wait-until {point}: a rolling deployment has no such stage; write "
+            f"{' or '.join(ASKS)}, or leave the option out"
+        )
+
+
 def _run(service: Service, options: argparse.Namespace) -> int:
+    check_wait_until(service, options.wait_until)
     execution = service.execution(options.execution)
     return follow("watch", service, execution, options, until=options.wait_until)
 
@@ -119,6 +129,15 @@ def follow(
     if execution.running:
         tell(f"{until}: reached. Follow the rest with: quorumshift watch {execution.name}")
     return conclude(service, execution, options.output, timeline.entries)
+
+
+def show_to_the_end(
+    service: Service, execution: Execution, options: argparse.Namespace
+) -> Execution:
+    """Show the timeline of ``execution``, and return it when it has ended. For a command that has
+    a result of its own."""
+    with _in_terminal(execution, options.output, from_now=False) as view:
+        return _to_the_end(service, execution, Timeline(), view)
 
 
 def conclude(

@@ -102,9 +102,9 @@ class Preview:
     ``image``: the image to deploy; ``None``: it is not built yet.
     ``changes``: the differences between the revisions; ``None``: not known yet.
     ``config``: the name of CodeDeploy's configuration.
-    ``steps``: how the traffic moves.
+    ``steps``: how the traffic moves; none in a rolling deployment.
     ``termination_minutes``: how long blue stays after that.
-    ``handover``: how the votes move, in a sentence.
+    ``handover``: how the votes move, or in which order the nodes are replaced, in a sentence.
     ``irreversible``: the revision that serves cannot read what the new one stores.
     ``bake_minutes``: with ECS, how much longer blue stays, unless it cannot be rolled back.
     ``approve``: where it waits for an approval.
@@ -116,6 +116,7 @@ class Preview:
     ``region``: the AWS region.
     ``asked``: what to deploy, as it was typed.
     ``as_served``: the image is the digest that the revision served, wherever its tag points now.
+    ``others``: with a service for each node, what the services after the first one get.
     """
 
     before: str
@@ -137,3 +138,4 @@ class Preview:
     region: str = ""
     asked: str = ""
     as_served: bool = False
+    others: str = ""

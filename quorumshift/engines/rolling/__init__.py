@@ -16,8 +16,9 @@ if TYPE_CHECKING:
     from quorumshift.engines.rolling.fleet import Fleet
     from quorumshift.engines.rolling.records import RollingDeployments
     from quorumshift.function_specs import FunctionSpec
-    from quorumshift.ports.deployments import AlarmReader
+    from quorumshift.ports.deployments import AlarmReader, NodeByNode
     from quorumshift.ports.raft import RaftControl
+    from quorumshift.usecases.stopping import DeploymentStopper
     from quorumshift.wiring import Wiring
 
 
@@ -73,6 +74,16 @@ class Rolling(Engine):
         from quorumshift.engines.rolling.fleet import NamedAlarms
 
         return NamedAlarms(w.client("cloudwatch"), tuple(w.settings.watched_alarms or ()))
+
+    def node_by_node(self, w: Wiring) -> NodeByNode:
+        from quorumshift.engines.rolling.commands import FleetReader
+
+        return FleetReader(w)
+
+    def stopper_class(self) -> type[DeploymentStopper]:
+        from quorumshift.engines.rolling.commands import RollingStopper
+
+        return RollingStopper
 
     def handle(
         self, name: str, wiring: Callable[[], Wiring], event: Any, usual: Handler

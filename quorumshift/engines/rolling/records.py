@@ -65,7 +65,7 @@ class Record:
     """It restores an earlier revision, so no alarm, check, approval or freeze holds it up."""
     ignores_freeze: bool = False
     excused: tuple[str, ...] = ()
-    """Alarms that an unfinished deployment before it had left firing."""
+    """The alarms that an unfinished deployment before it had left firing, and its failed tasks."""
     bad: tuple[str, ...] = ()
     """Ids of ECS's deployments that must not get another node."""
     status: Status = Status.RUNNING

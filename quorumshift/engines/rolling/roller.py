@@ -220,7 +220,8 @@ class Roller:
 
     def _gather(self, seen: RollingObservation, record: Record) -> RollingObservation:
         alarms = () if record.ungated else self.w.alarms.describe()
-        failures = (*seen.failures, *self.deployments.fleet.failures_of(record.targets))
+        found = self.deployments.fleet.failures_of(record.targets)
+        failures = (*seen.failures, *(one for one in found if one.task not in record.excused))
         return replace(
             seen,
             alarms=tuple(one for one in alarms if one.name not in record.excused),
@@ -280,8 +281,9 @@ class Roller:
         }
         for node in facts.health.healthy:
             if node.task in new and node.task not in memory.checked:
-                return self._check(seen, record, node), Gate.PAUSED, f"{node.address} is checked."
-        if record.ungated or not any(one.outdated for one in each):
+                why = f"{node.address} has been checked."
+                return self._check(seen, record, node), Gate.PAUSED, why
+        if not any(one.outdated for one in each):
             return seen, Gate.OPEN, ""
         seen, why = self._awaited_approval(seen, record)
         if not why and (why := self._frozen(record)):

@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
+from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.domain.cluster.observation import Colour
@@ -31,12 +32,19 @@ from quorumshift.domain.messages.notice import kept
 from quorumshift.domain.messages.outcome import Outcome, deployed, failed, held, rolled_back
 from quorumshift.domain.recovery.gaps import METRIC, cannot_observe
 from quorumshift.domain.recovery.rollback import RollbackDecision
-from quorumshift.domain.request.request import PREVIOUS, REPLACE
+from quorumshift.domain.request.request import CURRENT, PREVIOUS, REPLACE, Request
 from quorumshift.domain.text import and_list, as_json
 from quorumshift.engines.rolling.fitness import judge
 from quorumshift.engines.rolling.fleet import ServiceState
 from quorumshift.engines.rolling.following import FOLLOW, Follower, abandon, ways_out
-from quorumshift.engines.rolling.records import Record, Status, deployments_of, id_for, unsettled
+from quorumshift.engines.rolling.records import (
+    Record,
+    RollingDeployments,
+    Status,
+    deployments_of,
+    id_for,
+    unsettled,
+)
 from quorumshift.engines.rolling.roller import (
     FROZEN,
     HELD,
@@ -55,12 +63,19 @@ Json = dict[str, Any]
 Usual = Callable[[Json], Json]
 _RETRY_SECONDS = 45.0
 """How long a function retries AWS if its state is not retried."""
+RESTART = "restart"
+"""The key of a request to deploy one service of ``cluster.services`` again."""
+_LOOKS_BACK = 100
+"""How many records are searched for the revisions that ran beside one of the first service."""
 _HOLD = "It is held: no further node is replaced, and the votes stay locked"
 
 
 def validate_request(w: Wiring, event: Json, usual: Usual) -> Json:
-    """Also takes ``{"follow": true}``: deploy nothing, and guard what ECS is deploying."""
+    """Also takes ``{"follow": true}``: deploy nothing, and guard what ECS is deploying. And
+    ``{"restart": SERVICE}``: replace the node of that service."""
     given = event.get("input")
+    if isinstance(given, dict) and RESTART in given:
+        return {**_validate_restart(w, event, usual), "nodeByNode": True}
     if not isinstance(given, dict) or FOLLOW not in given:
         found = usual(event)
         if "source" in found["request"]:  # without a project there is no function to say so
@@ -75,6 +90,21 @@ def validate_request(w: Wiring, event: Json, usual: Usual) -> Json:
     if not unsettled(deployments_of(w).fleet.services()):
         found["skipped"] = "ECS deploys nothing that could be followed"
     return {**found, FOLLOW: True, "nodeByNode": True}
+
+
+def _validate_restart(w: Wiring, event: Json, usual: Usual) -> Json:
+    """It deploys nothing new, and the node may be why an alarm fires or a snapshot fails. So no
+    alarm, approval, freeze or snapshot holds it up."""
+    rest = dict(event["input"])
+    service, services = rest.pop(RESTART), w.settings.services
+    if service not in services or rest.keys() - {"description", "initiator"}:
+        raise InvalidRequest(
+            f"restart: must name one of cluster.services ({', '.join(services) or 'none'}), and "
+            "takes no other key but description and initiator"
+        )
+    found = usual({**event, "input": {"overrideFreeze": RESTART, "approval": False, **rest}})
+    found["request"] |= {"overrideFreeze": "", "ignoreAlarms": True, RESTART: service}
+    return {key: value for key, value in found.items() if key != "snapshot"}
 
 
 def make_room(w: Wiring, event: Json, usual: Usual) -> Json:
@@ -102,14 +132,16 @@ def make_room(w: Wiring, event: Json, usual: Usual) -> Json:
 def register_task_definition(w: Wiring, event: Json, usual: Usual) -> Json:
     """The revisions are those of the first service that is deployed. Raises ``DeploymentRefused``
     if a service cannot be deployed one node at a time."""
-    if not event.get(FOLLOW):
-        services = deployments_of(w).fleet.services()
+    services = deployments_of(w).fleet.services()
+    if restart := DeployState.read(event).request.restart:
+        services = tuple(one for one in services if one.name == restart)
+        _refuse_unfit(w, services, {restart: services[0].primary.revision})
+    elif not event.get(FOLLOW):
         _refuse_unfit(w, services, {})
         found = usual(event)
         revisions = {one.name: one.primary.revision for one in services}
         _refuse_unfit(w, services, revisions | {services[0].name: found["to"]})
         return found
-    services = deployments_of(w).fleet.services()
     first = next((one for one in services if one.replaced), services[0])
     to = first.primary.revision
     return {"from": first.serving, "to": to, "image": w.definitions.image(to), "registered": False}
@@ -118,16 +150,24 @@ def register_task_definition(w: Wiring, event: Json, usual: Usual) -> Json:
 def _refuse_unfit(
     w: Wiring, services: Sequence[ServiceState], revisions: Mapping[str, str]
 ) -> None:
-    """``revisions``: service → ARN of what it would run, as far as that is known."""
+    if reasons := why_unfit(w, services, revisions):
+        raise DeploymentRefused(reasons[0])
+
+
+def why_unfit(
+    w: Wiring, services: Sequence[ServiceState], revisions: Mapping[str, str]
+) -> list[str]:
+    """Return why the services cannot be deployed one node at a time. ``revisions``: service → ARN
+    of what it would run, as far as that is known."""
     fleet = deployments_of(w).fleet
-    for service in services:
-        definition = fleet.definition(revisions[service.name]) if revisions else None
-        for one in judge(w.settings, service.described, definition):
-            if one.refuses:
-                raise DeploymentRefused(
-                    f"the service {service.name} cannot be deployed one node at a time "
-                    f"({one.name}: {one.seen}): {one.fix}. Nothing was deployed"
-                )
+    return [
+        f"the service {service.name} cannot be deployed one node at a time "
+        f"({one.name}: {one.seen}): {one.fix}"
+        for service in services
+        for definition in [fleet.definition(revisions[service.name]) if revisions else None]
+        for one in judge(w.settings, service.described, definition)
+        if one.refuses
+    ]
 
 
 def verify_raft(w: Wiring, event: Json, usual: Usual) -> Json:
@@ -147,7 +187,7 @@ def save_snapshot(w: Wiring, event: Json, usual: Usual) -> Json:
 
 
 def _continues(w: Wiring, event: Json) -> bool:
-    if event.get(FOLLOW):
+    if event.get(FOLLOW) or DeployState.read(event).request.restart:
         return True
     deployments = deployments_of(w)
     last = deployments.newest()
@@ -167,7 +207,7 @@ def create_deployment(w: Wiring, event: Json, usual: Usual) -> Json:
         done = {
             one.name: one.primary
             for one in services
-            if one.primary.at >= since and one.primary.revision == wanted[one.name]
+            if one.primary.at >= since and one.primary.revision == wanted.get(one.name)
         }
         if not adopted:
             _refuse_other(state, last, services, unsettled(services).keys() - done.keys())
@@ -206,14 +246,19 @@ def _record(
     restores = bool(open_ and open_.bad and targets) and all(
         one.revision == before[name] for name, one in targets.items()
     )
+    excused: tuple[str, ...] = ()
+    if open_ and not open_.frozen:
+        excused = tuple(one.name for one in w.alarms.describe() if one.firing)
+    if open_ and not automatic:  # the operator has resumed it
+        excused += tuple(one.task for one in deployments_of(w).fleet.failures_of(targets))
     return Record(
         id=id_for(state.execution.id),
         mark=mark_for(
             state.execution.id,
-            services[0].primary.revision if foreign else revision.new,
+            services[0].primary.revision if foreign or request.restart else revision.new,
             before[services[0].name],
             irreversible=state.irreversible and not restores,
-            approve=request.approval,
+            approve=() if restores else request.approval,
             was=revision.serves,
         ),
         began=w.clock.now(),
@@ -222,9 +267,7 @@ def _record(
         foreign=foreign,
         ungated=restores or request.ignore_alarms,
         ignores_freeze=bool(request.override_freeze) or request.goes_back,
-        excused=tuple(one.name for one in w.alarms.describe() if one.firing)
-        if open_ and not open_.frozen
-        else (),
+        excused=excused,
         bad=bad,
     )
 
@@ -236,10 +279,9 @@ def _revisions(
     image, or in a rollback the revision that they had beside that one."""
     deployments, (first, *others) = deployments_of(w), services
     new = state.revision.new
-    bases: Mapping[str, str] = {}
-    if state.request.task_definition == PREVIOUS:
-        earlier = (one.before for one in deployments.log.newest_first() if one.id != record.id)
-        bases = next((one for one in earlier if one.get(first.name) == new), {})
+    if restart := state.request.restart:  # a deregistered revision is copied
+        return {restart: deployments.definitions(new).with_image(state.revision.image, new)[0]}
+    bases = revisions_beside(deployments, services, state.request, new, record.id)
     found = {first.name: new}
     for service in others:
         base = bases.get(service.name) or service.primary.revision
@@ -250,6 +292,29 @@ def _revisions(
     return found
 
 
+def revisions_beside(
+    deployments: RollingDeployments,
+    services: Sequence[ServiceState],
+    request: Request,
+    revision: str,
+    own: str = "",
+) -> Mapping[str, str]:
+    """Service → ARN of the revision that it ran beside ``revision`` of the first service. Empty
+    unless the request goes back to that. ``own``: the id of a record that does not count."""
+    if request.image or request.task_definition in (None, CURRENT):
+        return {}
+    earlier = (one for one in deployments.log.newest_first() if one.id != own)
+    records = list(islice(earlier, _LOOKS_BACK))
+    first, names = services[0], {one.name for one in services}
+    unfinished = bool(records) and not records[0].is_finished
+    if revision == first.primary.revision and not (
+        unfinished or request.task_definition == PREVIOUS
+    ):
+        return {}
+    fitting = (one.before for one in records if one.before.keys() >= names)
+    return next((one for one in fitting if one[first.name] == revision), {})
+
+
 def _refuse_other(
     state: DeployState,
     last: Record | None,
@@ -257,10 +322,11 @@ def _refuse_other(
     moving: Collection[str],
 ) -> None:
     """A held deployment may be superseded by any request, one without an execution by
-    ``replace``."""
+    ``replace``. A restart supersedes nothing: it would take the other services in, unchecked."""
+    supersedes = (last and last.holds(services)) or state.request.when_busy == REPLACE
     if last and last.is_open:
         other = f"deployment {last.id} is under way"
-    elif moving and not (last and last.holds(services)) and state.request.when_busy != REPLACE:
+    elif moving and (state.request.restart or not supersedes):
         other = f"ECS is deploying {and_list(sorted(moving))}"
     else:
         return
@@ -305,7 +371,7 @@ def stop_deployment(w: Wiring, event: Json, usual: Usual) -> Json:
     else:
         record = abandon(deployments, record, why, others=others)
     if record.status is Status.HELD:
-        raise DeploymentHeld(f"deployment {record.id} cannot go on: {why}")
+        raise DeploymentHeld(f"Deployment {record.id} cannot go on: {why}")
     return {"wasRunning": was_running, "progress": record.deployment().progress.value}
 
 
@@ -327,7 +393,7 @@ def poll_rollback(w: Wiring, event: Json, usual: Usual) -> Json:
         if record := deployments.find(own):
             deployments.hold(record, meaning.cause)
         if meaning.error == HELD:
-            raise DeploymentHeld(f"the rollback of {own} cannot go on: {meaning.cause}")
+            raise DeploymentHeld(f"The rollback of {own} cannot go on: {meaning.cause}")
         raise RollbackFailed(f"the rollback of {own} did not finish: {meaning.cause}")
     waits = meaning is None or meaning.decision is DeploymentDecision.WAIT
     cluster = seen.cluster

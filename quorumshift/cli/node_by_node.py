@@ -1,0 +1,60 @@
+"""What several commands need of a service that is deployed one node at a time."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, replace
+
+from quorumshift.cli.service import Cluster, Service
+from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.handover.rolling import ServiceTasks
+from quorumshift.ports.deployments import NodeByNode
+from quorumshift.report.findings import short
+from quorumshift.report.forecast import PlanPreview
+from quorumshift.report.node_plan import outdating, preview_nodes
+from quorumshift.report.nodes import NodeRow
+
+_TRIES = 3
+
+
+@dataclass(frozen=True, slots=True)
+class FleetState:
+    """The cluster, and the services of its tasks. ``busy``: the deployment under way, or empty."""
+
+    seen: ClusterObservation
+    services: tuple[ServiceTasks, ...]
+    busy: str
+
+
+def observe_fleet(service: Service, nodes: NodeByNode) -> FleetState:
+    """A function observes the nodes, and this machine lists the tasks. Both are repeated until
+    they agree. Raises ``ObservationFailed``."""
+    for _ in range(_TRIES):
+        look, services = Cluster(service).look(None), nodes.services()
+        tasks = {node.task for node in look.cluster.nodes if node.task}
+        if tasks == {task for one in services for task in one.tasks}:
+            return FleetState(look.cluster, services, look.busy)
+    raise ObservationFailed("tasks started or stopped while they were observed; try again")
+
+
+def predict(service: Service, state: FleetState, deployed: Collection[str]) -> PlanPreview:
+    """Plan what follows if the services with these names are deployed now."""
+    cluster, managed = Cluster(service), service.settings.manages_members
+    services = outdating(state.services, deployed)
+    dialect, policy, busy = cluster.dialect, cluster.policy, bool(state.busy)
+    return preview_nodes(state.seen, services, dialect, policy, managed=managed, under_way=busy)
+
+
+def with_services(
+    service: Service, services: Sequence[ServiceTasks], rows: Sequence[NodeRow]
+) -> tuple[NodeRow, ...]:
+    """Add to each node its service and its revision."""
+    names = {task: one.name for one in services for task in one.tasks}
+    revisions = service.service.revisions()
+    return tuple(
+        replace(row, service=names[row.task], revision=short(revisions.get(row.address)))
+        if row.task in names
+        else row
+        for row in rows
+    )

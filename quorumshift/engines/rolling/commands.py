@@ -1,0 +1,138 @@
+"""Answers what the commands ask about the services, and stops a rolling deployment."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.handover.rolling import ServiceTasks
+from quorumshift.domain.messages.execution import Execution
+from quorumshift.domain.request.request import Request
+from quorumshift.domain.text import and_list
+from quorumshift.engines.rolling.following import FOLLOW, ways_out
+from quorumshift.engines.rolling.records import (
+    Record,
+    RollingDeployments,
+    Status,
+    deployments_of,
+    id_for,
+    unsettled,
+)
+from quorumshift.engines.rolling.states import revisions_beside, running, why_unfit
+from quorumshift.ports.deployments import Hold
+from quorumshift.usecases.stopping import (
+    CREATION_SECONDS,
+    PAUSE,
+    DeploymentStopper,
+    StopEffect,
+    StopResult,
+    too_late,
+)
+
+if TYPE_CHECKING:
+    from quorumshift.wiring import Wiring
+
+_LOOKS_BACK = 100
+"""How many executions are searched for that of a held deployment. Those after it were refused."""
+
+
+class FleetReader:
+    """Implements ``ports.NodeByNode``."""
+
+    def __init__(self, w: Wiring) -> None:
+        self._w, self._deployments = w, deployments_of(w)
+        self._fleet = self._deployments.fleet
+
+    def hold(self) -> Hold | None:
+        services, record = self._fleet.services(), self._deployments.newest()
+        if not (record and record.holds(services) and unsettled(services)):
+            return None
+        cause, before = record.message.rstrip(". "), record.before[services[0].name]
+        ways, final = ways_out(record.frozen), record.mark.irreversible
+        return Hold(record.id, cause, ways, before, final, record.frozen)
+
+    def execution_of(self, hold: Hold) -> Execution | None:
+        executions = self._w.executions.newest(_LOOKS_BACK)
+        return next((one for one in executions if id_for(one.id) == hold.deployment), None)
+
+    def is_deploying(self) -> bool:
+        return bool(unsettled(self._fleet.services()))
+
+    def services(self) -> tuple[ServiceTasks, ...]:
+        services, record = self._fleet.services(), self._deployments.newest()
+        _, each = self._fleet.tasks(services, deploying=False)
+        if not (record and record.is_open):
+            return each
+        return tuple(
+            replace(tasks, may_retire=record.may_retire(service, services))
+            for tasks, service in zip(each, services, strict=True)
+        )
+
+    def running(self) -> str:
+        return running(self._w)
+
+    def refusals(self, revision: str) -> list[str]:
+        services = self._fleet.services()
+        revisions = {one.name: one.primary.revision for one in services}
+        return why_unfit(self._w, services, revisions | {services[0].name: revision})
+
+    def others(self, request: Request, revision: str, *, same: bool) -> str:
+        services = self._fleet.services()
+        if not (names := [one.name for one in services[1:]]):
+            return ""
+        if beside := revisions_beside(self._deployments, services, request, revision):
+            each = (f"{name} gets {beside[name].rpartition('/')[2]}" for name in names)
+            return f"{and_list(list(each))}, as before"
+        what = "their own revisions again" if same else "this image, and no other change"
+        return f"{and_list(names)} get {what}"
+
+
+@dataclass(frozen=True, slots=True)
+class RollingStopper(DeploymentStopper):
+    """Also stops a held deployment, and never the execution that guards somebody else's."""
+
+    deployments: RollingDeployments
+
+    def stop(self, execution: Execution) -> StopResult:
+        if execution.request.get(FOLLOW):
+            execution = self._once_recorded(execution)
+        record = self.deployments.newest()
+        if record is None or record.id != id_for(execution.id):
+            return DeploymentStopper.stop(self, execution)
+        is_held = record.holds(self.deployments.fleet.services())
+        if record.status is not Status.RUNNING and not is_held:
+            return DeploymentStopper.stop(self, execution)
+        if record.restores:
+            then = "`quorumshift resume` goes on with it" if is_held else "let it end"
+            text = f"deployment {record.id} is itself a rollback, so it was not stopped; {then}"
+            return StopResult(StopEffect.NOTHING, text, record.id)
+        if record.mark.irreversible and self._has_no_old_voter(record):
+            return too_late(record.id)
+        self._record(record.id)
+        self.deployments.stop(record.id)
+        who = "the execution" if execution.running and not is_held else "a new execution"
+        text = f"deployment {record.id} is being rolled back, one node at a time; {who} follows it"
+        return StopResult(StopEffect.STOPPED_DEPLOYMENT, text, record.id)
+
+    def _once_recorded(self, execution: Execution) -> Execution:
+        """ECS is deploying already, so to stop only the execution would stop nothing."""
+        deadline, notified = self.clock.now() + CREATION_SECONDS, False
+        while execution.running and self.clock.now() < deadline:
+            if self.deployments.find(id_for(execution.id)):
+                break
+            if not notified:
+                self.tell("the execution has just begun; its deployment is stopped in a moment")
+            notified = True
+            self.clock.sleep(PAUSE)
+            execution = self.executions.describe(execution.id)
+        return execution
+
+    def _has_no_old_voter(self, record: Record) -> bool:
+        """Until ECS shows the deployment, every task looks current."""
+        shown = {one.name: one.primary.id for one in self.deployments.fleet.services()}
+        if not record.targets or any(shown[name] != to.id for name, to in record.targets.items()):
+            return False
+        seen = self.look(record.id)
+        old = any(node.colour is Colour.BLUE for node in seen.voters)
+        return bool(seen.voters) and not seen.membership_unknown and not old

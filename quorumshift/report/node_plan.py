@@ -1,0 +1,328 @@
+"""Predicts the steps of a rolling deployment, and writes the page of ``quorumshift plan`` for it.
+
+The prediction asks ``next_move``, as the deployment does, and assumes that all goes well: ECS stops
+an outdated task as soon as it has no lock, and a new task is ready and catches up at once.
+"""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from quorumshift.domain.cluster.health import health_of
+from quorumshift.domain.cluster.observation import (
+    ClusterObservation,
+    Colour,
+    Node,
+    RaftRole,
+    Report,
+    quorum,
+)
+from quorumshift.domain.cluster.policy import Capabilities, Policy
+from quorumshift.domain.handover.facts import Facts, derive_facts
+from quorumshift.domain.handover.locks import is_locked, is_pinned
+from quorumshift.domain.handover.rolling import Gate, ServiceTasks, next_move
+from quorumshift.domain.handover.steps import PathRow, Plan, PlanDecision, Step, StepKind
+from quorumshift.domain.text import and_list, one_line
+from quorumshift.report.forecast import NodeTurn, PlanPreview, PredictedOutcome
+from quorumshift.report.nodes import NodeRow, Nodes, node_rows, node_table
+from quorumshift.report.plan import HEADS, LEGEND, columns, counted, labelled, row_cells, step_text
+
+_MOVES_A_NODE = 20
+"""More than a node needs. It ends a prediction that makes no progress."""
+_COLUMNS = ("#", "step", "voters", "learners", "leader", "quorum", "tolerance")
+
+
+def outdating(services: Sequence[ServiceTasks], names: Collection[str]) -> list[ServiceTasks]:
+    """Return the services once those with these names have a new deployment."""
+    return [
+        replace(one, outdated=one.tasks, may_retire=True) if one.name in names else one
+        for one in services
+    ]
+
+
+def preview_nodes(
+    seen: ClusterObservation,
+    services: Sequence[ServiceTasks],
+    dialect: Capabilities,
+    policy: Policy,
+    *,
+    managed: bool,
+    under_way: bool = False,
+) -> PlanPreview:
+    """Plan the replacement of all outdated tasks. ``services`` must have every task of ``seen``.
+    ``under_way``: the current tasks are a deployment's, so one that is not up yet will be."""
+    future = _Future(seen, services, dialect, policy, managed)
+    present = future.seen
+    first = next_move(future.facts, services, Gate.OPEN, managed=managed)
+    stuck = future.run(under_way)
+    step = first.step
+    if stuck:
+        decision, reason, step = PlanDecision.BLOCKED, stuck, None
+    elif step:
+        decision, reason = PlanDecision.STEP, first.reason
+    elif len(future.path) > 1 or future.order:
+        decision, reason = PlanDecision.WAIT, first.reason
+    else:
+        decision, reason = PlanDecision.DONE, "Only current tasks vote."
+    needs_green = derive_facts(present, dialect, policy).needs_green
+    imagined = (replace(node, role=RaftRole.NON_MEMBER) for node in future.imagined)
+    return PlanPreview(
+        goal=Colour.GREEN,
+        safe=not stuck,
+        imagined=tuple(node.address for node in future.imagined),
+        plan=Plan(decision, step, reason, "", tuple(future.path), needs_green),
+        outlook=PredictedOutcome.WAITS if stuck else PredictedOutcome.GOES_ON,
+        forecast=(),
+        ending=None,
+        observation=replace(present, nodes=(*present.nodes, *imagined)),
+        dialect=dialect,
+        policy=policy,
+        order=tuple(future.order),
+    )
+
+
+class _Future:
+    """The cluster and its services, as the steps and ECS change them."""
+
+    def __init__(
+        self,
+        seen: ClusterObservation,
+        services: Sequence[ServiceTasks],
+        dialect: Capabilities,
+        policy: Policy,
+        managed: bool,
+    ) -> None:
+        self._dialect, self._policy, self._managed = dialect, policy, managed
+        self._services = {one.name: one for one in services}
+        outdated = {task for one in services for task in one.outdated}
+        coloured = (
+            replace(node, colour=Colour.BLUE if node.task in outdated else Colour.GREEN)
+            if node.task
+            else node
+            for node in seen.nodes
+        )
+        self.seen = replace(seen, nodes=tuple(coloured))
+        self.path: list[PathRow] = []
+        self.order: list[NodeTurn] = []
+        self.imagined: list[Node] = []
+        self._come: set[str] = set()
+        health = health_of(seen, policy)
+        self._leader = health.leader.address if health.leader else ""
+        self._pattern = health.leader.report if health.leader else None
+        self._unhealthy = {node.address for node in seen.voters if node not in health.healthy}
+
+    @property
+    def facts(self) -> Facts:
+        return derive_facts(self.seen, self._dialect, self._policy)
+
+    def run(self, under_way: bool) -> str:
+        """Go to the end. Returns what would be awaited for ever, or empty."""
+        if self.facts.known:
+            self._add_row(None)
+        for _ in range(_MOVES_A_NODE * (len(self.seen.nodes) + 1)):
+            facts, services = self.facts, list(self._services.values())
+            move = next_move(facts, services, Gate.OPEN, managed=self._managed)
+            if not facts.known:
+                return " ".join(facts.problems) or facts.health.why_leaderless
+            if move.step:
+                self._apply(move.step)
+                self._add_row(move.step)
+            elif not (under_way and self._come_up()) and not self._schedule():
+                done = move.whole and not any(one.outdated for one in services)
+                return "" if done else move.reason
+        return "The steps go round in a circle."
+
+    def _apply(self, step: Step) -> None:
+        if step.kind is StepKind.TRANSFER:
+            self._leader = step.address
+        for node in self.seen.nodes:
+            if node.task in step.tasks or node.address == step.address:
+                self._put(node, self._after(step.kind, node))
+        for node in self.seen.nodes:
+            released = step.kind is StepKind.RELEASE and node.task in step.tasks
+            ended = step.kind is StepKind.END and node.address == step.address
+            if ended or (released and self._may_stop(node)):
+                self._stop(node)
+        self._refresh_reports()
+
+    def _after(self, kind: StepKind, node: Node) -> Node | None:
+        match kind:
+            case StepKind.LOCK:
+                return replace(node, locked_until=self.seen.at + self._policy.lock_minutes * 60)
+            case StepKind.RELEASE:
+                return replace(node, locked_until=node.foreign_until)
+            case StepKind.ADMIT:
+                role = RaftRole.LEARNER if self._dialect.learners_at_a_time else RaftRole.VOTER
+                return replace(node, role=role, raft_id=f"?{node.address}")
+            case StepKind.PROMOTE:
+                return replace(node, role=RaftRole.VOTER)
+            case StepKind.REMOVE:
+                left = replace(node, role=RaftRole.NON_MEMBER, raft_id=None, report=None)
+                return left if node.task else None
+        return node
+
+    def _schedule(self) -> bool:
+        """Do what ECS would do next: start a task, or else stop one. Returns whether it would."""
+        for service in self._services.values():
+            room = service.surges or len(service.tasks) < service.desired
+            if room and len(service.tasks - service.outdated) < service.desired:
+                self._start(service)
+                self._refresh_reports()
+                return True
+        for node in self.seen.nodes:
+            if self._may_stop(node):
+                self._stop(node)
+                self._refresh_reports()
+                return True
+        return False
+
+    def _come_up(self) -> bool:
+        """Let a current task become ready and healthy. Returns whether one was not."""
+        for node in self.seen.nodes:
+            lags = node.role is RaftRole.LEARNER
+            absent = not self._managed and node.role is RaftRole.NON_MEMBER
+            down = not node.ready or node.address in self._unhealthy or lags or absent
+            if node.colour is Colour.GREEN and down and node.address not in self._come:
+                self._come.add(node.address)
+                self._unhealthy.discard(node.address)
+                self._put(node, None)
+                self._add(replace(node, ready=True))
+                self._refresh_reports()
+                return True
+        return False
+
+    def _may_stop(self, node: Node) -> bool:
+        at = self.seen.at
+        protected = is_locked(node, at) or is_pinned(node, at)
+        return node.task is not None and node.colour is Colour.BLUE and not protected
+
+    def _start(self, service: ServiceTasks) -> None:
+        name = f"new-{len(self.imagined) + 1}"
+        node = Node(name, Colour.GREEN, RaftRole.NON_MEMBER, name, ready=True)
+        self.imagined.append(node)
+        self._services[service.name] = replace(service, tasks=service.tasks | {name})
+        self._add(node)
+
+    def _add(self, node: Node) -> None:
+        """With static membership a new task comes back as the member that lacks one."""
+        gone = next((one for one in self.seen.voters if not one.task), None)
+        if gone and not self._managed and node.role is RaftRole.NON_MEMBER:
+            self._put(gone, replace(node, role=gone.role, raft_id=gone.raft_id))
+        else:
+            self.seen = replace(self.seen, nodes=(*self.seen.nodes, node))
+
+    def _stop(self, node: Node) -> None:
+        service = next(one for one in self._services.values() if node.task in one.tasks)
+        self._services[service.name] = replace(
+            service, tasks=service.tasks - {node.task}, outdated=service.outdated - {node.task}
+        )
+        is_member, leads = node.role is not RaftRole.NON_MEMBER, node.address == self._leader
+        self.order.append(NodeTurn(node.address, service.name, is_member, leads))
+        self._unhealthy.add(node.address)
+        dead = Node(node.address, Colour.NONE, node.role, raft_id=node.raft_id)
+        self._put(node, dead if is_member else None)
+        if leads:
+            healthy = (one for one in self.seen.voters if one.address not in self._unhealthy)
+            winner = max(healthy, key=lambda one: one.colour is Colour.GREEN, default=node)
+            self._leader = winner.address
+
+    def _put(self, old: Node, new: Node | None) -> None:
+        nodes = (new if node.address == old.address else node for node in self.seen.nodes)
+        self.seen = replace(self.seen, nodes=tuple(filter(None, nodes)))
+
+    def _refresh_reports(self) -> None:
+        """Every member that was not unhealthy has caught up, and follows the leader."""
+        leader, pattern = self.seen.node(self._leader), self._pattern
+        if leader is None or pattern is None:
+            return
+
+        def report(node: Node) -> Report | None:
+            if node.raft_id is None or node.address in self._unhealthy:
+                return node.report and replace(node.report, leader=None, voters=None)
+            return replace(pattern, raft_id=node.raft_id, leader=leader.raft_id, voters=None)
+
+        nodes = (replace(node, report=report(node)) for node in self.seen.nodes)
+        self.seen = replace(self.seen, nodes=tuple(nodes))
+
+    def _add_row(self, step: Step | None) -> None:
+        seen, voters = self.seen, self.seen.voters
+        healthy = [node for node in voters if node.address not in self._unhealthy]
+        needed = quorum(len(voters))
+
+        def addresses(nodes: Sequence[Node]) -> tuple[str, ...]:
+            return tuple(sorted(node.address for node in nodes))
+
+        def stands_without(colour: Colour) -> bool:
+            return sum(node.colour is not colour for node in healthy) >= needed
+
+        stood = not self.path or self.path[-1].quorum_without_green
+        self.path.append(
+            PathRow(
+                step=step,
+                voters=addresses(voters),
+                learners=addresses([n for n in seen.nodes if n.role is RaftRole.LEARNER]),
+                leader=self._leader,
+                locked=addresses([n for n in seen.nodes if is_locked(n, seen.at)]),
+                unhealthy=addresses([n for n in voters if n not in healthy]),
+                blue=sum(node.colour is Colour.BLUE for node in voters),
+                green=sum(node.colour is Colour.GREEN for node in voters),
+                quorum=needed,
+                tolerance=len(healthy) - needed,
+                quorum_without_green=stands_without(Colour.GREEN),
+                quorum_without_blue=stands_without(Colour.BLUE),
+                point_of_no_return=bool(step) and stood and not stands_without(Colour.GREEN),
+            )
+        )
+
+
+def summary(prospect: PlanPreview) -> str:
+    """Say in which order the nodes are replaced, and how safe that is."""
+    if not prospect.safe or not prospect.order:
+        return ""
+    several = len({turn.service for turn in prospect.order}) > 1
+    names = [f"{t.service} ({t.address})" if several else t.address for t in prospect.order]
+    lowest = min(row.tolerance for row in prospect.plan.path)
+    text = f"{', then '.join(names)}; tolerance never below {lowest}"
+    if lowest < 1:
+        text += ", so one more failure at that moment loses the quorum"
+    if any(turn.leads for turn in prospect.order):
+        text += "; leadership cannot be moved, so writes wait for an election"
+    return text
+
+
+def as_text(prospect: PlanPreview, about: str, rows: Sequence[NodeRow], width: int) -> str:
+    """Render the page. ``about``: which deployment is planned. ``rows``: see :func:`rows_of`."""
+    found, nodes = prospect.plan, Nodes(prospect.observation)
+    what = f"{step_text(found.step, nodes)}. " if found.step else ""
+    head = [about, f"{HEADS[found.decision]}: {what}{found.sentence}"]
+    if not prospect.safe:
+        head.append("No further lock would be released until that has changed.")
+    if prospect.irreversible:
+        head.append("This deployment cannot be undone once the last old voter has left.")
+    restarted = [nodes[turn.address] for turn in prospect.order if turn.restarts]
+    facts = {
+        "order": summary(prospect),
+        "restart": f"{and_list(restarted)}: the task stops while it votes" if restarted else "",
+        "assumes": counted(len(prospect.imagined), "new task") if prospect.imagined else "",
+    }
+    parts = [
+        [line for text in head for line in textwrap.wrap(one_line(text), width)],
+        [line for name, text in facts.items() for line in labelled(name, text, width)],
+        node_table(rows, prospect.imagined),
+        _table(found.path, nodes) if len(found.path) > 1 else [],
+    ]
+    return "\n\n".join("\n".join(lines) for lines in parts if lines)
+
+
+def rows_of(prospect: PlanPreview) -> tuple[NodeRow, ...]:
+    """Return the nodes of a plan, with those that it assumes."""
+    return node_rows(prospect.observation, prospect.policy, deploying=True)
+
+
+def _table(path: Sequence[PathRow], nodes: Nodes) -> list[str]:
+    cells = (row_cells(at, row, nodes)[: len(_COLUMNS)] for at, row in enumerate(path))
+    lines = columns([_COLUMNS, *cells], 2)
+    marks = [f"{mark} {says}" for mark, says in LEGEND.items() if any(mark in t for t in lines)]
+    return lines + ["   ".join(marks)] * bool(marks)

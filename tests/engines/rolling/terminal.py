@@ -1,0 +1,200 @@
+"""Runs the real commands against the crash matrix's world, in its time."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import json
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+from unittest import mock
+
+from greenlet import getcurrent
+
+from quorumshift.cli.main import main
+from quorumshift.cli.service import Service
+from tests.crash.aws import ALARM, when
+from tests.crash.faults import read
+from tests.crash.machines import ARNS, DEPLOY, Execution
+from tests.crash.recording import Invocation
+from tests.crash.rolling.world import FIRST, KINDS, RollingWorld
+from tests.report.matching import misfits
+from tests.sample import ACCOUNT, REPOSITORY
+
+_CONFIGURATION = """
+format = 3
+[service]
+name = "sample"
+[raft]
+dialect = "etcd"
+port = 2379
+[deployment]
+engine = "rolling"
+{deployment}
+[alarms]
+own = ["{alarm}"]
+"""
+_PER_NODE = """
+[names]
+family = "sample"
+[cluster]
+services = {services}
+membership = "{membership}"
+[adopt]
+service = true
+cluster = true
+vpc = "vpc-0123456789abcdef0"
+private_subnets = ["subnet-0123456789abcdef0", "subnet-0123456789abcdef1"]
+tasks_security_group = "sg-0123456789abcdef0"
+"""
+_LONGEST_SECONDS = 4 * 3600
+
+
+class _History(list):
+    """The states that an execution enters, and their events as GetExecutionHistory has them."""
+
+    def __init__(self, one: Execution, now: Callable[[], float]) -> None:
+        self.events: list[dict[str, Any]] = []
+        self._one, self._now = one, now
+
+    def append(self, name: str) -> None:
+        if self:
+            left = {"name": self[-1], "output": json.dumps(self._one.data)}
+            self._add("TaskStateExited", stateExitedEventDetails=left)
+        self._add("TaskStateEntered", stateEnteredEventDetails={"name": name})
+        super().append(name)
+
+    def _add(self, kind: str, **details: Any) -> None:
+        number = len(self.events) + 1
+        self.events.append({"id": number, "type": kind, "timestamp": self._now(), **details})
+
+
+class Terminal:
+    """``printed``: all text that the commands have printed."""
+
+    def __init__(self, world: RollingWorld, folder: Path, deployment: str) -> None:
+        self.world, self.folder, self.printed = world, folder, ""
+        text = _CONFIGURATION.format(alarm=ALARM, deployment=deployment)
+        if services := list(world.settings.services):
+            membership = world.settings.membership
+            text += _PER_NODE.format(services=json.dumps(services), membership=membership)
+        self._configuration = folder / "quorumshift.toml"
+        self._configuration.write_text(text, encoding="utf-8")
+        self._histories: dict[str, _History] = {}
+        start, steps = world.machines.start, world.aws.operations["stepfunctions"]
+        describe = steps["describe_execution"]
+
+        def started(machine: str, name: str, given: str) -> Execution | None:
+            one = start(machine, name, given)
+            if one and one.arn not in self._histories:
+                one.states = self._histories[one.arn] = _History(one, lambda: world.hub.now)
+            return one
+
+        def described(executionArn: str) -> dict[str, Any]:
+            found, end = describe(executionArn), world.machines.named(executionArn).ended
+            return found | ({"error": end.error, "cause": end.cause} if end else {})
+
+        def invoke(FunctionName: str, Payload: bytes) -> dict[str, Any]:
+            assert FunctionName == "sample-observe"
+            answer = world.functions.call("Observe", json.loads(Payload))
+            return {"Payload": io.BytesIO(json.dumps(answer).encode())}
+
+        world.machines.start = started
+        world.aws.operations["lambda"] = {"invoke": invoke}
+        steps["describe_execution"] = described
+        steps["get_execution_history"] = lambda executionArn, **_: {
+            "events": self._histories[executionArn].events[::-1]
+        }
+
+    def run(self, code: int, line: str) -> str:
+        """Run a command that must exit with ``code``. Returns what it printed, in one line."""
+        return " ".join("".join(self._run(code, line)[::-1]).split())
+
+    def json(self, code: int, line: str) -> Any:
+        """The same with JSON output, which must fit the command's schema."""
+        found = json.loads(self._run(code, f"{line} --output json")[0])
+        assert misfits(line.split()[0], found) == []
+        return found
+
+    def _run(self, code: int, line: str) -> tuple[str, str]:
+        world, out, err = self.world, io.StringIO(), io.StringIO()
+
+        def command() -> int:
+            world.functions.running[id(getcurrent())] = Invocation("command", world.hub.now)
+            return main([*line.split(), "--config", str(self._configuration)])
+
+        with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
+            process = world.hub.spawn(command)
+            self.until(lambda: process.over)
+        shown = f"$ quorumshift {line}\n{err.getvalue()}{out.getvalue()}"
+        self.printed += "" if "--output json" in line else shown
+        assert (process.value, process.error) == (code, None), shown
+        return out.getvalue(), err.getvalue()
+
+    def until(self, holds: Callable[[], object]) -> None:
+        """Let time pass."""
+        self.world.hub.run(lambda: bool(holds()), _LONGEST_SECONDS)
+        assert holds()
+
+    def wait(self, seconds: float) -> None:
+        """Let this much time pass."""
+        pause = self.world.hub.spawn(lambda: self.world.hub.sleep(seconds))
+        self.until(lambda: pause.over)
+
+    def somebody_deploys(self) -> None:
+        """Update all services past quorumshift, and wait for the execution."""
+        self.world.update_all(self.world.register(FIRST))
+        self.until(lambda: self.world.first.status == "RUNNING")
+
+    def until_ended(self) -> None:
+        """Let time pass until no execution of ``deploy`` runs."""
+        deploys = self.world.machines.all.values()
+        self.until(lambda: all(one.status != "RUNNING" for one in deploys if one.machine == DEPLOY))
+
+    def revisions(self) -> list[str]:
+        """The number of each task's revision."""
+        return [task.set.revision.rpartition(":")[2] for task in self.world.service.staying]
+
+    def message(self, subject: str) -> str:
+        """The last notification with this in its subject, in one line."""
+        found = [text for _, title, text in self.world.aws.messages if subject in title]
+        return " ".join(found[-1].split())
+
+
+@contextlib.contextmanager
+def terminal(
+    shape: str, folder: Path, faults: str = "", deployment: str = ""
+) -> Iterator[Terminal]:
+    """A cluster at rest. ``faults`` strike at once. ``deployment``: more keys of that table."""
+    world = RollingWorld(engine=f"rolling:{shape}", strict=True)
+    hub = world.hub
+    account = SimpleNamespace(
+        client=lambda name, *_: world.calls.client(name),
+        arn=lambda _, what: ARNS[what.rpartition("-")[2]],
+        repository=lambda _: REPOSITORY,
+        id=ACCOUNT,
+        region="us-east-1",
+    )
+    clock = SimpleNamespace(now=lambda _: when(hub.now))
+    places = {
+        "time.time": lambda: hub.now,
+        "time.monotonic": lambda: hub.now,
+        "time.sleep": hub.sleep,
+        **{
+            f"quorumshift.cli.commands.{one}.datetime": clock
+            for one in ("deploy", "resume", "replace")
+        },
+    }
+    with world.patched(), contextlib.ExitStack() as stack:
+        stack.enter_context(mock.patch.object(Service, "account", account))
+        stack.enter_context(mock.patch("quorumshift.engines.rolling.states.print", create=True))
+        for place, value in places.items():
+            stack.enter_context(mock.patch(place, value))
+        stack.callback(hub.close)
+        hub.after(600, world._keep)
+        for fault in read(faults, KINDS):
+            world.deeds.do(fault)
+        yield Terminal(world, folder, deployment)
+        assert world.watcher.wrong == {}

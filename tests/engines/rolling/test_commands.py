@@ -1,0 +1,272 @@
+"""The commands with rolling deployments, against the real state machine and handlers."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from dataclasses import replace
+
+import pytest
+
+from tests.crash.aws import ALARM
+from tests.crash.rolling.scheduler import SHAPES
+from tests.engines.rolling.terminal import terminal
+
+DEPLOY = f"deploy --image sha256:{'a' * 64} --yes"
+BOTH = pytest.mark.parametrize("shape", ["double", "static"])
+OF_BLUE_GREEN = re.compile(r"(?i)traffic|hook|listener|codedeploy|blue|green|watchdog|handover")
+APPROVALS = re.compile(r"(?i)before-(traffic|handover)|handover-?approval")
+OLD, NEW = ["11"] * 3, ["12"] * 3
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    """Opens a terminal. Nothing in it, and no notification, may speak of blue/green."""
+    with contextlib.ExitStack() as stack:
+        opened = []
+
+        def open_(shape, faults="", deployment=""):
+            opened.append(stack.enter_context(terminal(shape, tmp_path, faults, deployment)))
+            return opened[-1]
+
+        yield open_
+        for one in opened:
+            texts = (one.printed, *(text for _, _, text in one.world.aws.messages))
+            assert OF_BLUE_GREEN.findall(APPROVALS.sub("", "\n".join(texts))) == []
+
+
+@pytest.fixture
+def held(cluster):
+    """Somebody else's version has made the alarm fire."""
+
+    def open_(shape, fault="bad:alarm@0"):
+        at = cluster(shape, fault)
+        at.somebody_deploys()
+        at.until_ended()
+        return at
+
+    return open_
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+def test_plan_foretells_the_steps_that_the_deployment_does(cluster, shape):
+    at = cluster(shape)
+    plan, done = at.json(0, "plan"), at.json(0, DEPLOY)
+    foretold = [row["step"] for row in plan["plan"]["path"][1:]]
+    steps = [entry["data"] for entry in done["timeline"] if entry["kind"] == "step"]
+
+    def of_old_nodes(some):
+        return [(one["kind"], one["address"]) for one in some if one["address"][:5] == "10.0."]
+
+    assert [one["kind"] for one in foretold] == [one["kind"] for one in steps]
+    assert of_old_nodes(foretold) == of_old_nodes(steps)
+    assert [turn["address"] for turn in plan["order"]] == ["10.0.0.2", "10.0.0.3", "10.0.0.1"]
+    lowest = min(row["tolerance"] for row in plan["plan"]["path"])
+    assert lowest == (0 if SHAPES[shape].stops_first else 1)
+    assert (done["nodeByNode"]["replaced"], at.revisions()) == (3, NEW)
+
+
+@pytest.mark.parametrize("shape", ["double", "static", "each-stop-first"])
+def test_status_and_plan_work_at_every_moment_of_a_deployment(cluster, shape):
+    at = cluster(shape)
+    at.run(0, f"{DEPLOY} --no-wait")
+    at.until(lambda: at.world.first.state == "PollDeployment")
+    while at.world.first.state == "PollDeployment":
+        assert "is under way" in at.run(0, "plan")
+        at.run(0, "status")
+        at.wait(4)
+        at.until(lambda: at.world.first.state in ("PollDeployment", "Deployed"))
+    assert "is under way: 1 of 3 nodes are replaced" in at.printed
+
+
+@BOTH
+def test_a_deployment_and_its_rollback(cluster, shape):
+    at = cluster(shape)
+    assert "tolerance never below" in at.run(0, f"{DEPLOY} --dry-run")
+    assert at.world.first.status == "NONE"
+    assert "Node 3 done" in at.run(0, DEPLOY)
+    assert "Now running: sample:12 (3 tasks)" in at.message("deployed")
+    assert "sample:12 voter locked until" in at.run(0, "status")
+    said = at.run(0, "rollback --yes")
+    assert ("node-2 gets sample:11 and node-3 gets sample:11" in said) is (shape == "static")
+    assert at.revisions() == OLD
+    assert at.run(0, "history").count("Deployed") == 2
+
+
+@BOTH
+@pytest.mark.parametrize("ours", [True, False])
+def test_stop_rolls_back_whoever_has_started_it(cluster, shape, ours):
+    at = cluster(shape)
+    if ours:
+        at.run(0, f"{DEPLOY} --no-wait")
+        at.until(lambda: "12" in at.revisions())
+    else:
+        at.somebody_deploys()  # its execution has no deployment yet
+    said = at.run(3, "stop --initiator ada --reason typo")
+    assert "Rolled back (StoppedByRequest)" in said
+    assert "stopped by ada" in at.message("rolled back")
+    assert "one node at a time" in at.message("rolling back")
+    assert at.revisions() == OLD
+
+
+@BOTH
+def test_every_command_says_that_it_is_held_and_what_to_do(held, shape):
+    at = held(shape)
+    ways = "or run `quorumshift stop` to roll it back, or `quorumshift resume` to go on"
+    for said in (
+        at.message("held (DeploymentHeld)"),
+        at.run(1, "watch"),
+        at.run(0, "status"),
+        at.run(4, "approve"),
+        at.run(4, "replace 10.0.0.1 --yes"),
+    ):
+        assert "an alarm fired: sample-5xx" in said
+        assert ways in said
+    assert "the votes stay locked" in at.message("held")
+    assert "Held sample:12" in at.run(0, "history")
+    assert "what `quorumshift resume` would do" in at.run(0, "plan")
+    assert at.json(0, "status")["hold"]["before"].endswith("sample:11")
+    assert at.json(1, "watch")["nodeByNode"]["held"]
+
+
+@BOTH
+def test_stop_rolls_a_held_deployment_back_even_behind_a_refused_execution(held, shape):
+    at = held(shape)
+    at.world.begin("typo", {"imag": "v2"})
+    at.until_ended()
+    assert "Restored" in at.run(3, "stop")
+    assert at.revisions() == OLD
+    assert "brings back the revisions from before" in at.message("started")
+    assert "quorumshift rollback" not in at.message("restored")
+
+
+@BOTH
+def test_a_second_stop_leaves_the_rollback_alone(held, shape):
+    at = held(shape)
+    at.run(0, "stop --no-wait")
+    at.until(lambda: len([one for one in at.world.machines.all if "follow" in one]) == 2)
+    assert "is itself a rollback" in at.run(0, "stop --no-wait")
+    at.until_ended()
+    assert at.revisions() == OLD
+
+
+@BOTH
+@pytest.mark.parametrize(
+    ("line", "revisions"), [("resume --yes", NEW), ("rollback --yes", OLD), (DEPLOY, ["13"] * 3)]
+)
+def test_the_other_ways_to_end_a_hold(held, shape, line, revisions):
+    at = held(shape)
+    assert "Deployed" in at.run(0, line)
+    assert at.revisions() == revisions
+    assert "no deployment is held" in at.run(4, "resume --yes")
+
+
+@BOTH
+def test_tasks_that_failed_before_do_not_hold_a_resumed_deployment(held, shape):
+    at = held(shape, "bad:crashes@0")
+    assert "3 new tasks stopped" in at.message("held")
+    at.world.service.bad.clear()  # such as a secret that was missing
+    at.run(0, "resume --yes --reason the-secret-is-there")
+    assert at.revisions() == NEW
+
+
+@BOTH
+def test_approvals_hold_before_and_after_the_first_node(cluster, shape):
+    at = cluster(shape)
+    both = "--approval-at before-traffic --approval-at before-handover"
+    said = at.run(0, f"{DEPLOY} {both} --wait-until approval")
+    assert "needed before the first node is replaced" in said
+    assert "waits for `quorumshift approve` or" in at.run(0, "status")
+    assert "the first node is replaced next" in at.run(0, "approve")
+    at.run(0, "watch --wait-until handover-approval")
+    assert "the other nodes are replaced" in at.message("waits for your approval")
+    at.run(0, "reject --comment slow")
+    assert "Rolled back (Rejected)" in at.run(3, "watch")
+    assert at.revisions() == OLD
+
+
+def test_a_rollback_that_ignores_alarms_still_waits_for_the_approval_that_it_asks_for(cluster):
+    at = cluster("double")
+    at.run(0, DEPLOY)
+    said = at.run(0, "rollback --yes --ignore-alarms --approval --wait-until approval")
+    assert "approval: reached" in said
+
+
+@pytest.mark.parametrize("shape", ["static", "each"])
+@pytest.mark.parametrize("node", ["10.0.0.1", "node-1"])
+def test_replace_deploys_only_the_service_of_the_node(cluster, shape, node):
+    at = cluster(shape)
+    at.world.aws.alarms.add(ALARM)  # the node may be its cause
+    assert "Replaced." in at.run(0, f"replace {node} --yes")
+    addresses = sorted(task.address for task in at.world.service.staying)
+    assert (addresses, at.revisions()) == (["10.0.0.2", "10.0.0.3", "10.1.0.1"], OLD)
+    assert "a new task for node-1" in at.message("deployed")
+
+
+def test_with_a_node_down_only_that_one_can_be_replaced(cluster):
+    at = cluster("static", "freeze@0+9000#1")
+    at.wait(5)
+    (down,) = (row for row in at.json(0, "status")["nodes"] if row["service"] == "node-2")
+    assert "the cluster cannot spare it" in at.run(4, "replace node-3 --yes")
+    assert at.world.first.status == "NONE"
+    assert at.json(0, f"replace {down['address']} --yes")["ending"] == "replaced"
+
+
+def test_a_request_cannot_restart_a_service_beside_a_held_deployment(held):
+    at = held("static")
+    at.world.machines.start("deploy", "restart", '{"restart": "node-1"}')
+    at.world.machines.start("deploy", "unknown", '{"restart": "node-9"}')
+    at.until_ended()
+    assert "DeploymentActive" in at.run(4, "watch restart")
+    assert "must name one of cluster.services" in at.run(4, "watch unknown")
+
+
+def test_an_irreversible_deployment_is_not_stopped_after_its_last_old_voter(cluster):
+    at = cluster("static")
+    at.run(0, f"{DEPLOY} --irreversible --no-wait")
+    at.until(lambda: "11" not in at.revisions())
+    assert "cannot be undone any more" in at.run(0, "stop")
+    assert at.revisions() == NEW
+
+
+def test_a_superseded_deployment_is_not_called_rolled_back(cluster):
+    at = cluster("double")
+    at.run(0, f"{DEPLOY} --no-wait --execution-name first")
+    at.wait(20)
+    at.world.update_all(at.world.register("other"))
+    assert "Superseded (ReplacedByAnother)" in at.run(3, "watch first")
+    assert "A later deployment has the nodes now" in at.message("superseded")
+
+
+def test_a_freeze_holds_and_says_that_it_ends_by_itself(cluster, monkeypatch):
+    at = cluster("double", deployment='freeze = ["Fri 00:00 - Mon 06:00"]')
+    frozen = replace(at.world.settings, freezes="Fri 00:00 - Mon 06:00", deadline_minutes=20)
+    for name, value in frozen.environment().items():
+        monkeypatch.setenv(name, value)
+    at.somebody_deploys()
+    at.until_ended()
+    assert "it goes on when the freeze ends" in at.message("held")
+    assert "--override-freeze WHY goes on" in at.run(4, "resume --yes")
+    at.run(0, "resume --yes --override-freeze urgent")
+    monkeypatch.undo()
+
+
+@pytest.mark.parametrize(
+    ("code", "line", "why"),
+    [
+        (2, f"{DEPLOY} --wait-until Install", "has no such stage"),
+        (2, "watch --wait-until Install", "has no such stage"),
+        (2, f"{DEPLOY} --deployment-config canary:10%/5m", "must be left out"),
+        (2, "rollback --now --yes", "nothing makes it faster"),
+        (2, "plan --goal blue", "has one goal"),
+        (2, "plan --observation seen.json", "an observation lacks them"),
+        (2, "plan --deployment r-1", "r-1 is not under way"),
+        (2, "resume", "there is no terminal"),
+        (4, "recover", "changes no members"),
+    ],
+)
+def test_what_cannot_apply_is_refused_before_anything_changes(cluster, code, line, why):
+    at = cluster("static")
+    assert why in at.run(code, line)
+    assert at.world.first.status == "NONE"
+    at.printed = ""  # it names the option
