@@ -278,7 +278,7 @@ class Serving(TypedDict):
 
     ``taskDefinition``: the ARN of the revision.
     ``image``: its image.
-    ``users``: where user traffic goes, as measured now; with rolling deployments, which revisions run.
+    ``users``: where user traffic goes, as measured now; if rolling, which revisions run.
     """
 
     taskDefinition: str

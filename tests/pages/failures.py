@@ -20,12 +20,14 @@ from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.report.record import record
 from tests.crash.faults import read
+from tests.crash.rolling.world import KINDS, ROLLING, RollingWorld
 from tests.crash.world import World
 from tests.pages.blocks import ROOT
 from tests.sample import DEFINITION
 
 GOLDEN = ROOT / "tests" / "testdata" / "failures.txt"
 NOTHING, UNDONE = "Nothing was touched", "Its tasks hold all votes"
+RESTORED, HELD = "Now running: sample:11 (3 tasks). The votes stay locked", "It is held"
 Prepare = Callable[[World], object]
 
 
@@ -258,6 +260,25 @@ FAILURES = {
         "its rollback is",
         "stop:deployment@70 outage:raft@70+20000",
     ),
+    "rolling: an alarm": Failure(
+        "AlarmRang", "sample-5xx", RESTORED, "bad:alarm@0", engine="rolling:static"
+    ),
+    "rolling: the new tasks exit": Failure(
+        "TasksDoNotStart", "3 new tasks", RESTORED, "bad:crashes@0", engine="rolling:double"
+    ),
+    "rolling: a new node never joins": Failure(
+        "NodeNotReplaced", "for 5 minutes", RESTORED, "bad:joins@0", engine="rolling:static"
+    ),
+    "rolling: somebody else's node never joins": Failure(
+        "DeploymentHeld", "for 5 minutes", HELD, "bad:joins@0", engine="rolling:double,outside"
+    ),
+    "rolling: somebody deploys another revision meanwhile": Failure(
+        "ReplacedByAnother",
+        "superseded",
+        "The votes stay locked",
+        "update@20",
+        engine="rolling:double",
+    ),
 }
 
 
@@ -265,7 +286,8 @@ FAILURES = {
 def after(what: str) -> World:
     """The world when everything has ended."""
     failure = FAILURES[what]
-    world = World(read(failure.faults), engine=failure.engine)
+    kind = RollingWorld if failure.engine.startswith(ROLLING) else World
+    world = kind(read(failure.faults, KINDS), engine=failure.engine)
     failure.prepare(world)
     world.run()
     return world

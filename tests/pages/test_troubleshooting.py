@@ -15,6 +15,8 @@ from quorumshift.domain import errors
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment import poll
 from quorumshift.domain.messages.execution import Event, EventType
+from quorumshift.domain.messages.failure import HOW_TO_END_A_HOLD
+from quorumshift.engines.rolling import roller
 from quorumshift.report.github import as_markdown
 from quorumshift.report.record import as_text, failure_of, record
 from quorumshift.report.timeline import Timeline
@@ -41,6 +43,8 @@ def names() -> set[str]:
         and len(call.args) > 1
         and isinstance(call.args[1], ast.Constant)
     }
+    rolling = Path(str(roller.__file__)).read_text(encoding="utf-8")
+    judged |= set(re.findall(r'_fault\(\s*"(\w+)"', rolling))
     return (raised | judged | {poll.REPLACED}) - OF_COMMANDS - NEVER_LAST
 
 
@@ -84,7 +88,8 @@ def test_the_text_names_no_other_command_than_the_next_one(what: str) -> None:
     execution, place = told(what)
     failure = failure_of(execution, place)
     assert failure.state, "it is the stored value"
-    for named in re.findall(r"`(quorumshift \w+)", failure.text()):
+    text = failure.text().replace(HOW_TO_END_A_HOLD[1:], "")  # the operator chooses
+    for named in re.findall(r"`(quorumshift \w+)", text):
         assert failure.command.line.startswith(named)
 
 

@@ -64,13 +64,6 @@ def _run(service: Service, options: argparse.Namespace) -> int:
             "cluster.membership is static, so quorumshift changes no members; start the lost nodes "
             "again under their ids, or follow the server's own guide to recovery"
         )
-    if not service.settings.manages_members:
-        why = (
-            "nothing was done: with static membership quorumshift changes no members. Bring the "
-            "nodes back with their data, or use your server's own recovery. `quorumshift status` "
-            "shows who answers"
-        )
-        return say("recover", why, ExitCode.REFUSED)
     lambdas = service.account.client("lambda", _LONGEST_SECONDS)
     function = RecoverFunction(lambdas, service.names, tell)
     found = function.plan()

@@ -224,7 +224,7 @@ def _late(seen: DeploymentObservation) -> DeploymentAssessment | None:
 def _ending(seen: DeploymentObservation) -> DeploymentAssessment:
     if seen.deployment.replaced_by and seen.node_by_node:
         cause = f"a later deployment superseded this one ({_where(seen)})"
-        advice = "Follow that one with `quorumshift watch`."
+        advice = "Run `quorumshift status` to see how far that one is."
         return DeploymentAssessment(DeploymentDecision.FAILED, REPLACED, cause, advice)
     if seen.deployment.replaced_by:
         return DeploymentAssessment(

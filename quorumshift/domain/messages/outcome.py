@@ -151,7 +151,7 @@ def rolled_back(service: str, state: DeployState, policy: Policy, another: str =
     failure = _why_stopped(state, policy)
     replaced = failure.code == REPLACED
     now = _result(state, revision_names(state)[0])
-    if another:
+    if another and not (replaced and state.node_by_node):
         now = _superseded(state, another)
         now = now if replaced or state.node_by_node else f"It was rolled back. {now}"
     title = "replaced" if replaced else "rolled back"

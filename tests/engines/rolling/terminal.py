@@ -71,6 +71,15 @@ class _History(list):
         self.events.append({"id": number, "type": kind, "timestamp": self._now(), **details})
 
 
+class _Stream(io.StringIO):
+    """Keeps what the command writes, and drops what the functions log meanwhile."""
+
+    writer = None
+
+    def write(self, text: str) -> int:
+        return super().write(text) if getcurrent() is self.writer else len(text)
+
+
 class Terminal:
     """``printed``: all text that the commands have printed."""
 
@@ -119,9 +128,10 @@ class Terminal:
         return found
 
     def _run(self, code: int, line: str) -> tuple[str, str]:
-        world, out, err = self.world, io.StringIO(), io.StringIO()
+        world, out, err = self.world, _Stream(), _Stream()
 
         def command() -> int:
+            out.writer = err.writer = getcurrent()
             world.functions.running[id(getcurrent())] = Invocation("command", world.hub.now)
             return main([*line.split(), "--config", str(self._configuration)])
 
@@ -152,6 +162,10 @@ class Terminal:
         """Let time pass until no execution of ``deploy`` runs."""
         deploys = self.world.machines.all.values()
         self.until(lambda: all(one.status != "RUNNING" for one in deploys if one.machine == DEPLOY))
+
+    def history(self) -> list[dict[str, Any]]:
+        """The events of the first execution, oldest first."""
+        return self._histories[self.world.first.arn].events
 
     def revisions(self) -> list[str]:
         """The number of each task's revision."""
@@ -189,7 +203,6 @@ def terminal(
     }
     with world.patched(), contextlib.ExitStack() as stack:
         stack.enter_context(mock.patch.object(Service, "account", account))
-        stack.enter_context(mock.patch("quorumshift.engines.rolling.states.print", create=True))
         for place, value in places.items():
             stack.enter_context(mock.patch(place, value))
         stack.callback(hub.close)

@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import re
 from dataclasses import replace
 
 import pytest
 
+from quorumshift.cli.main import main
+from quorumshift_rehearsal.samples import ETCD
 from tests.crash.aws import ALARM
 from tests.crash.rolling.scheduler import SHAPES
 from tests.engines.rolling.terminal import terminal
+from tests.report.recorded import told
+from tests.report.test_picture import drawn, seen
 
 DEPLOY = f"deploy --image sha256:{'a' * 64} --yes"
 BOTH = pytest.mark.parametrize("shape", ["double", "static"])
@@ -66,6 +71,7 @@ def test_plan_foretells_the_steps_that_the_deployment_does(cluster, shape):
     assert (done["nodeByNode"]["replaced"], at.revisions()) == (3, NEW)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shape", ["double", "static", "each-stop-first"])
 def test_status_and_plan_work_at_every_moment_of_a_deployment(cluster, shape):
     at = cluster(shape)
@@ -101,7 +107,8 @@ def test_stop_rolls_back_whoever_has_started_it(cluster, shape, ours):
         at.run(0, f"{DEPLOY} --no-wait")
         at.until(lambda: "12" in at.revisions())
     else:
-        at.somebody_deploys()  # its execution has no deployment yet
+        at.somebody_deploys()  # with one service, its execution has no deployment yet
+        at.until(lambda: not at.world.faults_left())
     said = at.run(3, "stop --initiator ada --reason typo")
     assert "Rolled back (StoppedByRequest)" in said
     assert "stopped by ada" in at.message("rolled back")
@@ -157,6 +164,8 @@ def test_a_second_stop_leaves_the_rollback_alone(held, shape):
 def test_the_other_ways_to_end_a_hold(held, shape, line, revisions):
     at = held(shape)
     assert "Deployed" in at.run(0, line)
+    if "resume" in line:
+        at.world.watcher.wrong.pop("bad")  # the operator has overruled the alarm
     assert at.revisions() == revisions
     assert "no deployment is held" in at.run(4, "resume --yes")
 
@@ -167,6 +176,7 @@ def test_tasks_that_failed_before_do_not_hold_a_resumed_deployment(held, shape):
     assert "3 new tasks stopped" in at.message("held")
     at.world.service.bad.clear()  # such as a secret that was missing
     at.run(0, "resume --yes --reason the-secret-is-there")
+    at.world.watcher.wrong.pop("bad")  # the judge still counts those tasks
     assert at.revisions() == NEW
 
 
@@ -262,7 +272,6 @@ def test_a_freeze_holds_and_says_that_it_ends_by_itself(cluster, monkeypatch):
         (2, "plan --observation seen.json", "an observation lacks them"),
         (2, "plan --deployment r-1", "r-1 is not under way"),
         (2, "resume", "there is no terminal"),
-        (4, "recover", "changes no members"),
     ],
 )
 def test_what_cannot_apply_is_refused_before_anything_changes(cluster, code, line, why):
@@ -270,3 +279,45 @@ def test_what_cannot_apply_is_refused_before_anything_changes(cluster, code, lin
     assert why in at.run(code, line)
     assert at.world.first.status == "NONE"
     at.printed = ""  # it names the option
+
+
+def test_resume_is_only_for_rolling_deployments(capsys):
+    assert main(["resume", "--yes", "--config", str(ETCD.configuration)]) == 2
+    assert "only a rolling deployment is held" in capsys.readouterr().err
+
+
+def rolled_back_after_a_node(at):
+    at.run(0, f"{DEPLOY} --approval-at before-handover --wait-until handover-approval")
+    at.run(0, "reject --comment slow")
+    at.until_ended()
+
+
+@BOTH
+def test_the_picture_and_the_summary_show_the_nodes_and_the_steps(cluster, shape):
+    rolled_back_after_a_node(at := cluster(shape))
+    described = at.world.aws.operations["stepfunctions"]["describe_execution"](at.world.first.arn)
+    events, running = at.history(), {**described, "status": "RUNNING", "stopDate": None}
+    pictures = [drawn(seen(told(running, events[:end]))) for end in range(2, len(events), 4)]
+    for part in ("✔ Node 1", "waits for `quorumshift approve`", "to replace", "release 10.0.0.2"):
+        assert any(part in picture for picture in pictures), part
+    whole = told(described, events)
+    assert "### Checks" in whole.markdown()
+    times = [entry.at for entry in whole.timeline.entries]
+    assert times == sorted(times)
+    at.printed += "\n".join((*pictures, whole.markdown().split("<details>")[0], *whole.lines))
+
+
+@BOTH
+def test_the_report_has_the_steps_of_both_ways_and_keeps_each_name(cluster, shape):
+    rolled_back_after_a_node(at := cluster(shape))
+    at.run(0, f"report --share -o {at.folder}/page.html")
+    html = (at.folder / "page.html").read_text(encoding="utf-8")
+    story = json.loads(re.search(r'id="data">(.*?)</script>', html)[1])
+    last = {key: value for frame in story["frames"] for key, value in frame.items()}
+    (turn,) = last["turns"]
+    steps = [one["step"] for one in last["steps"]]
+    assert "release b2" in steps[: turn["done"]]
+    assert "release g1" in steps[turn["done"] :]
+    assert (story["nodeByNode"], "traffic" in last) == (True, False)
+    assert "10.0.0." not in html
+    at.printed += "\n".join(frame.get("says", "") for frame in story["frames"])
