@@ -38,6 +38,7 @@ from tests.rehearsal.quick import quick
 from tests.rehearsal.stage import SharedStage, Stage, Step, cases, unused
 from tests.rehearsal.test_account_probes import Hurried
 from tests.rehearsal.test_rehearsal import ended_as_documented
+from tests.rehearsal.test_rolling_commands import STEPS as OF_ROLLING
 from tests.report.matching import fitting, misfits
 
 OF_THE_REHEARSAL = {"rehearse"}
@@ -653,4 +654,5 @@ def test_every_verb_and_every_option_is_used_by_a_step():
         if verb not in OF_THE_REHEARSAL | WITHOUT_A_SERVICE and action.dest != "help"
     ]
     assert "deploy --image" in offered
-    assert unused(offered, (line for step in STEPS for line in step.uses)) == set()
+    used = (line for step in (*STEPS, *OF_ROLLING) for line in step.uses)
+    assert unused(offered, used) == set()

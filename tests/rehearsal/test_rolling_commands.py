@@ -1,0 +1,130 @@
+"""The commands with the engine ``rolling``, against a stage of each shape that runs what is
+packaged. tests/engines/rolling/test_commands.py has the cases that need no stage."""
+
+from __future__ import annotations
+
+import contextlib
+
+import pytest
+
+from awsstage.core.world import REGION
+from awsstage.testing.service import until
+from quorumshift.config import load
+from quorumshift_rehearsal.rolling.shapes import SHAPES, alarm_of
+from tests.rehearsal.stage import SharedStage, Stage, Step, cases
+
+SECONDS = 240.0
+
+
+def nodes(stage: Stage) -> list[dict]:
+    """The nodes, once there are three and each of them votes and is locked."""
+
+    def at_rest():
+        found = stage.json(0, "status")["nodes"]
+        locked = [one["standing"] == "voter" and one["lockedUntil"] is not None for one in found]
+        return found if locked == [True] * 3 else None
+
+    return until(at_rest, SECONDS)
+
+
+def versions(stage: Stage) -> set[str]:
+    """The numbers of the revisions that run."""
+    return {one["revision"].rpartition(":")[2] for one in nodes(stage)}
+
+
+def set_alarm(stage: Stage, state: str) -> None:
+    name = alarm_of(load(stage.described))
+    stage.client("cloudwatch").set_alarm_state(AlarmName=name, StateValue=state, StateReason="test")
+
+
+def somebody_deploys_and_is_held(stage: Stage, revision: int) -> None:
+    configuration, ecs = load(stage.described), stage.client("ecs")
+    set_alarm(stage, "ALARM")
+    for service in configuration.ecs_services:
+        ecs.update_service(
+            cluster=configuration.names.cluster,
+            service=service,
+            taskDefinition=f"{service}:{revision}",
+        )
+
+    def is_held():
+        found = stage.json(0, "status")
+        return found["hold"] and not found["execution"]
+
+    until(is_held, SECONDS)
+    set_alarm(stage, "OK")
+
+
+def while_nothing_runs(stage: Stage) -> None:
+    assert versions(stage) == {"2"}
+    page, _ = stage.run(0, "status")
+    assert "deployment none is under way" in page
+    assert stage.run(0, "verify")[0].startswith("Healthy")
+    leader = next(one["address"] for one in nodes(stage) if one["leads"])
+    assert stage.json(0, "plan")["order"][-1]["address"] == leader
+    assert "tolerance never below" in stage.run(0, "deploy", "--dry-run")[1]
+    assert stage.json(0, "watch")["nodeByNode"]["replaced"] == 3
+    stage.run(0, "report", "-o", str(stage.folder / "page.html"))
+    assert "no deployment is held" in stage.run(4, "resume", "--yes")[1]
+
+
+def a_held_deployment_is_stopped(stage: Stage) -> None:
+    somebody_deploys_and_is_held(stage, 1)
+    assert "`quorumshift resume` to go on" in " ".join(stage.run(0, "status")[0].split())
+    assert stage.run(3, "stop")[0].startswith("Restored")
+    assert versions(stage) == {"2"}
+
+
+def a_held_deployment_is_resumed(stage: Stage) -> None:
+    somebody_deploys_and_is_held(stage, 1)
+    with stage.on_a_terminal("no\n"):
+        _, said = stage.run(4, "resume", "--no-wait", "--web", "--override-freeze", "urgent")
+    assert "is held: an alarm fired" in said
+    why = ("--reason", "a false alarm", "--initiator", "ada")
+    where = ("--region", REGION, "--profile", "stage", "--debug")
+    done = stage.json(0, "resume", "--yes", "--wait", "--timeout", "10m", *why, *where)
+    assert done["request"]["description"].endswith("a false alarm")
+    assert versions(stage) == {"1"}
+
+
+def a_rollback_is_approved(stage: Stage) -> None:
+    stage.run(0, "rollback", "--yes", "--approval", "--wait-until", "approval")
+    assert "the first node is replaced next" in stage.run(0, "approve")[0]
+    stage.run(0, "watch")
+    assert versions(stage) == {"2"}
+
+
+def the_leader_is_replaced(stage: Stage) -> None:
+    before = nodes(stage)
+    (leader,) = (one for one in before if one["leads"])
+    assert stage.run(0, "replace", leader["address"], "--yes")[0].startswith("Replaced.")
+    stayed = {one["task"] for one in before} & {one["task"] for one in nodes(stage)}
+    assert stayed == {one["task"] for one in before if one is not leader}
+
+
+STEPS = (
+    Step(while_nothing_runs),
+    Step(a_held_deployment_is_stopped),
+    Step(
+        a_held_deployment_is_resumed,
+        uses=(
+            "resume --reason --initiator --override-freeze --yes --wait --no-wait --timeout --web",
+            "resume --config --region --profile --debug --output",
+        ),
+    ),
+    Step(a_rollback_is_approved, needs=(a_held_deployment_is_resumed,)),
+    Step(the_leader_is_replaced),
+)
+
+
+@pytest.fixture(scope="module", params=SHAPES)
+def shared(request, tmp_path_factory):
+    options = ("--engine", "rolling", "--shape", request.param)
+    with contextlib.closing(SharedStage(STEPS, tmp_path_factory, *options)) as found:
+        yield found
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("step", cases(STEPS))
+def test_against_what_is_packaged(step, shared, tmp_path, capsys):
+    shared.run(step, tmp_path, capsys)
