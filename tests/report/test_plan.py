@@ -125,6 +125,7 @@ def test_the_keys_of_the_json_do_not_change() -> None:
         "imagined",
         "irreversible",
         "observation",
+        "order",
         "outlook",
         "plan",
         "policy",

@@ -122,9 +122,9 @@ def _add_engine_to(verb: Any) -> None:
     verb.add_argument(
         "--engine",
         choices=(*ENGINES, CODEDEPLOY_TO_ECS, ROLLING),
-        help="who replaces the tasks: AWS CodeDeploy, Amazon ECS itself, or first the one and then "
-        "the other, which takes the service over; or ECS's rolling deployment (default: as the "
-        "configuration says)",
+        metavar="ENGINE",
+        help=f"who replaces the tasks: {' or '.join(ENGINES)}; {CODEDEPLOY_TO_ECS}, where ECS "
+        f"takes the service over; or {ROLLING} (default: as the configuration says)",
     )
     verb.add_argument(
         "--shape",
