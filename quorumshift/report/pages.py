@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from quorumshift.domain.cluster.health import Decision, Verdict
-from quorumshift.domain.data import from_json, to_json
+from quorumshift.domain.data import from_json, table, to_json
 from quorumshift.domain.deployment.approval import HANDOVER, HANDOVER_MINUTES, TRAFFIC, Pause
 from quorumshift.domain.deployment.marks import unread_text
 from quorumshift.domain.deployment.progress import TrafficStep
@@ -18,7 +18,7 @@ from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.lone_restart import RecoveryPlan
 from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.domain.text import one_line
-from quorumshift.report.findings import cluster_line, short, stop_request, table
+from quorumshift.report.findings import cluster_line, short, stop_request
 from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
 from quorumshift.report.record import clock, head, what
 from quorumshift.report.wrapping import WIDTH, folded

@@ -33,6 +33,7 @@ def gathered(monkeypatch):
     )
     service.configuration.deployment = Deployment()
     service.executions.newest.return_value = iter(())
+    service.node_by_node = None
     return preview.gather(service, Request("config", image="v2"))
 
 

@@ -87,7 +87,7 @@ def a_description_of_what_runs(stage: Stage) -> None:
     page, _ = stage.run(0, "doctor", "--config", target)
     assert "FAIL " not in page
     new = ("--name", "sample", "--server", "etcd", "--engine", "rolling")
-    _, why = stage.run(2, "init", *new, "--engine", "rolling", "--config", target)
+    _, why = stage.run(2, "init", *new, "--config", target)
     assert "exists and is not overwritten" in why
     elsewhere = str(stage.folder / "other.toml")
     _, why = stage.run(2, "init", "--from-service", "sample-cluster/nobody", "--config", elsewhere)
