@@ -522,7 +522,9 @@ class Wiring:
         observe: Callable[[str], ClusterObservation],
         notify: Callable[[str], None],
     ) -> DeploymentStopper:
-        return self.engine.stopper_class()(
+        from quorumshift.usecases.stopping import DeploymentStopper
+
+        return (self.engine.stopper_class() or DeploymentStopper)(
             executions=self.executions,
             deployments=self.deployments,
             look=observe,

@@ -147,11 +147,9 @@ class Engine:
         """Build what commands read instead of ``traffic_plan``. ``None``: it ``shifts_traffic``."""
         return None
 
-    def stopper_class(self) -> type[DeploymentStopper]:
-        """Return what stops its deployments for the operator."""
-        from quorumshift.usecases.stopping import DeploymentStopper
-
-        return DeploymentStopper
+    def stopper_class(self) -> type[DeploymentStopper] | None:
+        """Return what stops its deployments for the operator. ``None``: the usual class."""
+        return None
 
     def task_sets(self, w: Wiring) -> TaskSets | None:
         """Build what groups the tasks by deployment. ``None``: ECS's own task sets do."""
