@@ -108,9 +108,10 @@ class Preempted:
 
 @dataclass(frozen=True, slots=True)
 class Verification:
-    """The health verdict of ``VerifyRaft``."""
+    """The health verdict of ``VerifyRaft``. A deployment that has begun goes on after any."""
 
     reasons: tuple[str, ...] = ()
+    decision: str = "proceed"
 
 
 @dataclass(frozen=True, slots=True)

@@ -78,6 +78,16 @@ def lock_move(facts: Facts, services: Sequence[ServiceTasks]) -> Step | None:
     return _Cluster(facts, services, Gate.CLOSED, managed=False).lock()
 
 
+def settling_move(facts: Facts, services: Sequence[ServiceTasks]) -> Step | None:
+    """Return the next step that ends a swap which its execution has left half-done, so that every
+    voter is locked again. It gives no vote. Only for managed members, while no execution runs."""
+    cluster = _Cluster(facts, services, Gate.CLOSED, managed=True)
+    step = cluster.move().step
+    if step is None or step.kind in (StepKind.LOCK, StepKind.RELEASE):
+        return step
+    return step if len(cluster.live) > cluster.wanted else None
+
+
 class _Cluster:
     def __init__(
         self, facts: Facts, services: Sequence[ServiceTasks], gate: Gate, managed: bool
@@ -150,10 +160,16 @@ class _Cluster:
         ]
         free = [node for node in outdated if not is_pinned(node, self.seen.at)]
         victim = min(free, key=self._turn, default=None)
-        if victim is None or self._awaits_successor():
+        if victim is None or self._awaits_successor() or self._lacks_locks(victim):
             return None
         spared = len(self.healthy) > quorum(len(self.seen.voters)) and self.whole
         return victim if spared or victim not in self.healthy else None
+
+    def _lacks_locks(self, victim: Node) -> bool:
+        """Whether a second voter would be without a lock: the desired count is too low, or somebody
+        else's protection takes a slot."""
+        unlocked = sum(not self._is_locked(node) for node in self.healthy if node is not victim)
+        return self.seen.desired < self.wanted or unlocked > max(0, len(self.live) - self.wanted)
 
     def _turn(self, node: Node) -> tuple[bool, bool, bool, bool, str]:
         """An unlocked task keeps its turn, because ECS may be stopping it."""
@@ -300,6 +316,10 @@ class _Cluster:
             return " ".join(f"{address} {why}." for address, why in sorted(complaints.items()))
         if not self.whole:
             return f"{len(self.healthy)} of {self.wanted} voters are there."
+        if unlocked := _addresses(node for node in self.healthy if not self._is_locked(node)):
+            return f"ECS has no slot to protect {unlocked}."
+        if self.seen.desired < self.wanted:
+            return f"The desired count is {self.seen.desired}, and {self.wanted} tasks must vote."
         outdated = [node for node in self.tasks if not self._is_current(node)]
         if pinned := _addresses(node for node in outdated if is_pinned(node, self.seen.at)):
             return f"Somebody else protects {pinned}."

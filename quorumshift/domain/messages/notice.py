@@ -11,13 +11,13 @@ from dataclasses import dataclass
 
 from quorumshift.domain.cluster.observation import Node
 from quorumshift.domain.cluster.state import LostQuorum, log_end
-from quorumshift.domain.deployment.approval import (
-    HANDOVER,
-    HANDOVER_MINUTES,
-    TRAFFIC,
-    Pause,
+from quorumshift.domain.deployment.approval import HANDOVER, HANDOVER_MINUTES, TRAFFIC, Pause
+from quorumshift.domain.execution_state import (
+    DeploymentRef,
+    DeployState,
+    ExecutionRef,
+    Verification,
 )
-from quorumshift.domain.execution_state import DeploymentRef, DeployState, ExecutionRef
 from quorumshift.domain.messages.console import execution_page
 from quorumshift.domain.messages.failure import DOCTOR, PLAN, STATUS, Command, command
 from quorumshift.domain.text import and_list, one_line, page, pass_or_fail
@@ -317,8 +317,8 @@ def _facts(state: DeployState) -> list[str]:
 
 
 def _evidence(state: DeployState) -> list[str]:
-    verified = state.verification.reasons[:1] if state.verification else ()
-    rows = [("Raft cluster", True, reason) for reason in verified]
+    verified = state.verification or Verification()
+    rows = [("Raft cluster", verified.decision == "proceed", why) for why in verified.reasons[:1]]
     rows += [(check.name, check.passed, check.reason) for check in state.checks]
     lines = [f"  {name:<22}{pass_or_fail(ok):<6}{one_line(why)}" for name, ok, why in rows]
     return ["Evidence:", *lines] if lines else []

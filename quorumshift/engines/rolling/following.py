@@ -19,7 +19,7 @@ from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.handover.locks import is_ours, lock_step
-from quorumshift.domain.handover.rolling import lock_move
+from quorumshift.domain.handover.rolling import lock_move, settling_move
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.messages.failure import HOW_TO_END_A_HOLD
 from quorumshift.domain.recovery.gaps import Gap, find_gaps, first_expiry
@@ -87,14 +87,17 @@ class Follower:
         followed = busy and bool(self._executions(statusFilter="RUNNING"))
         if followed and not self.scheduled:
             return PeriodicResult(("followed",))
-        seen, failed = self._lock(services, beside_execution=followed)
+        held = bool(record and record.holds(services))
+        # The last function of a stopped execution may still be at work when its event arrives.
+        settles = held and self.scheduled and self.w.settings.manages_members
+        seen, failed = self._lock(services, beside_execution=followed, settles=settles)
         found = PeriodicResult((), failed, (), self._gaps(seen, failed))
         if not busy or followed:
             return found
-        if record and record.holds(services) and not self._thawed(record):
+        if record and held and not self._thawed(record):
             cause = f"Deployment {record.id} is held: {record.message.rstrip('. ')}"
-            held = Gap(f"held-{record.id}", cause, ways_out(record.frozen))
-            return replace(found, gaps=(*found.gaps, held))
+            gap = Gap(f"held-{record.id}", cause, ways_out(record.frozen))
+            return replace(found, gaps=(*found.gaps, gap))
         return self._follow(found, record, services)
 
     def _follow(
@@ -148,27 +151,29 @@ class Follower:
         return record, f"Deployment {record.id} is rolled back: {why}."
 
     def _lock(
-        self, services: Sequence[ServiceState], *, beside_execution: bool
+        self, services: Sequence[ServiceState], *, beside_execution: bool, settles: bool
     ) -> tuple[ClusterObservation, tuple[str, ...]]:
-        """Renew the locks, and take the missing ones. Returns what failed, too."""
+        """Renew the locks, and take the missing ones. Returns what failed, too. ``settles``: also
+        end a swap that is half-done."""
         w, fleet = self.w, self.deployments.fleet
         failed, tried = [], set()
         while True:
             roster, each = fleet.tasks(services, deploying=False)
             seen = w.observer.of_roster(roster)
-            step = (
-                None
-                if beside_execution
-                else lock_move(derive_facts(seen, w.dialect, w.policy), each)
-            )
+            decide = settling_move if settles else lock_move
+            facts = derive_facts(seen, w.dialect, w.policy)
+            step = None if beside_execution else decide(facts, each)
             ours = [node for node in seen.nodes if is_ours(node, seen.at)]
             if not tried and ours and needs_renewal(seen, w.policy):
                 step = lock_step(StepKind.LOCK, ours, "The locks are renewed.")
-            if step is None or step.tasks in tried:
+            if step is None or (key := (step.kind, step.address, step.tasks)) in tried:
                 return seen, tuple(failed)
-            tried.add(step.tasks)
+            tried.add(key)
             try:
-                w.locks.apply(step)
+                if settles:
+                    w.handover.apply(step, seen)
+                else:
+                    w.locks.apply(step)
             except (ChangeRefused, Transient) as error:
                 failed.append(str(error))
 

@@ -101,7 +101,20 @@ class Record:
         if service.primary.id in self.bad:
             return False
         only_back = self.status is Status.ROLLING_BACK or {*self.bad} & {*primaries(services)}
-        return not only_back or service.primary.revision == self.before.get(service.name)
+        return not only_back or self.is_back(service)
+
+    def is_back(self, service: ServiceState) -> bool:
+        """Whether a service heads for the revision from before."""
+        return service.primary.revision == self.before.get(service.name)
+
+    def superseding(self, services: Sequence[ServiceState]) -> Target | None:
+        """A deployment of a third revision that somebody has started during the rollback."""
+        for one in services:
+            target, primary = self.targets.get(one.name), one.primary
+            later = target and primary.at > target.at and primary.revision != target.revision
+            if later and not self.is_back(one):
+                return primary
+        return None
 
     def deployment(self) -> Deployment:
         """In the domain's words."""

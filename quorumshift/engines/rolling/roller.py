@@ -144,6 +144,9 @@ class Roller:
         services = self.deployments.fleet.services()
         if newest.id != record.id:
             return self._superseded(seen, record, newest.id), 0
+        if self.back and (later := record.superseding(services)):
+            ended = replace(record, status=Status.SUPERSEDED, message=name_of(later))
+            return self._ended(seen, self.deployments.save(ended)), 0
         if not self.back:
             seen, record = self._follow_targets(seen, record, services)
             if record.status is not Status.RUNNING:
@@ -367,10 +370,11 @@ class Roller:
             or any(o.outdated and o.may_retire for o in each)
         ):
             return seen
-        if stuck := [one.name for one in each if one.outdated]:
+        kept = {one.name for one in services if self.back and not record.is_back(one)}
+        if stuck := [one.name for one in each if one.outdated or one.name in kept]:
             if seen.at - memory.progress_at < _LAG_SECONDS:
                 return seen
-            cause = f"ECS still deploys the bad version to {', '.join(stuck)}"
+            cause = f"ECS has not rolled back {', '.join(stuck)}"
             return replace(seen, meaning=_fault(HELD, cause, ""))
         if unsettled(services):
             draining = replace(memory, progress_at=seen.at)

@@ -142,6 +142,10 @@ def register_task_definition(w: Wiring, event: Json, usual: Usual) -> Json:
         revisions = {one.name: one.primary.revision for one in services}
         _refuse_unfit(w, services, revisions | {services[0].name: found["to"]})
         return found
+    last = deployments_of(w).newest()
+    if last and last.bad and not last.is_finished and _is_automatic(DeployState.read(event)):
+        good = [one for one in services if one.primary.id not in last.bad]
+        services = [one for one in good if one.replaced or last.is_back(one)] or services
     first = next((one for one in services if one.replaced), services[0])
     to = first.primary.revision
     return {"from": first.serving, "to": to, "image": w.definitions.image(to), "registered": False}
@@ -217,9 +221,7 @@ def create_deployment(w: Wiring, event: Json, usual: Usual) -> Json:
         deploy = deployments.fleet.deploy
         targets = {name: done.get(name) or deploy(name, arn) for name, arn in wanted.items()}
         record = replace(record, targets=targets)
-    elif (
-        not adopted and last and last.is_open and not state.execution.name.startswith(f"{FOLLOW}-")
-    ):
+    elif not adopted and last and last.is_open and not _is_automatic(state):
         _refuse_other(state, last, services, ())
     deployments.save(record)
     return {
@@ -232,6 +234,11 @@ def create_deployment(w: Wiring, event: Json, usual: Usual) -> Json:
     }
 
 
+def _is_automatic(state: DeployState) -> bool:
+    """Whether the follower has started this execution, and not the operator."""
+    return state.execution.name.startswith(f"{FOLLOW}-")
+
+
 def _record(
     w: Wiring, state: DeployState, services: Sequence[ServiceState], last: Record | None
 ) -> Record:
@@ -239,17 +246,18 @@ def _record(
     request, revision, foreign = state.request, state.revision, bool(state.data.get(FOLLOW))
     open_ = last if last and not last.is_finished and unsettled(services) else None
     before = {one.name: one.serving for one in services} | dict(open_.before if open_ else {})
-    automatic = state.execution.name.startswith(f"{FOLLOW}-")
-    bad = open_.bad if open_ and automatic else ()
+    bad = open_.bad if open_ and _is_automatic(state) else ()
+    # Alarms that fire after a deployment that was merely superseded may be this one's.
+    went_wrong = open_ and not open_.frozen and (open_.ended_by or open_.bad or open_.excused)
     moving = unsettled(services) if foreign else {}
     targets = {name: one for name, one in moving.items() if one.id not in bad}
     restores = bool(open_ and open_.bad and targets) and all(
         one.revision == before[name] for name, one in targets.items()
     )
     excused: tuple[str, ...] = ()
-    if open_ and not open_.frozen:
+    if went_wrong:
         excused = tuple(one.name for one in w.alarms.describe() if one.firing)
-    if open_ and not automatic:  # the operator has resumed it
+    if open_ and not _is_automatic(state):  # the operator has resumed it
         excused += tuple(one.task for one in deployments_of(w).fleet.failures_of(targets))
     return Record(
         id=id_for(state.execution.id),

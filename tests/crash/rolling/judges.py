@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
@@ -10,7 +11,6 @@ from tests.crash.invariants import Watcher
 from tests.crash.machines import DEPLOY, Execution
 from tests.crash.service import MEASURED_SECONDS, Task
 from tests.crash.verdict import (
-    FINAL,
     TELL_AN_END,
     Wrong,
     messages_about,
@@ -21,6 +21,9 @@ from tests.crash.verdict import (
 
 if TYPE_CHECKING:
     from tests.crash.rolling.world import RollingWorld
+
+FINAL = ("deployed", "rolled back", "failed", "held", "superseded")
+"""How messages begin that report an end."""
 
 
 class RollingWatcher(Watcher):
@@ -36,6 +39,7 @@ class RollingWatcher(Watcher):
         self._kept: set[Task] = set()
         self._locked: set[Task] = set()
         self._locked_quorum = True
+        self._alarmed = False
 
     def voting(self) -> list[Task]:
         """The tasks whose nodes vote and are up."""
@@ -72,13 +76,14 @@ class RollingWatcher(Watcher):
         """After each thing that happened."""
         world, service = self.world, self.world.service
         seen = (service.version, len(world.cluster.log))
-        if seen == self._seen:
+        if seen == self._seen and self._alarmed == bool(world.aws.alarms):
             return
         self._seen = seen
         if not world.cluster.has_quorum():
             self.say("quorum", "the cluster has lost its quorum")
         shows = world.aws.alarms or any(service.failed[one] for one in service.primaries.values())
         self.bad_since = (self.bad_since or world.hub.now) if shows else None
+        self._alarmed = bool(world.aws.alarms)
         settled = all(map(service.is_current, service.staying)) and not self._misplaced()
         was = bool(self.settled) and self.settled[-1][1] > world.hub.now
         if was and not settled:
@@ -162,9 +167,9 @@ def judge(world: RollingWorld) -> Iterator[Wrong]:
     for one in world.machines.all.values():
         if one.machine == DEPLOY and one.status != "RUNNING":
             yield from _told(world, one)
-    if world.deploys_itself and sum(one.revision == world.new for one in world.service.made) > len(
-        world.service.counts
-    ):
+    made = [one for one in world.service.made if one not in world.service.rollbacks]
+    ours = [one.group for one in made if one.revision == world.new and world.deploys_itself]
+    if len(ours) > len(set(ours)):
         yield "twice", "a service was deployed twice for one execution"
     if must_deploy(world) and (world.watcher.settled or [(0, 0, ())])[-1][2] != {world.new}:
         yield "deployed", "the new version does not run"
@@ -187,11 +192,17 @@ def _told(world: RollingWorld, one: Execution) -> Iterator[Wrong]:
     )
     if idle and "deployed" in last:
         yield "again", f"{one.name} reported a deployment that was over before it started"
+    verdict = (one.data or {}).get("verification") or {"decision": "proceed"}
+    passed = any(re.search("Raft cluster +pass", text) for text in last.values())
+    if passed and verdict["decision"] != "proceed":
+        yield "evidence", f"the messages of {one.name} say that an unhealthy cluster has passed"
     revision = (one.data or {}).get("revision") or {}
-    for title, which in (("deployed", "to"), ("rolled back", "from")):
-        if any(each.startswith(title) for each in last) and revision[which] not in meanwhile:
-            yield f"true {one.name}", f"{one.name} has not {title}, and it was said"
-    if any(each.startswith("replaced") for each in last):
+    if "deployed" in last and revision["to"] not in meanwhile:
+        yield f"true {one.name}", f"{one.name} has not deployed, and it was said"
+    back = {each for each in meanwhile if each <= revision.get("from", "")}
+    if any(each.startswith("rolled back") for each in last) and not back:
+        yield f"true {one.name}", f"{one.name} was not rolled back, and it was said"
+    if any(each.startswith("superseded") for each in last):
         later = sum(made.made >= one.started for made in world.service.made)
         if later <= (0 if "follow" in one.given else len(world.service.counts)):
-            yield f"true {one.name}", f"{one.name} was not replaced, and it was said"
+            yield f"true {one.name}", f"{one.name} was not superseded, and it was said"

@@ -13,7 +13,7 @@ from tests.domain.handover.model.rolling import Rolling, fragile
 from tests.domain.handover.model.worlds import Flaw
 from tests.domain.strategies import NEITHER
 
-QUICK = ("one-more", "stop-first", "static")
+QUICK = ("stop-first", "static")
 EVERY = [pytest.param(name, marks=() if name in QUICK else pytest.mark.slow) for name in SHAPES]
 SWAP = {(4, 4, 3), (3, 3, 2)}
 """From the promotion of a new voter until it is locked."""
@@ -42,7 +42,7 @@ def test_the_service_may_be_scaled_at_any_moment(shape, size, counts):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("shape", QUICK)
+@pytest.mark.parametrize("shape", ["one-more", *QUICK])
 def test_four_nodes_need_neither_learners_nor_a_transfer(shape):
     Rolling(SHAPES[shape], 4, NEITHER).run(faults=1, changes=0)
 
