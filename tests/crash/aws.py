@@ -388,8 +388,7 @@ class Aws:
         one = self._machines.named(executionArn)
         if one is None:
             raise refusal("ExecutionDoesNotExist")
-        ended = {"stopDate": when(one.stopped)} if one.stopped is not None else {}
-        return {**_told(one), "input": one.given, "redriveCount": one.redrives, **ended}
+        return {**_told(one), "input": one.given, "redriveCount": one.redrives}
 
     def _redrive(self, executionArn: str, **_: Any) -> dict[str, Any]:
         one = self._machines.named(executionArn)
@@ -441,4 +440,5 @@ def _told(one: Execution) -> dict[str, Any]:
         "name": one.name,
         "status": one.status,
         "startDate": when(one.started),
+        **({"stopDate": when(one.stopped)} if one.stopped is not None else {}),
     }

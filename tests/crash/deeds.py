@@ -6,10 +6,10 @@ import types
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from quorumshift import registry
 from quorumshift.adapters.aws.logs import EvidenceLog
 from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.engines.codedeploy.deployments import CodeDeployAnswers
 from quorumshift.usecases.approvals import Approver
 from tests.crash.aws import ALARM
 from tests.crash.faults import APPROVE, EVENTS, Fault
@@ -98,22 +98,27 @@ class Deeds:
             if execution.machine == what:
                 self._world.machines.stop(execution)
 
+    def _deployment(self) -> str:
+        """The id of the one that runs; empty: none."""
+        one = self._world.engine.running()
+        return one.id if one else ""
+
     def _approve(self) -> None:
         """With ``quorumshift approve``, whenever the deployment waits for it."""
-        one = self._world.engine.running()
-        if one is None:
+        deployment = self._deployment()
+        if not deployment:
             return
         aws = {name: types.SimpleNamespace(**its) for name, its in self._aws.operations.items()}
         clock = Clock(self._world.functions)
         approving = Approver(
             evidence=EvidenceLog(aws["logs"], SETTINGS.evidence_group, clock),
-            answers=CodeDeployAnswers(aws["codedeploy"]),
+            answers=registry.engine(self._world.settings.engine).hook_answers(aws.__getitem__),
             handovers=StepFunctionsHandovers(aws["stepfunctions"], SETTINGS.handover),
             clock=clock,
         )
-        if approving.waits(one.id):
+        if approving.waits(deployment):
             with suppress(InvalidRequest):  # too late
-                approving.decide(one.id, approved=True, who="ada")
+                approving.decide(deployment, approved=True, who="ada")
         self._hub.after(APPROVES_SECONDS, self._approve)
 
     def _lose(self, fault: Fault) -> None:

@@ -43,8 +43,8 @@ if TYPE_CHECKING:
 FOLLOW = "follow"
 """The key of a request to follow what ECS deploys, and the start of such an execution's name."""
 _REQUEST = json.dumps({FOLLOW: True, "description": "started outside quorumshift"})
-_LAG_SECONDS = 60.0
-"""How long after an execution's end its last record may be unreadable."""
+_READABLE_SECONDS, _LAG_SECONDS = 5.0, 60.0
+"""How long after an execution's end its last record is unreadable: usually, and at most."""
 
 
 def ways_out(frozen: bool) -> str:
@@ -80,7 +80,11 @@ class Follower:
     def run(self) -> PeriodicResult | None:
         """Do what is due. ``None``: no deployment is under way, and the members are managed, so the
         usual reconciler applies."""
-        services, record = self.deployments.fleet.services(), self.deployments.newest()
+        record = self.deployments.newest()
+        if record and record.is_open and not self._executions(statusFilter="RUNNING"):
+            self.w.clock.sleep(_READABLE_SECONDS)  # its execution may have closed it just now
+            record = self.deployments.newest()
+        services = self.deployments.fleet.services()
         busy = bool(unsettled(services) or (record and record.is_open))
         if not busy and self.w.settings.manages_members:
             return None

@@ -25,7 +25,16 @@ class RollingAws(Aws):
             "list_tasks": self._list_tasks,
             "update_service": self._update,
             "describe_task_definition": self._definition,
+            "list_service_deployments": self._running,
+            "stop_service_deployment": lambda serviceDeploymentArn, **_: (
+                self._service.roll_back(serviceDeploymentArn) or {}
+            ),
         }
+
+    def _running(self, service: str, **_: Any) -> dict[str, Any]:
+        """A service's name stands for the ARN of its deployment."""
+        runs = self._service.primaries[service] is not self._service.completed[service]
+        return {"serviceDeployments": [{"serviceDeploymentArn": service}] * runs}
 
     def _definition(self, **given: Any) -> dict[str, Any]:
         """A static node keeps its data on EFS."""

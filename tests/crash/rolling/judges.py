@@ -167,11 +167,15 @@ def judge(world: RollingWorld) -> Iterator[Wrong]:
     for one in world.machines.all.values():
         if one.machine == DEPLOY and one.status != "RUNNING":
             yield from _told(world, one)
-    made = [one for one in world.service.made if one not in world.service.rollbacks]
-    ours = [one.group for one in made if one.revision == world.new and world.deploys_itself]
-    if len(ours) > len(set(ours)):
+    ours = [name for by, name in world.updates if by == "CreateDeployment"]
+    asked = sum(
+        "follow" not in one.given for one in world.machines.all.values() if one.machine == DEPLOY
+    )
+    if any(ours.count(name) > asked for name in ours):
         yield "twice", "a service was deployed twice for one execution"
-    if must_deploy(world) and (world.watcher.settled or [(0, 0, ())])[-1][2] != {world.new}:
+    ran = [revisions for _, _, revisions in world.watcher.settled]
+    another = any(one.name in ("second", "skip") for one in world.machines.all.values())
+    if must_deploy(world) and {world.new} not in (ran if another else ran[-1:]):
         yield "deployed", "the new version does not run"
 
 

@@ -4,10 +4,18 @@ from __future__ import annotations
 
 import pytest
 
-from tests.crash.campaign import run
+from quorumshift.domain.handover.rolling import _Cluster
+from quorumshift.engines.rolling import roller
+from quorumshift.engines.rolling.fleet import NamedAlarms
+from quorumshift.engines.rolling.following import Follower
+from tests.crash.campaign import run, tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling.scheduler import BAD, SHAPES
 from tests.crash.rolling.world import KINDS, ROLLING_ENGINES
+from tests.crash.slices import sliced
+
+PARTS, SEEDS = 16, 6
+"""The gate runs one part, with so many seeds."""
 
 
 def ends(engine: str, faults: str = "", size: int = 3) -> list[str]:
@@ -17,10 +25,15 @@ def ends(engine: str, faults: str = "", size: int = 3) -> list[str]:
     return [end for name, end in ran.ends.items() if name.startswith("deploy/")]
 
 
-@pytest.mark.parametrize("size", [3, pytest.param(5, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("engine", ["double", "stop-first,outside", "static,outside,deaf", "each"])
+def test_without_a_fault_one_execution_deploys(engine):
+    assert ends(engine) == ["Deployed"]
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("engine", ROLLING_ENGINES)
-def test_without_a_fault_one_execution_deploys(engine, size):
-    assert ends(engine, size=size) == ["Deployed"]
+def test_so_it_does_in_every_shape_and_with_five_nodes(engine):
+    assert ends(engine) == ends(engine, size=5) == ["Deployed"]
 
 
 @pytest.mark.slow
@@ -31,38 +44,74 @@ def test_a_bad_version_of_ours_is_rolled_back_and_another_one_is_held(shape, bad
     assert ends(f"{shape},outside", f"{bad}@0") == ["Failed"]
 
 
-FOUND = {
-    "a hold that begins before a release leaves no voter unlocked": (
-        ("each,outside", 3, "skip@46.9 stop:deploy@47.9", ["ABORTED", "Skipped"])
+@pytest.mark.slow
+@pytest.mark.parametrize("shape", SHAPES)
+def test_a_hold_outlasts_its_locks_and_ends_with_the_next_deployment(shape):
+    assert ends(f"{shape},outside,deaf", "bad:alarm@0 update@30000")[-1] == "Deployed"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("engine", "faults", "expected"),
+    [
+        ("static,outside,undo", "bad:crashes@0", "RolledBack"),
+        ("one-more,same", "alarm@30+20", "RolledBack"),
+        ("double", "approve@40", "Deployed"),
+        ("static", "build@0", "Deployed"),
+        # A hold that begins in the middle of a swap left a voter unlocked.
+        ("each,outside", "skip@46.9 stop:deploy@47.9", "ABORTED Skipped"),
+        ("each,outside,deaf", "denied@904 outage:all@75.4+10657.6", "Failed"),
+        # ECS's rollback of one service was called a rollback of all.
+        ("static,outside", "stop:deployment@74.3", "Failed"),
+        # Nodes were replaced while ECS protected too few tasks.
+        ("double,deaf", "few@19.1+152.2#1 scaleOut@36.8", "Deployed"),
+        # The execution that followed ECS's rollback named the bad revision as deployed.
+        ("each-stop-first,outside", "bad:crashes@52.9 breaker@0 revert@152", "Failed Deployed"),
+        # A superseded deployment excused the alarm that its successor had caused.
+        ("double,deaf", "update@21 alarm@100+900", "RolledBack Failed"),
+        # A new deployment during a rollback was held as the bad one.
+        ("stop-first", "bad:alarm@0 update@70", "RolledBack Deployed"),
+    ],
+)
+def test_a_schedule_ends_as_it_should(engine, faults, expected):
+    assert ends(engine, faults) == expected.split()
+
+
+@pytest.mark.parametrize("part", sliced(PARTS))
+def test_schedules_of_several_end_safely(part, record_property):
+    found = tally_of_seeds(range(part * SEEDS, (part + 1) * SEEDS), ROLLING_ENGINES)
+    record_property("crash", ("rolling", dict(found.ends)))
+    assert not found.wrong, "\n".join(found.wrong)
+
+
+PLANTED = {
+    "the next node does not wait for the last one": (
+        ("static", "", "second"),
+        (_Cluster, "_victim", lambda self: next(iter(_outdated_and_locked(self)), None)),
     ),
-    "a hold that begins with four voters undoes the swap": (
-        ("each,outside,deaf", 3, "denied@904 outage:all@75.4+10657.6", ["Failed"])
+    "alarms are not read": (
+        ("one-more,outside", "bad:alarm@0", "bad"),
+        (NamedAlarms, "describe", lambda self: ()),
     ),
-    "a rollback of one service is not called a rollback of all": (
-        ("static,outside", 3, "stop:deployment@74.3", ["Failed"])
+    "only events start an execution": (
+        ("static,outside,deaf", "", "astray"),
+        (Follower, "_follow", lambda self, found, *_: found),
     ),
-    "no node is replaced while ECS protects too few tasks": (
-        ("double,deaf", 3, "few@19.1+152.2#1 scaleOut@36.8", ["Deployed"])
-    ),
-    "what follows ECS's rollback names the revision that comes back": (
-        (
-            "each-stop-first,outside",
-            3,
-            "bad:crashes@52.9 breaker@0 revert@152",
-            ["Failed", "Deployed"],
-        )
-    ),
-    "a superseded deployment excuses no alarm": (
-        ("double,deaf", 3, "update@21 alarm@100+900", ["RolledBack", "Failed"])
-    ),
-    "a deployment during a rollback is followed, not held": (
-        ("stop-first", 3, "bad:alarm@0 update@70", ["RolledBack", "Deployed"])
+    "a deployment ends while its last old task still stops": (
+        ("double", "", "again"),
+        (roller, "unsettled", lambda services: {}),
     ),
 }
 
 
+def _outdated_and_locked(cluster):
+    nodes = (node for node in cluster.tasks if not cluster._is_current(node))
+    return [node for node in nodes if cluster._is_locked(node)]
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("case", FOUND)
-def test_what_the_matrix_has_found(case):
-    engine, size, faults, expected = FOUND[case]
-    assert ends(engine, faults, size) == expected
+@pytest.mark.parametrize("bug", PLANTED)
+def test_a_planted_bug_is_found(bug, monkeypatch):
+    (engine, faults, kind), planted = PLANTED[bug]
+    monkeypatch.setattr(*planted)
+    assert kind in run(read(faults, KINDS), engine=f"rolling:{engine}").kinds

@@ -1,5 +1,6 @@
 """A run with rolling deployments. Its engine is ``rolling:SHAPE``, and after commas ``outside``
-(somebody else deploys) and ``deaf`` (all events are lost)."""
+(somebody else deploys), ``deaf`` (all events are lost), ``same`` (the revision that runs is
+deployed again) and ``undo`` (``roll_back_others``)."""
 
 from __future__ import annotations
 
@@ -17,6 +18,7 @@ from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import RaftView
 from quorumshift.domain.data import key_at
 from quorumshift.domain.handover.lock_record import TAG, LockRecord
+from quorumshift.engines.rolling.records import id_for
 from tests.crash.aws import ALARM
 from tests.crash.deeds import Deeds
 from tests.crash.faults import Fault, Schedule
@@ -33,8 +35,10 @@ from tests.sample import DEFINITION, FUNCTIONS_OF, REPOSITORY
 ROLLING = "rolling"
 ROLLING_ENGINES = (
     *(f"{ROLLING}:{shape}{who}" for who in ("", ",outside", ",outside,deaf") for shape in SHAPES),
-    f"{ROLLING}:double,deaf",
+    *(f"{ROLLING}:{one}" for one in ("double,deaf", "one-more,same", "each,outside,same,undo")),
+    *(f"{ROLLING}:{shape},outside,undo" for shape in ("double", "static")),
 )
+"""Their number is a prime, so that a seed's engine does not decide its size."""
 BREAKER, UPDATE, REVERT = "breaker", "update", "revert"
 KINDS = (*BAD, BREAKER, UPDATE, REVERT)
 """Further faults. ``bad:``: tasks of the new version that start from then on crash, never join, or
@@ -42,6 +46,8 @@ make the alarm fire. ``breaker``: no fault; ECS's circuit breaker rolls back. ``
 deploys a third revision. ``revert``: somebody deploys the first one again."""
 APART_SECONDS = 4.0
 """Between the updates of two services by somebody else."""
+READABLE_SECONDS = 2.0
+"""From when a line is written to CloudWatch Logs until it can be read."""
 OLD = f"{DEFINITION}11"
 _SPECS, _POLLS = FUNCTIONS_OF[ROLLING], ("PollDeployment", "PollRollback")
 
@@ -71,7 +77,7 @@ class RollingDeeds(Deeds):
         """Now. What stops the unlocked voters waits while a failure has spent the tolerance."""
         world, service = self._world, self._service
         if fault.kind in BAD:
-            service.bad[world.new] = fault.kind
+            service.bad |= {world.new: fault.kind} if world.new != OLD else {}
         elif fault.kind == BREAKER:
             service.breaker = True
         elif fault.kind in (UPDATE, REVERT):
@@ -84,21 +90,27 @@ class RollingDeeds(Deeds):
             super().do(fault)
             self.struck += [self._hub.now] * (before - world.watcher.healthy_voters())
 
+    def _deployment(self) -> str:
+        first = self._world.first
+        return id_for(first.arn) if first.status == "RUNNING" else ""
+
 
 class RollingWorld(World):
-    """``new``: the revision of the first deployment."""
+    """``new``: the revision of the first deployment. ``updates``: which function has updated which
+    service."""
 
     aws_kind, watcher_kind, deeds_kind = RollingAws, RollingWatcher, RollingDeeds
     service: Scheduler
     watcher: RollingWatcher
     deeds: RollingDeeds
-    new = f"{DEFINITION}12"
 
     def __init__(self, schedule: Schedule = (), size: int = 3, *, engine: str, **more: Any) -> None:
         shape, *how = (engine.partition(":")[2] or next(iter(SHAPES))).split(",")
         self._shape = SHAPES[shape]
         self.deploys_itself, self._deaf = "outside" not in how, "deaf" in how
-        self._updating = 0
+        self._undoes, self._updating = "undo" in how, 0
+        self.updates: list[tuple[str, str]] = []
+        self.new = OLD if "same" in how else f"{DEFINITION}12"
         super().__init__(schedule, size, engine=ROLLING, **more)
         self.service.deployed = lambda one, state: self._event("ECS Deployment State Change")
         self.service.may_roll_back = self.watcher.survives_deployment
@@ -121,6 +133,7 @@ class RollingWorld(World):
             membership=STATIC if self._shape.static else MANAGED,
             watched_alarms=[ALARM],
             node_minutes=5,
+            roll_back_others=self._undoes,
             listener="",
             test_url="",
         )
@@ -139,10 +152,11 @@ class RollingWorld(World):
 
     def begin(self, name: str, given: dict[str, Any]) -> None:
         """Each deployment has another image."""
+        same = name == FIRST and self.new == OLD
         if name == FIRST and not self.deploys_itself:
-            self.update_all(self.register(name))
+            self.update_all(OLD if same else self.register(name))
         else:
-            image = {} if "source" in given else {"image": _digest(name)}
+            image = {} if same or "source" in given else {"image": _digest(name)}
             self.machines.start(DEPLOY, name, json.dumps({**image, **given}))
 
     def register(self, name: str) -> str:
@@ -214,6 +228,17 @@ class RollingWorld(World):
             self.watcher.say("static", f"{operation} {whom} changed a static membership")
         self.watcher.before_step()
         return super()._step(operation, whom, do, sent)
+
+    def _call(self, api: str, operation: str, given: Any) -> Any:
+        if operation == "put_log_events":
+            self.hub.after(
+                READABLE_SECONDS, functools.partial(super()._call, api, operation, given)
+            )
+            return {}
+        if operation == "update_service":
+            by = next(one.by for one in reversed(self.calls.made) if one.operation == operation)
+            self.updates.append((by, given["service"]))
+        return super()._call(api, operation, given)
 
     def _judge(self) -> Iterator[Wrong]:
         return judge(self)
