@@ -43,7 +43,7 @@ if TYPE_CHECKING:
 FOLLOW = "follow"
 """The key of a request to follow what ECS deploys, and the start of such an execution's name."""
 _REQUEST = json.dumps({FOLLOW: True, "description": "started outside quorumshift"})
-_READABLE_SECONDS, _LAG_SECONDS = 5.0, 60.0
+READABLE_SECONDS, _LAG_SECONDS = 5.0, 60.0
 """How long after an execution's end its last record is unreadable: usually, and at most."""
 
 
@@ -82,7 +82,7 @@ class Follower:
         usual reconciler applies."""
         record = self.deployments.newest()
         if record and record.is_open and not self._executions(statusFilter="RUNNING"):
-            self.w.clock.sleep(_READABLE_SECONDS)  # its execution may have closed it just now
+            self.w.clock.sleep(READABLE_SECONDS)  # its execution may have closed it just now
             record = self.deployments.newest()
         services = self.deployments.fleet.services()
         busy = bool(unsettled(services) or (record and record.is_open))

@@ -89,7 +89,7 @@ _ROLES = {
     ),
     "Deployer": _Role(
         ("MakeRoom", "CreateDeployment", "StopDeployment", "NotifyFailed"),
-        (*_READ_DEPLOYMENT, *_LIST_TASKS, *_UPDATE, *WRITE_EVIDENCE, "sns:Publish"),
+        (*_READ_DEPLOYMENT, *_LIST_TASKS, *_UPDATE, *WRITE_EVIDENCE, "sns:Publish", LIST_DEPLOYS),
     ),
     "Follower": _Role((RECONCILE, KEEP), (*_LOCK, *_UPDATE, START_DEPLOY, LIST_DEPLOYS)),
     SAVE_SNAPSHOT: _Role((SAVE_SNAPSHOT,), _OBSERVE),

@@ -36,7 +36,13 @@ from quorumshift.domain.request.request import CURRENT, PREVIOUS, REPLACE, Reque
 from quorumshift.domain.text import and_list, as_json
 from quorumshift.engines.rolling.fitness import judge
 from quorumshift.engines.rolling.fleet import ServiceState
-from quorumshift.engines.rolling.following import FOLLOW, Follower, abandon, ways_out
+from quorumshift.engines.rolling.following import (
+    FOLLOW,
+    READABLE_SECONDS,
+    Follower,
+    abandon,
+    ways_out,
+)
 from quorumshift.engines.rolling.records import (
     Record,
     RollingDeployments,
@@ -108,8 +114,8 @@ def _validate_restart(w: Wiring, event: Json, usual: Usual) -> Json:
 
 
 def make_room(w: Wiring, event: Json, usual: Usual) -> Json:
-    """Has the execution in the way roll back, and waits for that. A deployment without one is
-    simply superseded."""
+    """Has the execution in the way roll back, and waits for that. A deployment whose execution
+    has ended is held, so that this one can supersede it."""
     state, deployments = DeployState.read(event), deployments_of(w)
     last = state.optional(Preemption, "room") or Preemption(PreemptionDecision.WAIT)
     other = deployments.newest()
@@ -120,6 +126,15 @@ def make_room(w: Wiring, event: Json, usual: Usual) -> Json:
             f"deployment {other.id} was still being rolled back after {ROOM_SECONDS // 60} "
             "minutes. Wait for its end (`quorumshift status`), then deploy again"
         )
+    executions = w.client("stepfunctions").list_executions(
+        stateMachineArn=w.settings.deploy, statusFilter="RUNNING"
+    )["executions"]
+    if all(id_for(one["executionArn"]) != other.id for one in executions):
+        w.clock.sleep(READABLE_SECONDS)
+        if (left := deployments.find(other.id)) and left.is_open:
+            deployments.hold(left, "its execution has ended before it")
+        waited = last.waited + state.timing.poll_seconds  # until the record can be read
+        return dict(to_json(replace(last, reason=f"{other.id} has no execution", waited=waited)))
     if other.status is Status.RUNNING:
         why = preempted_by(state.execution.name, state.request.initiator, state.request.what())
         w.evidence().write(other.id, why)

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from quorumshift.domain.cluster.observation import quorum
+from quorumshift.domain.deployment.budgets import ROOM_SECONDS
 from tests.crash.invariants import Watcher
 from tests.crash.machines import DEPLOY, Execution
 from tests.crash.service import MEASURED_SECONDS, Task
@@ -22,7 +23,7 @@ from tests.crash.verdict import (
 if TYPE_CHECKING:
     from tests.crash.rolling.world import RollingWorld
 
-FINAL = ("deployed", "rolled back", "failed", "held", "superseded")
+FINAL = ("deployed", "restored", "rolled back", "failed", "held", "superseded")
 """How messages begin that report an end."""
 
 
@@ -194,14 +195,18 @@ def _told(world: RollingWorld, one: Execution) -> Iterator[Wrong]:
     idle = all(made.made < one.started for made in world.service.made) and any(
         begin < one.started and (one.stopped or 0) <= end for begin, end, _ in world.watcher.settled
     )
-    if idle and "deployed" in last:
+    succeeded = last.keys() & {"deployed", "restored"}
+    if idle and succeeded:
         yield "again", f"{one.name} reported a deployment that was over before it started"
+    outage = any(fault.api and fault.seconds > 600 for fault in world.schedule)
+    if one.states.count("WaitForRoom") * world.settings.poll_seconds >= ROOM_SECONDS and not outage:
+        yield "stalled", f"{one.name} waited for a rollback that nobody made"
     verdict = (one.data or {}).get("verification") or {"decision": "proceed"}
     passed = any(re.search("Raft cluster +pass", text) for text in last.values())
     if passed and verdict["decision"] != "proceed":
         yield "evidence", f"the messages of {one.name} say that an unhealthy cluster has passed"
     revision = (one.data or {}).get("revision") or {}
-    if "deployed" in last and revision["to"] not in meanwhile:
+    if succeeded and revision["to"] not in meanwhile:
         yield f"true {one.name}", f"{one.name} has not deployed, and it was said"
     back = {each for each in meanwhile if each <= revision.get("from", "")}
     if any(each.startswith("rolled back") for each in last) and not back:

@@ -69,6 +69,8 @@ def test_a_hold_outlasts_its_locks_and_ends_with_the_next_deployment(shape):
         ("each-stop-first,outside", "bad:crashes@52.9 breaker@0 revert@152", "Failed Deployed"),
         # A superseded deployment excused the alarm that its successor had caused.
         ("double,deaf", "update@21 alarm@100+900", "RolledBack Failed"),
+        # A request to replace a deployment waited an hour for the execution that had been stopped.
+        ("stop-first,deaf", "stop:deploy@50 replace@53", "ABORTED Deployed"),
         # A new deployment during a rollback was held as the bad one.
         ("stop-first", "bad:alarm@0 update@70", "RolledBack Deployed"),
     ],
