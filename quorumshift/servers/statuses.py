@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from quorumshift.adapters.connection import LONGEST_TEXT, has_port
+from quorumshift.adapters.connection import has_port
 from quorumshift.domain.cluster.observation import (
     Membership,
     RaftMember,
@@ -105,11 +105,7 @@ def with_addresses(
         elif answers_at and (by_name or has_port(answers_at)):
             member = replace(member, address=answers_at)
         elif by_name and not member.replica:
-            warnings.append(
-                f"Member {member.raft_id} is listed at {member.address[:LONGEST_TEXT]!r}, which is "
-                "not an IP address, and does not answer. So nobody can tell whether its task is "
-                "gone. Bring it back, or remove it; list members by IP address."
-            )
+            warnings.append(member.why_not_located())
         found.append(member)
     return tuple(found), tuple(warnings)
 

@@ -104,6 +104,14 @@ class RaftMember:
     replica: bool = False
     """Whether it is a learner that is labelled as a read replica."""
 
+    def why_not_located(self) -> str:
+        """The warning for a member that is listed by a host name, and is unreachable."""
+        return (
+            f"Member {self.raft_id} is listed at {self.address[:160]!r}, which is "
+            "not an IP address, and does not answer. So nobody can tell whether its task is "
+            "gone. Bring it back, or remove it; list members by IP address."
+        )
+
 
 @dataclass(frozen=True, slots=True)
 class RaftView:

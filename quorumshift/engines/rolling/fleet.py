@@ -263,7 +263,10 @@ class NamedMembers:
             for address, one in view.reports.items()
             if _is_ip(address) or one.raft_id not in at
         }
-        return replace(view, members=members, reports=reports)
+        # That its task may be gone matters only to whoever would remove it.
+        harmless = {one.why_not_located() for one in view.members}
+        unknown = tuple(text for text in view.unknown if text not in harmless)
+        return replace(view, members=members, reports=reports, unknown=unknown)
 
 
 def _is_ip(address: str) -> bool:
