@@ -26,6 +26,7 @@ FUNCTION = SimpleNamespace(
     code_sha_256="",
     environment_vars={},
     vpc_config=None,
+    logs_group_name="/aws/lambda/sample",
 )
 
 

@@ -259,7 +259,7 @@ class Options:
         elif self.fault and self.nodes < self.fault.nodes:
             least = self.fault.nodes
             raise CannotStart(f"--fault {self.fault.name}: use --nodes {least} or more")
-        elif self.fault and self.fault.engine not in ("", self._engine):
+        elif self.fault and self.fault.engine not in ("", self._engine) and not self.rolls:
             raise CannotStart(f"--fault {self.fault.name}: use --engine {self.fault.engine}")
         elif (played := self.way.scenario) and played.sample not in ("", sample.name):
             raise CannotStart(f"--between {played.name}: use --service {played.sample}")

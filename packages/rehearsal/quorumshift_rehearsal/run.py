@@ -60,6 +60,7 @@ from quorumshift_rehearsal.result import (
     Writes,
     losses,
 )
+from quorumshift_rehearsal.rolling.deploying import GUARDED
 from quorumshift_rehearsal.rolling.faults import RollingInjector
 from quorumshift_rehearsal.rolling.services import NodeServices, create_network
 from quorumshift_rehearsal.running import RunningService
@@ -405,9 +406,8 @@ class Rehearsal:
 
     def _deploy(self) -> Result:
         way = self.options.way
+        way = GUARDED if self.options.rolls and way is QUORUMSHIFT else way
         deploying = way.begin(self.running)
-        if self.options.rolls and way is QUORUMSHIFT:
-            way = replace(way, about="ECS waits for one lock after the other")
         self.world.events.say("stage", str(way))
         processors, rolls = Processors(), self.options.rolls
         if not rolls:

@@ -13,7 +13,6 @@ import shlex
 import signal
 import subprocess
 import sys
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from awsstage.core.processes import die_with_parent, environment_of_child
@@ -55,17 +54,16 @@ def compare(options: argparse.Namespace) -> int:
 
 def _ways(options: argparse.Namespace) -> dict[str, Way]:
     """The two arms, by name. Raises ``CannotStart``."""
-    from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT, WAYS
+    from quorumshift_rehearsal.deploying.ways import WAYS
     from quorumshift_rehearsal.options import Options
     from quorumshift_rehearsal.rolling import deploying
 
-    guarded = deploying.OUTSIDE if options.deployed_by == OUTSIDE else QUORUMSHIFT
+    guarded = deploying.OUTSIDE if options.deployed_by == OUTSIDE else deploying.GUARDED
     what = Options(**arguments.scale_of(options), fault=None, way=guarded)
     what.check(what.program.sample)
     if not what.rolls:
         return WAYS
-    about = "ECS waits for one lock after the other" if guarded is QUORUMSHIFT else guarded.about
-    arms = deploying.baseline(per_node=what.per_node), replace(guarded, about=about)
+    arms = deploying.baseline(per_node=what.per_node), guarded
     return {way.name: way for way in arms}
 
 

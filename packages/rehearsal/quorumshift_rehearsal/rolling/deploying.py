@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 from awsstage.core.world import World
 from awsstage.ecr.images import registry
 from quorumshift.config import Configuration
-from quorumshift_rehearsal.deploying.execution import Execution, machine_arn
+from quorumshift.domain.errors import DeploymentHeld
+from quorumshift_rehearsal.deploying.execution import Execution, machine_arn, running
 from quorumshift_rehearsal.deploying.ways import Way
 from quorumshift_rehearsal.programs.images import NEW_TAG
 from quorumshift_rehearsal.result import Hook, Outcome
@@ -36,19 +38,47 @@ def update_service(
     ecs.update_service(cluster=names.cluster, service=service, taskDefinition=revision, **changes)
 
 
-class Outside(Execution):
+class Guarded(Execution):
+    """Deploys with an execution. If another deployment supersedes it, follows that one's."""
+
+    def __init__(self, now: RunningService) -> None:
+        super().__init__(now.world, now.configuration.names, now.request)
+        self._now = now
+
+    def ended(self) -> bool:
+        """Whether the last execution has ended, and ECS is done or held. Raises ``NotSeen`` if ECS
+        goes on without an execution."""
+        if not super().ended():
+            return False
+        if self.error() == DeploymentHeld.__name__:
+            return True
+        world, services = self._now.world, len(self._now.configuration.ecs_services)
+
+        def settled_or_followed() -> bool:
+            self.arn = next(iter(running(world, self._names.deploy)), self.arn)
+            with_tasks = [one for one in _deployments(self._now) if one["runningCount"]]
+            return not Execution.ended(self) or len(with_tasks) <= services
+
+        self._wait(settled_or_followed)
+        return super().ended()
+
+    def _wait(self, followed: Callable[[], bool]) -> None:
+        seconds = _FOLLOW_SECONDS + self._now.world.real(_SCHEDULE_SECONDS)
+        wait_for(self._now.world, followed, "an execution that follows ECS's deployment", seconds)
+
+
+class Outside(Guarded):
     """Updates the services, and follows the execution that the guard starts for that."""
 
     def __init__(self, now: RunningService, tag: str = NEW_TAG) -> None:
-        super().__init__(now.world, now.configuration.names, {})
-        self._now, self._tag = now, tag
+        super().__init__(now)
+        self._tag = tag
 
     def start(self) -> None:
         """Return when the execution is there."""
-        world, before = self._now.world, self._newest()
+        before = self._newest()
         self.update()
-        seconds = _FOLLOW_SECONDS + world.real(_SCHEDULE_SECONDS)
-        wait_for(world, lambda: self._newest() != before, "an execution that follows it", seconds)
+        self._wait(lambda: self._newest() != before)
         self.arn = self._newest()
 
     def update(self) -> None:
@@ -79,12 +109,12 @@ class Unguarded:
 
     def ended(self) -> bool:
         """Whether ECS has completed each service, or given one up."""
-        states = [one["rolloutState"] for one in self._deployments()]
+        states = [one["rolloutState"] for one in _deployments(self._now)]
         return "FAILED" in states or "IN_PROGRESS" not in states
 
     def outcome(self) -> tuple[Outcome, str]:
         """What ECS says. It knows of tasks, and of no quorum."""
-        for one in self._deployments():
+        for one in _deployments(self._now):
             if one["rolloutState"] == "FAILED":
                 return Outcome.FAILED, str(one["rolloutStateReason"])
         return Outcome.DEPLOYED, ""
@@ -101,14 +131,15 @@ class Unguarded:
         """Nobody."""
         return ""
 
-    def _deployments(self) -> list[dict[str, Any]]:
-        configuration = self._now.configuration
-        found = self._now.world.client("ecs").describe_services(
-            cluster=configuration.names.cluster, services=list(configuration.ecs_services)
-        )
-        return [one for service in found["services"] for one in service["deployments"]]
+
+def _deployments(now: RunningService) -> list[dict[str, Any]]:
+    found = now.world.client("ecs").describe_services(
+        cluster=now.configuration.names.cluster, services=list(now.configuration.ecs_services)
+    )
+    return [one for service in found["services"] for one in service["deployments"]]
 
 
+GUARDED = Way("quorumshift", "ECS waits for one lock after the other", False, 1.0, Guarded)
 OUTSIDE = Way("quorumshift", "its owner updates every service at once", False, 1.0, Outside)
 
 

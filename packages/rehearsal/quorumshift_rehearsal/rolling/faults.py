@@ -16,7 +16,7 @@ from quorumshift_rehearsal.faults.table import Action, Fault
 from quorumshift_rehearsal.rolling.shapes import alarm_of
 
 IN_BOTH_SHAPES = (
-    *("bad-image", "alarm", "stop", "second", "no-events", "lost-task", "api-outage"),
+    *("bad-image", "alarm", "stop", "second", "preempt", "no-events", "lost-task", "api-outage"),
     *("move-leader", "kill-blue-leader", "kill-blue-follower", "kill-green"),
 )
 IN_ONE_SERVICE = (*IN_BOTH_SHAPES, "scale-in", "scale-out")
@@ -84,6 +84,12 @@ class RollingInjector(FaultInjector):
             self._world.client("cloudwatch").set_alarm_state(
                 AlarmName=alarm, StateValue="ALARM", StateReason="A fault was asked for."
             )
+        elif action is Action.PREEMPT:
+            self._world.events.say("fault", "somebody else deploys every service")
+            for service in self._configuration.ecs_services:
+                self._world.client("ecs").update_service(
+                    cluster=self._names.cluster, service=service, forceNewDeployment=True
+                )
         elif action is Action.STOP:
             self._long_faults.stop()
         else:
