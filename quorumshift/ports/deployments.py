@@ -137,6 +137,11 @@ class NodeByNode(Protocol):
     def execution_of(self, hold: Hold) -> Execution | None:
         """The execution that has left it."""
 
+    def previous(self) -> str:
+        """ARN of the revision from before the held deployment, or else before the last one that
+        changed anything. It is the live one if that changed only other services. Raises
+        ``InvalidRequest``."""
+
     def is_deploying(self) -> bool:
         """Whether ECS has outdated tasks to replace."""
 

@@ -182,6 +182,7 @@ def _request(
         **_target(options.to, service, known),
         "approval": options.approval_at or bool(options.approval),
         "skipSnapshot": options.no_snapshot or None,
+        "asServed": True if service.settings.services else None,  # the others go back too
     }
     if options.now:
         target["deploymentConfig"] = service.engine.all_at_once
@@ -196,6 +197,7 @@ def _target(to: str | None, service: Service, known: Execution | None) -> dict[s
     if known is not None and to in (None, PREVIOUS):
         return {"taskDefinition": known.request.get("taskDefinition")}
     if to in (None, PREVIOUS):
-        hold = service.node_by_node.hold() if service.node_by_node else None
-        return {"taskDefinition": hold.before if hold else service.definitions.resolve(PREVIOUS)}
+        nodes = service.node_by_node
+        previous = nodes.previous() if nodes else service.definitions.resolve(PREVIOUS)
+        return {"taskDefinition": previous}
     return {"taskDefinition": to}

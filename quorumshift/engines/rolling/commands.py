@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from itertools import islice
 from typing import TYPE_CHECKING
 
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.handover.rolling import ServiceTasks
 from quorumshift.domain.messages.execution import Execution
-from quorumshift.domain.request.request import Request
+from quorumshift.domain.request.request import PREVIOUS, Request
 from quorumshift.domain.text import and_list
 from quorumshift.engines.rolling.following import FOLLOW, ways_out
 from quorumshift.engines.rolling.records import (
@@ -19,7 +20,7 @@ from quorumshift.engines.rolling.records import (
     id_for,
     unsettled,
 )
-from quorumshift.engines.rolling.states import revisions_beside, running, why_unfit
+from quorumshift.engines.rolling.states import LOOKS_BACK, revisions_beside, running, why_unfit
 from quorumshift.ports.deployments import Hold
 from quorumshift.usecases.stopping import (
     CREATION_SECONDS,
@@ -32,9 +33,6 @@ from quorumshift.usecases.stopping import (
 
 if TYPE_CHECKING:
     from quorumshift.wiring import Wiring
-
-_LOOKS_BACK = 100
-"""How many executions are searched for that of a held deployment. Those after it were refused."""
 
 
 class FleetReader:
@@ -53,8 +51,20 @@ class FleetReader:
         return Hold(record.id, cause, ways, before, final, record.frozen)
 
     def execution_of(self, hold: Hold) -> Execution | None:
-        executions = self._w.executions.newest(_LOOKS_BACK)
+        executions = self._w.executions.newest(LOOKS_BACK)
         return next((one for one in executions if id_for(one.id) == hold.deployment), None)
+
+    def previous(self) -> str:
+        if hold := self.hold():
+            return hold.before
+        services = self._fleet.services()
+        now, first = {one.name: one.primary.revision for one in services}, services[0].name
+        records = islice(self._deployments.log.newest_first(), LOOKS_BACK)
+        changes = (one for one in records if one.status is Status.SUCCEEDED and one.before != now)
+        last = next(changes, None)
+        if last and last.before.keys() == now.keys() and last.before[first] == now[first]:
+            return now[first]
+        return self._w.definitions.resolve(PREVIOUS)
 
     def is_deploying(self) -> bool:
         return bool(unsettled(self._fleet.services()))

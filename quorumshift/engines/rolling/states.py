@@ -71,7 +71,7 @@ _RETRY_SECONDS = 45.0
 """How long a function retries AWS if its state is not retried."""
 RESTART = "restart"
 """The key of a request to deploy one service of ``cluster.services`` again."""
-_LOOKS_BACK = 100
+LOOKS_BACK = 100
 """How many records are searched for the revisions that ran beside one of the first service."""
 _HOLD = "It is held: no further node is replaced, and the votes stay locked"
 
@@ -327,15 +327,16 @@ def revisions_beside(
     if request.image or request.task_definition in (None, CURRENT):
         return {}
     earlier = (one for one in deployments.log.newest_first() if one.id != own)
-    records = list(islice(earlier, _LOOKS_BACK))
-    first, names = services[0], {one.name for one in services}
-    unfinished = bool(records) and not records[0].is_finished
-    if revision == first.primary.revision and not (
-        unfinished or request.task_definition == PREVIOUS
-    ):
+    records, first = islice(earlier, LOOKS_BACK), services[0]
+    goes_back = request.as_served or request.task_definition == PREVIOUS
+    if revision == first.primary.revision and not goes_back:
         return {}
-    fitting = (one.before for one in records if one.before.keys() >= names)
-    return next((one for one in fitting if one[first.name] == revision), {})
+    now = {one.name: one.primary.revision for one in services}
+    for one in records:
+        fits = one.before.keys() >= now.keys() and one.before[first.name] == revision
+        if fits and (one.before != now or one.holds(services)):
+            return one.before
+    return {}
 
 
 def _refuse_other(

@@ -99,6 +99,18 @@ def test_a_deployment_and_its_rollback(cluster, shape):
     assert at.run(0, "history").count("Deployed") == 2
 
 
+def test_rollback_undoes_a_deployment_that_left_the_first_service_alone(cluster):
+    at = cluster("static")
+    at.run(0, DEPLOY)
+    at.world.service.update("node-2", at.world.register("other"))
+    at.wait(10)
+    at.until_ended()
+    at.run(0, "replace node-3 --yes")
+    assert sorted(at.revisions()) == ["12", "12", "13"]
+    assert "node-2 gets sample:12" in at.run(0, "rollback --yes")
+    assert at.revisions() == NEW
+
+
 @BOTH
 @pytest.mark.parametrize("ours", [True, False])
 def test_stop_rolls_back_whoever_has_started_it(cluster, shape, ours):

@@ -20,6 +20,8 @@ from quorumshift.report.findings import waits_for_approval
 from quorumshift.report.web.page import as_html
 from quorumshift.report.web.snapshots import STAGES_SAY
 from tests.browser import CHROMIUM, MISSING, chromium
+from tests.engines.rolling.terminal import terminal
+from tests.engines.rolling.test_commands import APPROVALS, OF_BLUE_GREEN, rolled_back_after_a_node
 from tests.report.web.histories import deployment, document, long_story, replayed, turned_back
 from tests.report.web.test_page import HOSTILE
 
@@ -380,3 +382,15 @@ HARD_TO_READ = """() => {
     }
     return found;
 }"""
+
+
+def test_a_rolling_deployment_shows_its_steps_and_no_traffic(page: Page, tmp_path: Path) -> None:
+    with terminal("static", tmp_path) as at:
+        rolled_back_after_a_node(at)
+        at.run(0, f"report -o {tmp_path}/page.html")
+    page.goto((tmp_path / "page.html").as_uri())
+    assert "release b2" in text(page, "path")
+    assert "rolled back: the deployment was rejected" in text(page, "path")
+    assert "Restored" in text(page, "nodes")
+    shown = APPROVALS.sub("", page.locator("body").inner_text())
+    assert OF_BLUE_GREEN.findall(shown) == []
