@@ -11,6 +11,7 @@ from awsstage.core.world import REGION
 from awsstage.testing.service import until
 from quorumshift.config import load
 from quorumshift_rehearsal.rolling.shapes import SHAPES, alarm_of
+from tests.rehearsal.action_runner import Runner
 from tests.rehearsal.stage import SharedStage, Stage, Step, cases
 
 SECONDS = 240.0
@@ -102,6 +103,20 @@ def the_leader_is_replaced(stage: Stage) -> None:
     assert stayed == {one["task"] for one in before if one is not leader}
 
 
+def the_action_deploys(stage: Stage) -> None:
+    (machine,) = (
+        one["stateMachineArn"]
+        for one in stage.client("stepfunctions").list_state_machines()["stateMachines"]
+        if one["name"].endswith("-deploy")
+    )
+    runner = Runner(stage.folder, stage)  # it reads only the endpoint
+    with runner.start(machine, **{"task-definition": "current"}) as step:
+        assert step.wait(SECONDS) == 0, runner.told
+    assert runner.outputs["ending"] == "deployed"
+    assert "The cluster can spare it" in runner.told or "It is no member" in runner.told
+    assert "| Node 3 | pass |" in runner.summary
+
+
 STEPS = (
     Step(while_nothing_runs),
     Step(a_held_deployment_is_stopped),
@@ -113,6 +128,7 @@ STEPS = (
         ),
     ),
     Step(a_rollback_is_approved, needs=(a_held_deployment_is_resumed,)),
+    Step(the_action_deploys),
     Step(the_leader_is_replaced),
 )
 
