@@ -119,10 +119,10 @@ BY_ECS = Needs(
 ROLLING = Needs(
     "ecs:DescribeServices DescribeTaskDefinition ListTaskDefinitions RegisterTaskDefinition "
     "TagResource UpdateService ListServiceDeployments StopServiceDeployment iam:PassRole "
-    "logs:GetLogEvents",
-    note="On all services, their roles and the evidence log group. Only `stop`, which starts the "
-    "rollback itself, needs those that change something. With a service for each node, `replace` "
-    "needs those of `deploy` instead of its own.",
+    "logs:GetLogEvents states:ListExecutions DescribeExecution",
+    note="On all services, their roles, `<name>-deploy` and the evidence log group. Only `stop`, "
+    "which starts the rollback itself, needs those that change something. With a service for each "
+    "node, `replace` needs those of `deploy` instead of its own.",
 )
 """Takes the place of CodeDeploy's and the load balancer's actions for rolling deployments."""
 

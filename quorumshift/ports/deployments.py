@@ -132,7 +132,8 @@ class NodeByNode(Protocol):
     first service."""
 
     def hold(self) -> Hold | None:
-        """The deployment that is held now."""
+        """The deployment that is held now. Ask this first: right after an execution's end it waits
+        until every read shows that end."""
 
     def execution_of(self, hold: Hold) -> Execution | None:
         """The execution that has left it."""

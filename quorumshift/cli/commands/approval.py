@@ -49,9 +49,10 @@ def _add_options(command: Any) -> None:
 
 def _decide(service: Service, options: argparse.Namespace, *, approved: bool) -> int:
     command = "approve" if approved else "reject"
-    running, nodes = service.deployments.active(), service.node_by_node
+    nodes = service.node_by_node
     if nodes and (hold := nodes.hold()):
         return say(command, f"nothing waits for an approval; {hold.sentence}", ExitCode.REFUSED)
+    running = service.deployments.active()
     if running is None or options.deployment not in (None, running):
         text = f"{running} is under way, not {options.deployment}"
         return say(command, text if running else "no deployment is under way", ExitCode.REFUSED)

@@ -93,7 +93,7 @@ def _of_rolling(options: argparse.Namespace, service: Service, nodes: NodeByNode
             "observation lacks them; leave the option out"
         )
     with readable_errors(service.names):
-        state, hold = observe_fleet(service, nodes), nodes.hold()
+        hold, state = nodes.hold(), observe_fleet(service, nodes)
         under_way = service.deployments.describe(state.busy) if state.busy else None
         deployment = under_way and (under_way.undoes or under_way.id)
         if options.deployment not in (None, deployment):

@@ -46,7 +46,9 @@ def _status(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.data import to_json
     from quorumshift.report.pages import status_page
 
-    deployment, fleet = _under_way(service), service.node_by_node
+    fleet = service.node_by_node
+    hold = fleet.hold() if fleet else None
+    deployment = _under_way(service)
     cluster, nodes, busy = _cluster(service, deployment)
     if busy:  # a deployment started after we queried the engine
         deployment = service.deployments.describe(busy)
@@ -62,8 +64,8 @@ def _status(service: Service, options: argparse.Namespace) -> int:
         **cluster,
     }
     if fleet:
-        found["hold"] = to_json(fleet.hold())
-    if found["deployment"] and found.get("hold"):
+        found["hold"] = to_json(hold)
+    if found["deployment"] and hold:
         found["deployment"]["waits"] = ""
     put(options.output, found, lambda: status_page(found, nodes, width()))
     return ExitCode.BROKEN if found["trouble"] else ExitCode.OK

@@ -64,7 +64,7 @@ def _stop(service: Service, options: argparse.Namespace) -> int:
 
     latest, nodes = service.execution(options.execution), service.node_by_node
     execution = latest
-    if nodes and options.execution == "latest" and not latest.running and (hold := nodes.hold()):
+    if nodes and not latest.running and (hold := nodes.hold()) and options.execution == "latest":
         execution = nodes.execution_of(hold) or latest  # later ones were refused
     stopping = service.stopping(tell, options.initiator, options.reason)
     done = _with_what_goes_on(service, stopping.stop(execution))

@@ -235,6 +235,9 @@ def _ending(seen: DeploymentObservation) -> DeploymentAssessment:
             "Find out who started that deployment. Deploy again when `quorumshift status` shows "
             "that it has ended.",
         )
+    # ECS shows the rollback of `quorumshift stop` before the log shows who asked for it.
+    if seen.node_by_node and seen.deployment.ended_by is EndedBy.ENGINE and find_stop(seen.checks):
+        return _stopped(seen)
     failed = [check for check in seen.checks if check.refused]
     if seen.deployment.ended_by is EndedBy.ALARM:
         return replace(_alarm(seen), decision=DeploymentDecision.FAILED)

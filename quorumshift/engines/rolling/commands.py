@@ -11,7 +11,7 @@ from quorumshift.domain.handover.rolling import ServiceTasks
 from quorumshift.domain.messages.execution import Execution
 from quorumshift.domain.request.request import PREVIOUS, Request
 from quorumshift.domain.text import and_list
-from quorumshift.engines.rolling.following import FOLLOW, ways_out
+from quorumshift.engines.rolling.following import FOLLOW, READABLE_SECONDS, ways_out
 from quorumshift.engines.rolling.records import (
     Record,
     RollingDeployments,
@@ -41,8 +41,18 @@ class FleetReader:
     def __init__(self, w: Wiring) -> None:
         self._w, self._deployments = w, deployments_of(w)
         self._fleet = self._deployments.fleet
+        self._caught_up = False
+
+    def _catch_up(self) -> None:
+        """Wait for the last record of an execution that has just ended: a script runs its next
+        command sooner than the log shows that."""
+        last = None if self._caught_up else next(self._w.executions.newest(1), None)
+        self._caught_up = True
+        if last and last.stopped and (age := self._w.clock.now() - last.stopped) < READABLE_SECONDS:
+            self._w.clock.sleep(READABLE_SECONDS - max(0.0, age))
 
     def hold(self) -> Hold | None:
+        self._catch_up()
         services, record = self._fleet.services(), self._deployments.newest()
         if not (record and record.holds(services) and unsettled(services)):
             return None

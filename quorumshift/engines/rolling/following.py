@@ -1,7 +1,7 @@
 """Gives every deployment an execution, and keeps the locks while none runs.
 
 Events and the schedule both lead here. Two callers may start an execution at once, so its name is
-made from the name of the execution before it: only one of them succeeds.
+made only from the name of the execution before it: only one of them succeeds.
 """
 
 from __future__ import annotations
@@ -31,7 +31,6 @@ from quorumshift.engines.rolling.records import (
     RollingDeployments,
     Status,
     id_for,
-    primaries,
     unsettled,
 )
 from quorumshift.usecases.periodic import PeriodicResult
@@ -110,7 +109,6 @@ class Follower:
         last = next(iter(self._executions()), {})
         if last.get("status") == "RUNNING":
             return found
-        wanted = f"{FOLLOW}-{_digest(*primaries(services))}-"
         stopped = last["stopDate"].timestamp() if last.get("stopDate") else 0.0
         recent = self.w.clock.now() - stopped < _LAG_SECONDS
         if record and record.is_open and not self._may_have_ended_it(record, last, recent):
@@ -119,11 +117,10 @@ class Follower:
             if record.status is Status.HELD:
                 return found
             services = self.deployments.fleet.services()
-            wanted = f"{FOLLOW}-{_digest(*primaries(services))}-"
-        repeated = str(last.get("name")).startswith(wanted) and (recent or not self.scheduled)
+        repeated = _has_followed(last, record, services) and (recent or not self.scheduled)
         if repeated or not unsettled(services):
             return found
-        name = wanted + _digest(str(last.get("name")))
+        name = f"{FOLLOW}-{hashlib.sha256(str(last.get('name')).encode()).hexdigest()[:16]}"
         try:
             self.w.client("stepfunctions").start_execution(
                 stateMachineArn=self.w.settings.deploy, name=name, input=_REQUEST
@@ -211,5 +208,15 @@ class Follower:
         )
 
 
-def _digest(*parts: str) -> str:
-    return hashlib.sha256(" ".join(parts).encode()).hexdigest()[:8]
+def _has_followed(
+    last: dict[str, Any], record: Record | None, services: Sequence[ServiceState]
+) -> bool:
+    """Whether the execution ``last`` was started to follow the primary deployments of now."""
+    if not str(last.get("name")).startswith(f"{FOLLOW}-"):
+        return False
+    own = record.targets if record and record.id == id_for(last["executionArn"]) else {}
+    began = last["startDate"].timestamp()
+    return all(
+        one.primary.id == own[one.name].id if one.name in own else one.primary.at <= began
+        for one in services
+    )

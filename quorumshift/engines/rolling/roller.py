@@ -325,7 +325,14 @@ class Roller:
         text = f"It waits for your approval {_place(pause)}."
         seen = self._notify_once(seen, pause.name, "waits for your approval", text, pause)
         asking = HookResult(f"Pause {pause.name}", True, text, {pause.asks: ""})
-        self.w.evidence().write(seen.deployment.id, asking)
+        evidence, clock = self.w.evidence(), self.w.clock
+        evidence.write(seen.deployment.id, asking)
+        # Whoever follows the execution answers at once, and `approve` reads only the log.
+        until = clock.now() + _IDLE
+        while approval_of(evidence.read(seen.deployment.id), pause).question is None:
+            if clock.now() >= until:
+                break
+            clock.sleep(_PAUSE)
         return replace(seen, checks=(*seen.checks, asking))
 
     def _frozen(self, record: Record) -> str:

@@ -12,6 +12,7 @@ import pytest
 from quorumshift.cli.main import main
 from quorumshift_rehearsal.samples import ETCD
 from tests.crash.aws import ALARM
+from tests.crash.calls import LATENCY
 from tests.crash.rolling.scheduler import SHAPES
 from tests.engines.rolling.terminal import terminal
 from tests.report.recorded import told
@@ -257,7 +258,7 @@ def test_a_superseded_deployment_is_not_called_rolled_back(cluster):
     at.wait(20)
     at.world.update_all(at.world.register("other"))
     assert "Superseded (ReplacedByAnother)" in at.run(3, "watch first")
-    assert "A later deployment has the nodes now" in at.message("superseded")
+    assert "a later deployment superseded this one" in at.message("superseded")
 
 
 def test_a_freeze_holds_and_says_that_it_ends_by_itself(cluster, monkeypatch):
@@ -333,3 +334,17 @@ def test_the_report_has_the_steps_of_both_ways_and_keeps_each_name(cluster, shap
     assert (story["nodeByNode"], "traffic" in last) == (True, False)
     assert "10.0.0." not in html
     at.printed += "\n".join(frame.get("says", "") for frame in story["frames"])
+
+
+def test_two_events_that_see_different_services_updated_start_one_execution(cluster):
+    at = cluster("static")
+    world, revision = at.world, at.world.register("other")
+    world.service.update("node-1", revision)
+    for _ in range(2):
+        world.functions.send("Reconcile", {"source": "aws.ecs"})
+        at.wait(0.6 * LATENCY)
+    at.until(lambda: world.calls.made[-1].operation == "list_executions")
+    world.service.update("node-2", revision)  # only the first has read the services
+    at.wait(10)
+    at.until_ended()
+    assert [one["ending"] for one in at.json(0, "history")] == ["deployed"]
