@@ -31,6 +31,7 @@ from quorumshift.report.plan import HEADS, LEGEND, columns, counted, labelled, r
 
 _MOVES_A_NODE = 20
 """More than a node needs. It ends a prediction that makes no progress."""
+_STARTS = "ECS starts a new task first."
 _COLUMNS = ("#", "step", "voters", "learners", "leader", "quorum", "tolerance")
 
 
@@ -63,7 +64,7 @@ def preview_nodes(
     elif step:
         decision, reason = PlanDecision.STEP, first.reason
     elif len(future.path) > 1 or future.order:
-        decision, reason = PlanDecision.WAIT, first.reason
+        decision, reason = PlanDecision.WAIT, first.reason if under_way else _STARTS
     else:
         decision, reason = PlanDecision.DONE, "Only current tasks vote."
     needs_green = derive_facts(present, dialect, policy).needs_green

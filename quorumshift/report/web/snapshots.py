@@ -144,6 +144,7 @@ class SnapshotSeries:
         names = self._names.name_or_address if self._names else str
         forward = sum(not step["back"] for step in done)
         why = table(table(document, "observation"), "meaning").get("cause") or ""
+        turned = "poll" in table(document, "rollback")
         return {
             "sides": headings,
             "steps": [
@@ -151,7 +152,7 @@ class SnapshotSeries:
                 for step in done
             ],
             "votes": {"done": len(done)},
-            "turns": [{"done": forward, "goal": "blue", "why": why}] * (forward < len(done)),
+            "turns": [{"done": forward, "goal": "blue", "why": why}] * turned,
         }
 
     def _approval(self, event: Event) -> dict[str, Any]:

@@ -267,7 +267,9 @@ function curve(part, height) {
 
 function greenShare(nodes) {
   const votes = nodes.filter((node) => node.standing === "voter");
-  return votes.length ? votes.filter((node) => node.colour === "green").length / votes.length : 0;
+  // In a rolling rollback every task that it replaces is green, and keeps the name of its version.
+  const isNew = (node) => node.colour === "green" && !(story.nodeByNode && node.name.startsWith("b"));
+  return votes.length ? votes.filter(isNew).length / votes.length : 0;
 }
 
 /** The requests of a rehearsal, a bar for each second; the line is its slowest write. */
