@@ -338,7 +338,7 @@ class ListenerGuard(Construct):
             },
         )
         for route in routes:
-            route.add_dependency(guard)
+            route.add_resource_dependency(guard)
 
     def _function(self, names: Names, digest: str) -> lambda_.Function:
         name = f"{names.root}-listener-guard"
