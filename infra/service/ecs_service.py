@@ -224,7 +224,7 @@ class EcsService(Construct):
             self,
             f"Secret{variable}",
             secret_name=self._names.secret(name),
-            description=f"{variable} of {self._names.service}",
+            description=f"{variable[:1000]} of {self._names.service}",  # AWS takes 2,048 characters
             generate_secret_string=secretsmanager.SecretStringGenerator(
                 password_length=48, exclude_punctuation=True
             ),

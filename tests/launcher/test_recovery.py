@@ -100,7 +100,7 @@ def test_if_all_is_lost_a_task_starts_from_a_snapshot(tmp_path: Path) -> None:
 def test_a_task_that_does_not_answer_says_nothing() -> None:
     assert PORT.have_data(["127.0.0.77"]) == {"127.0.0.77": None}
     assert PORT.have_data([]) == {}
-    with pytest.raises(Transient, match=r"Cannot start 127\.0\.0\.77 again"):
+    with pytest.raises(Transient, match=r"Cannot restart 127\.0\.0\.77 as a cluster"):
         PORT.restart_alone("127.0.0.77", "7")
     with pytest.raises(Transient, match=r"Cannot start 127\.0\.0\.77 from the snapshot"):
         PORT.restore("127.0.0.77", 1, [b"1"], 600)
