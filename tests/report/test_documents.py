@@ -125,7 +125,7 @@ STRANGE = (
     "[{}]",
 )
 
-DOCUMENTS = {name: json.dumps(replayed(name).timeline.document) for name in NAMES}
+RECORDED = {name: json.dumps(replayed(name).timeline.document) for name in NAMES}
 
 
 def spots(value: Any) -> list[tuple[Any, Any]]:
@@ -142,7 +142,7 @@ def spots(value: Any) -> list[tuple[Any, Any]]:
 @st.composite
 def documents(draw: st.DrawFn) -> dict[str, Any]:
     """A real document with strange values in some places."""
-    document = json.loads(DOCUMENTS[draw(st.sampled_from(NAMES))])
+    document = json.loads(RECORDED[draw(st.sampled_from(NAMES))])
     for _ in range(draw(st.integers(1, 4))):
         places = spots(document)
         holder, key = places[draw(st.integers(0, len(places) - 1))]

@@ -23,7 +23,20 @@ from quorumshift.usecases.vote_locks import VoteLocks
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import MemoryService
 from tests.usecases.test_iterations import POLICY, machine
-from tests.usecases.test_recovering import Executions
+
+
+class Executions:
+    """Of the handover: names of those that were started."""
+
+    def __init__(self) -> None:
+        self.started: list[str] = []
+
+    def running(self) -> tuple[str, ...]:
+        return ()
+
+    def reconcile(self, cause: str) -> str:
+        self.started.append(cause)
+        return cause
 
 
 def reconcile(

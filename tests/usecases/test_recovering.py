@@ -24,7 +24,7 @@ from quorumshift.usecases.recovering import QuorumRecovery
 from tasks import recover
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import MemoryService
-from tests.usecases.test_between_deployments import has_quorum, quiet, reconcile
+from tests.usecases.test_between_deployments import Executions, has_quorum, quiet, reconcile
 from tests.usecases.test_iterations import POLICY, machine
 
 CONTEXT = SimpleNamespace(get_remaining_time_in_millis=lambda: 900_000)
@@ -90,20 +90,6 @@ class MemorySnapshots:
 
     def read(self, location: str) -> Iterator[bytes]:
         yield self.saved[location]
-
-
-class Executions:
-    """Of the handover: names of those that were started."""
-
-    def __init__(self) -> None:
-        self.started: list[str] = []
-
-    def running(self) -> tuple[str, ...]:
-        return ()
-
-    def reconcile(self, cause: str) -> str:
-        self.started.append(cause)
-        return cause
 
 
 @pytest.fixture
