@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 
 FINAL = ("deployed", "restored", "rolled back", "failed", "held", "superseded")
 """How messages begin that report an end."""
+STEP_SECONDS = 1.5
+"""From the first call of an observation until the step that follows from it."""
 
 
 class RollingWatcher(Watcher):
@@ -109,7 +111,9 @@ class RollingWatcher(Watcher):
         unseen = max(died, self._failed_unseen())
         given_up = self._kept - kept
         least = min(world.size, service.desired) - service.shape.stops_first
-        if given_up and len(kept) + unseen < least:
+        # A rollback between the observation and the step dooms the one voter without a lock.
+        doomed = len(self.voting()) > len(kept) and world.hub.now - service.turned_at < STEP_SECONDS
+        if given_up and len(kept) + unseen + doomed < least:
             self.say("second", f"{step} left {len(kept)} voters, while another one is missing")
         if self._locked_quorum and len(locked) + unseen < quorum(len(world.cluster.voters())):
             self.say("exposed", f"{step} left only {len(locked)} voters locked")
@@ -176,7 +180,9 @@ def judge(world: RollingWorld) -> Iterator[Wrong]:
         yield "twice", "a service was deployed twice for one execution"
     ran = [revisions for _, _, revisions in world.watcher.settled]
     another = any(one.name in ("second", "skip") for one in world.machines.all.values())
-    if must_deploy(world) and {world.new} not in (ran if another else ran[-1:]):
+    registered = (world.first.data or {}).get("revision") if world.deploys_itself else None
+    new = registered["to"] if registered else world.new  # a doubled call registers two
+    if must_deploy(world) and {new} not in (ran if another else ran[-1:]):
         yield "deployed", "the new version does not run"
 
 
@@ -187,13 +193,16 @@ def _told(world: RollingWorld, one: Execution) -> Iterator[Wrong]:
     if len(last) > 1 or not (last or quiet or never_ran(world, one, TELL_AN_END)):
         yield f"told {one.name}", f"the last messages about {one.name} were {sorted(last)}"
     meanwhile = {
-        revision
+        revisions
         for begin, end, revisions in world.watcher.settled
-        if one.started < end and begin <= (one.stopped or 0) and len(revisions) == 1
-        for revision in revisions
+        if one.started < end and begin <= (one.stopped or 0)
     }
+    earlier = [each for each in world.machines.all.values() if each.started < one.started]
     idle = all(made.made < one.started for made in world.service.made) and any(
-        begin < one.started and (one.stopped or 0) <= end for begin, end, _ in world.watcher.settled
+        begin <= (each.stopped or 0) and (one.stopped or 0) <= end
+        for begin, end, _ in world.watcher.settled
+        for each in earlier
+        if each.machine == DEPLOY and each.ended and each.ended.at in ("Deployed", "RolledBack")
     )
     succeeded = last.keys() & {"deployed", "restored"}
     if idle and succeeded:
@@ -206,9 +215,11 @@ def _told(world: RollingWorld, one: Execution) -> Iterator[Wrong]:
     if passed and verdict["decision"] != "proceed":
         yield "evidence", f"the messages of {one.name} say that an unhealthy cluster has passed"
     revision = (one.data or {}).get("revision") or {}
-    if succeeded and revision["to"] not in meanwhile:
+    # Somebody else may deploy only some of the services.
+    ran = [each for each in meanwhile if len(each) == 1 or "follow" in one.given]
+    if succeeded and not any(revision["to"] in each for each in ran):
         yield f"true {one.name}", f"{one.name} has not deployed, and it was said"
-    back = {each for each in meanwhile if each <= revision.get("from", "")}
+    back = any(max(each) <= revision.get("from", "") for each in meanwhile)
     if any(each.startswith("rolled back") for each in last) and not back:
         yield f"true {one.name}", f"{one.name} was not rolled back, and it was said"
     if any(each.startswith("superseded") for each in last):

@@ -74,6 +74,8 @@ class Scheduler(Service):
         self.bad: dict[str, str] = {}
         self.flaws: dict[Task, str] = {}
         self.breaker = False
+        self.turned_at = 0.0
+        """When a service last got another PRIMARY deployment."""
         self.may_roll_back: Callable[[], bool] = lambda: True
         self.deployed: Callable[[TaskSet, str], None] = lambda one, event: None
         self.primaries: dict[str, TaskSet] = {}
@@ -123,9 +125,9 @@ class Scheduler(Service):
 
     def update(self, name: str, revision: str) -> None:
         """Begin a new deployment of a service."""
-        before = self.primaries[name].revision
+        before = self.primaries[name]
         one = self._add(name, revision, self.hub.now)
-        if revision < before:
+        if revision < before.revision or (revision == before.revision and before in self.rollbacks):
             self.rollbacks.add(one)
         self.deployed(one, "IN_PROGRESS")
         self.sweep()
@@ -137,7 +139,7 @@ class Scheduler(Service):
             return
         self.broken.add(failed)
         self.rollbacks.add(back)
-        self.primaries[name] = back
+        self.primaries[name], self.turned_at = back, self.hub.now
         if back not in self.sets:
             self.sets.append(back)
         self.deployed(failed, "FAILED")
@@ -175,7 +177,7 @@ class Scheduler(Service):
         one = TaskSet(f"ecs-svc/{len(self.made) + 1}", "", revision, at, name, 0)
         self.made.append(one)
         self.sets.append(one)
-        self.primaries[name] = one
+        self.primaries[name], self.turned_at = one, at
         return one
 
     def _schedule(self) -> None:
