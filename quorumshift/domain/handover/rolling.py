@@ -274,7 +274,8 @@ class _Cluster:
             keep = [node for node in keep if node is not (victim or self._surplus())]
         elif self.short:
             short = (one for one in self.services if self._voters_of(one) < one.desired)
-            keep += [node for one in short for node in self._spares(one)][:1]
+            spares = [node for one in short for node in self._spares(one)]
+            keep += sorted(spares, key=lambda node: node.role is not RaftRole.LEARNER)[:1]
         elif victim and (spares := self._spares(self._service(victim))):
             stays = self._cannot_hand_over(victim)  # it is stopped once its successor votes
             keep = [spares[0], *(node for node in keep if stays or node is not victim)]

@@ -19,7 +19,7 @@ import random
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from graphlib import CycleError, TopologicalSorter
-from itertools import islice
+from itertools import chain, islice
 from typing import NamedTuple
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
@@ -96,8 +96,8 @@ class Rolling:
     dialect: Capabilities = ETCD
     counts: tuple[int, ...] = ()
     """The desired counts that the adversary may set."""
-    one_in: int = 1
-    """One in so many of the adversary's events is followed."""
+    most: float = math.inf
+    """How many moments are visited, along random paths."""
     decide: Callable[..., Move] = next_move
     calm: dict[Moment, tuple[Moment, ...]] = field(default_factory=dict)
     """What follows each moment without an event, while the gate is open."""
@@ -109,15 +109,16 @@ class Rolling:
         services = [[node] for node in voters] if self.shape.per_node else [voters]
         todo = [Moment((), len(services[0]), faults, changes).of(services)]
         seen, dice = set(todo), random.Random(0)
-        while todo:
-            here = todo.pop()
+        while todo and len(self.calm) < self.most:
+            # Now and then it leaves a path, or it would only see how runs end.
+            here = todo.pop(-1 if dice.randrange(10) else dice.randrange(len(todo)))
             self._require(survives_stop(here.nodes, BLUE), "ECS can stop the quorum", here)
             self.calm[here] = (*self._step(here, Gate.OPEN), *self._by_itself(here))
             if not self.calm[here]:
                 self._check_done(here)
             gated = (self._step(here, gate) for gate in (Gate.PAUSED, Gate.CLOSED, BAD))
-            events = (one for one in self._events(here) if not dice.randrange(self.one_in))
-            for after in (*self.calm[here], *(one for some in gated for one in some), *events):
+            following = [*self.calm[here], *chain(*gated), *self._events(here)]
+            for after in dice.sample(following, len(following)):
                 if after not in seen:
                     seen.add(after)
                     todo.append(after)

@@ -29,9 +29,7 @@ def test_three_nodes_survive_a_failure_and_a_change_of_course(shape):
 @pytest.mark.slow
 @pytest.mark.parametrize("shape", SHAPES)
 def test_five_nodes_survive_two_failures(shape):
-    Rolling(SHAPES[shape], 5, one_in=12 if shape in ("double", "each") else 3).run(
-        faults=2, changes=1
-    )
+    Rolling(SHAPES[shape], 5, most=4000).run(faults=2, changes=1)
 
 
 @pytest.mark.slow
