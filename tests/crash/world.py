@@ -17,10 +17,10 @@ from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import RaftView, Report
 from quorumshift.domain.deployment.approval import PAUSES
 from quorumshift.domain.recovery.periodic import EVERY_SECONDS
-from quorumshift_rehearsal import CODEDEPLOY
+from quorumshift_rehearsal import CODEDEPLOY, ECS
 from tests.crash.alike import outcome
 from tests.crash.aws import Aws
-from tests.crash.by_ecs import BY_ECS, OwnDeployments
+from tests.crash.by_ecs import OwnDeployments
 from tests.crash.calls import Calls, FaultyProbe, FaultyRaft
 from tests.crash.cluster import JumpingCluster, RememberingRaft
 from tests.crash.deeds import Deeds
@@ -127,7 +127,7 @@ class World:
             self.settings = replace(self.settings, policy=draining)
         self._blue = self.service.primary
         own = None
-        if engine in BY_ECS:
+        if self.settings.engine == ECS:
             own = OwnDeployments(self.hub, self.service, self.functions.start, engine)
         self.engine = own or Engine(self.hub, self.service, self._ask)
         self.engine.tell = self._wake

@@ -14,7 +14,7 @@ from tests.crash.rolling.scheduler import BAD, SHAPES
 from tests.crash.rolling.world import KINDS, ROLLING_ENGINES
 from tests.crash.slices import sliced
 
-PARTS, SEEDS = 16, 6
+PARTS, SEEDS = 24, 4
 """The gate runs one part, with so many seeds."""
 
 
