@@ -188,6 +188,15 @@ def cluster_line(found: Document) -> str:
     )
 
 
+def tolerance_line(found: Document) -> str:
+    """The evidence of a verdict, without its advice: a rolling deployment stops a voter on
+    purpose, and nobody should bring that one back."""
+    healthy, voters = (len(texts(found, key)) for key in ("healthy", "voters"))
+    tolerance = found.get("tolerance")
+    spare = f"tolerance is {tolerance}" if isinstance(tolerance, int) else "tolerance is unknown"
+    return f"{healthy} of {voters} voters are healthy; {spare}"
+
+
 def _all(document: Document) -> Iterator[Finding]:
     yield from _prepared(document)
     for step in steps(document):
@@ -292,7 +301,8 @@ def _cluster(document: Document) -> Iterator[Finding]:
     yield Finding("votes", "votes", text, dict(counts))
     said = table(table(document, "observation"), "verdict")
     if found := table(said, "evidence"):
-        why = "" if said.get("decision") == "proceed" else f". {_sentence(said)}"
+        expected = said.get("decision") == "proceed" or node_by_node(document)
+        why = "" if expected else f". {_sentence(said)}"
         data = {"decision": said.get("decision"), **found}
         yield Finding("raft", "cluster", f"{cluster_line(found)}{why}", data)
 

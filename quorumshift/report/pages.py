@@ -18,7 +18,7 @@ from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.lone_restart import RecoveryPlan
 from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.domain.text import one_line
-from quorumshift.report.findings import cluster_line, short, stop_request
+from quorumshift.report.findings import cluster_line, short, stop_request, tolerance_line
 from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
 from quorumshift.report.record import clock, head, what
 from quorumshift.report.wrapping import WIDTH, folded
@@ -131,6 +131,9 @@ def _last(last: Mapping[str, Any] | None) -> str:
 def _cluster(found: Mapping[str, Any]) -> str:
     if found["cluster"] is None:
         return f"unknown: {found['trouble']}"
+    guarded = table(found["execution"] or {}, "nodeByNode").get("waitsFor") and not found["gaps"]
+    if guarded and found["cluster"]["decision"] != Decision.PROCEED:
+        return tolerance_line(found["cluster"]["evidence"])
     return " ".join(found["cluster"]["reasons"])
 
 

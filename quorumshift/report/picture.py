@@ -30,6 +30,7 @@ from quorumshift.report.findings import (
     sides,
     stages,
     texts,
+    tolerance_line,
     traffic,
     verdict,
     waits_for,
@@ -244,7 +245,9 @@ def _cluster(document: Document) -> Iterator[tuple[str, RenderableType]]:
         style = colour if colour in ("blue", "green") else ""
         yield sides(document).get(colour, "others"), Text("; ".join(rows), style=style)
     if said and said.get("decision") != "proceed":
-        yield "cluster", Text(" ".join(texts(said, "reasons")), style="yellow")
+        why = " ".join(texts(said, "reasons"))
+        why = tolerance_line(table(said, "evidence")) if waits_for(document) else why
+        yield "cluster", Text(why, style="yellow")
 
 
 def _grouped(same: Iterator[Document]) -> Iterator[tuple[str, Iterator[Document]]]:

@@ -84,6 +84,7 @@ def test_status_and_plan_work_at_every_moment_of_a_deployment(cluster, shape):
         at.wait(4)
         at.until(lambda: at.world.first.state in ("PollDeployment", "Deployed"))
     assert "is under way: 1 of 3 nodes are replaced" in at.printed
+    assert "start again" not in " ".join(at.printed.split())  # a voter is down on purpose
 
 
 @BOTH
@@ -314,6 +315,7 @@ def test_the_picture_and_the_summary_show_the_nodes_and_the_steps(cluster, shape
     for part in ("✔ Node 1", "waits for `quorumshift approve`", "to replace", "release 10.0.0.2"):
         assert any(part in picture for picture in pictures), part
     whole = told(described, events)
+    assert "again" not in "".join(one for one in whole.lines if one.startswith("raft"))
     assert "### Checks" in whole.markdown()
     times = [entry.at for entry in whole.timeline.entries]
     assert times == sorted(times)
