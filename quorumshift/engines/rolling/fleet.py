@@ -59,7 +59,9 @@ class ServiceState:
     def replaced(self) -> tuple[Target, ...]:
         """The other deployments that still have tasks, oldest first."""
         others = (one for one in self._deployments if one.get("status") != "PRIMARY")
-        found = (_target(one) for one in others if one.get("runningCount"))
+        found = (
+            _target(one) for one in others if one.get("runningCount") or one.get("pendingCount")
+        )
         return tuple(sorted(found, key=lambda target: target.at))
 
     @property

@@ -71,6 +71,8 @@ def test_a_hold_outlasts_its_locks_and_ends_with_the_next_deployment(shape):
         ("double,deaf", "update@21 alarm@100+900", "RolledBack Failed"),
         # A request to replace a deployment waited an hour for the execution that had been stopped.
         ("stop-first,deaf", "stop:deploy@50 replace@53", "ABORTED Deployed"),
+        # Outdated tasks that were still starting were later followed as another deployment.
+        ("double,outside,undo", "bad:alarm@0 stop:deployment@27.2", "RolledBack"),
         # A new deployment during a rollback was held as the bad one.
         ("stop-first", "bad:alarm@0 update@70", "RolledBack Deployed"),
     ],
