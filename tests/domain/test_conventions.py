@@ -66,6 +66,7 @@ SAYS_SOMETHING: dict[str, Any] = {
     "Report.capabilities": "full",
     "ServiceTasks.may_retire": True,
     "Request.when_busy": "fail",
+    "Verification.decision": "proceed",  # earlier releases stored no other verdict
     # The keeper looks after a deployment unless it was seen that somebody else does, or need not.
     "PeriodicObservation.followed": True,
 }
