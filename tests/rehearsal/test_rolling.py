@@ -25,7 +25,7 @@ def rehearse(arguments):
 @pytest.mark.parametrize(
     ("arguments", "code", "version", "cause"),
     [
-        ("", 0, "2", ""),
+        pytest.param("", 0, "2", "", marks=pytest.mark.seam("rolling")),
         (f"{PER_NODE} --fault kill-blue-leader", 0, "2", ""),
         (f"{PER_NODE} --fault bad-image", 3, "1", "start"),
         (f"{PER_NODE} {OUTSIDE} --fault bad-image", 1, "1", "held"),
