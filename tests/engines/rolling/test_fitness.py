@@ -116,7 +116,8 @@ def test_our_deployment_is_refused_for_a_service_and_for_the_new_revision():
 
     def register(name):
         found = {"to": account.definitions[name]["taskDefinitionArn"]}
-        return register_task_definition(w, {}, lambda _: registered.append(name) or found)
+        event = {"request": {"deploymentConfig": "rolling"}}
+        return register_task_definition(w, event, lambda _: registered.append(name) or found)
 
     assert register("a")["to"].endswith("/a:7")
     with pytest.raises(DeploymentRefused, match=r"service a .* etcd does not survive"):
