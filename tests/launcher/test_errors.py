@@ -62,7 +62,7 @@ def test_a_port_in_use(tmp_path, port, key):
 @pytest.mark.parametrize(
     ("options", "variables", "says"),
     [
-        ([], {"ETCD_INITIAL_CLUSTER_STATE": "new"}, "ETCD_INITIAL_CLUSTER_STATE is the launcher's"),
+        ([], {"ETCD_INITIAL_CLUSTER_STATE": "new"}, "ETCD_INITIAL_CLUSTER_STATE is set by"),
         (["--force-new-cluster"], {}, "--force-new-cluster is set by the launcher"),
         (["--no-such-option"], {}, "no-such-option"),
         ([], {"QUORUMSHIFT_PEERS": ""}, "the stack sets it with [discovery] cloud_map"),

@@ -10,7 +10,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of
-from quorumshift.adapters.aws.client import chunks, code, message
+from quorumshift.adapters.aws.client import chunks, code, every, message
 from quorumshift.adapters.aws.ecs.service import EcsService
 from quorumshift.domain.cluster.observation import Colour, RaftView
 from quorumshift.domain.deployment.progress import Alarm, TaskFailure
@@ -217,10 +217,9 @@ class Fleet:
 
     def abandon(self, service: str) -> None:
         """Have ECS roll back the service's running deployment, if there is one."""
-        listed = self._ecs.list_service_deployments(
-            cluster=self._cluster, service=service, status=["PENDING", "IN_PROGRESS"]
-        )
-        for one in listed["serviceDeployments"]:
+        which: dict[str, Any] = {"cluster": self._cluster, "service": service}
+        listing, running = self._ecs.list_service_deployments, ["PENDING", "IN_PROGRESS"]
+        for one in list(every(listing, "serviceDeployments", status=running, **which)):
             try:
                 self._ecs.stop_service_deployment(
                     serviceDeploymentArn=one["serviceDeploymentArn"], stopType="ROLLBACK"

@@ -10,11 +10,12 @@ import hashlib
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code
+from quorumshift.adapters.aws.client import code, every
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.facts import derive_facts
@@ -199,13 +200,11 @@ class Follower:
         frozen = why_frozen(settings.freezes, settings.freeze_time_zone, self.w.clock.now())
         return record.frozen and not frozen
 
-    def _executions(self, **which: str) -> list[dict[str, Any]]:
+    def _executions(self, **which: Any) -> list[dict[str, Any]]:
         """The newest execution of ``deploy``, if there is one."""
-        return list(
-            self.w.client("stepfunctions").list_executions(
-                stateMachineArn=self.w.settings.deploy, maxResults=1, **which
-            )["executions"]
-        )
+        listing, machine = self.w.client("stepfunctions").list_executions, self.w.settings.deploy
+        found = every(listing, "executions", stateMachineArn=machine, maxResults=1, **which)
+        return list(islice(found, 1))
 
 
 def _has_followed(

@@ -13,6 +13,7 @@ from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
+from quorumshift.adapters.aws.client import every
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.budgets import ROOM_SECONDS
@@ -126,9 +127,8 @@ def make_room(w: Wiring, event: Json, usual: Usual) -> Json:
             f"deployment {other.id} was still being rolled back after {ROOM_SECONDS // 60} "
             "minutes. Wait for its end (`quorumshift status`), then deploy again"
         )
-    executions = w.client("stepfunctions").list_executions(
-        stateMachineArn=w.settings.deploy, statusFilter="RUNNING"
-    )["executions"]
+    listing, machine = w.client("stepfunctions").list_executions, w.settings.deploy
+    executions = every(listing, "executions", stateMachineArn=machine, statusFilter="RUNNING")
     if all(id_for(one["executionArn"]) != other.id for one in executions):
         w.clock.sleep(READABLE_SECONDS)
         if (left := deployments.find(other.id)) and left.is_open:

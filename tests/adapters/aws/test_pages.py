@@ -33,6 +33,7 @@ ONE_PAGE = {
     "describe_load_balancers": BY_NAME,
     "describe_repositories": BY_NAME,
     "describe_rules": BY_NAME,
+    "describe_subnets": BY_NAME,
     "describe_target_groups": BY_NAME,
     "describe_vpcs": BY_NAME,
     "list_tags_for_resource": "Application Auto Scaling tells all tags at once; others page them",
