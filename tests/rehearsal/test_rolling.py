@@ -27,7 +27,7 @@ def rehearse(arguments):
     [
         pytest.param("", 0, "2", "", marks=pytest.mark.seam("rolling")),
         (f"{PER_NODE} --fault kill-blue-leader", 0, "2", ""),
-        (f"{PER_NODE} --fault bad-image", 3, "1", "start"),
+        (f"{PER_NODE} --fault bad-image", 3, "1", "new tasks stopped"),
         (f"{PER_NODE} {OUTSIDE} --fault bad-image", 1, "1", "held"),
         (f"{OUTSIDE} --fault stop", 3, "1", "stopped"),
         ("--fault alarm", 3, "1", "sample-errors"),
