@@ -203,7 +203,7 @@ class _Script:
     def _move_leadership(self, old: str) -> None:
         if self._now.observer.snapshot().leader == old:
             to = max(_voters(self._now) - {old}, key=lambda one: one not in self._old)
-            self._repeat(lambda: self._raft.transfer(self._id(to), [old]))
+            self._repeat(lambda: self._raft.transfer(self._id(to), [old, to]))
 
     def _id(self, address: str) -> str:
         if report := self._raft.observe([address]).reports.get(address):

@@ -334,9 +334,9 @@ class FaultInjector:
         deadline = time.monotonic() + DEADLINE_SECONDS
         while True:
             old, new = self._victims.leader(), self._victims.follower()
-            members = raft.observe([old]).members
+            members = raft.observe([old, new]).members  # one that is listed by name must answer
             try:
-                raft.transfer(next(m.raft_id for m in members if m.address == new), via=[old])
+                raft.transfer(next(m.raft_id for m in members if m.address == new), via=[old, new])
             except Transient:
                 if time.monotonic() > deadline:
                     raise
