@@ -168,7 +168,7 @@ def _asks(
     *,
     node_by_node: bool = False,
 ) -> Notification:
-    """Ask for an approval. The commands name the pause, lest a late reader approve the next."""
+    """Ask for an approval. The commands name the pause, so a late answer misses the next one."""
     at = f"--at {pause.name}"
     # An id of ECS may begin with a hyphen, and would be taken for an option.
     which = f"{at} -- {deployment}" if deployment.startswith("-") else f"{deployment} {at}"
