@@ -277,7 +277,7 @@ def alarms_that_are_off_ring(patch: Patch) -> None:
 
 def who_serves_is_said_unmeasured(patch: Patch) -> None:
     """15: by the plan, and not by the listener."""
-    patch.setattr(TrafficMeter, "require", lambda self, revision, happened: f"{revision} serves")
+    patch.setattr(TrafficMeter, "require", lambda self, revision: f"{revision} serves")
 
 
 def an_empty_page_is_the_last(patch: Patch) -> None:
