@@ -236,6 +236,14 @@ def _change_rule(world: World, name: str, properties: Properties) -> None:
     world.client("events").put_rule(Name=name, EventPattern=pattern, **kept)
 
 
+def _change_schedule(world: World, name: str, changed: Properties) -> None:
+    """UpdateSchedule replaces the whole schedule."""
+    scheduler = world.client("scheduler")
+    taken = scheduler.meta.service_model.operation_model("UpdateSchedule").input_shape.members
+    kept = {key: one for key, one in scheduler.get_schedule(Name=name).items() if key in taken}
+    scheduler.update_schedule(**kept | changed)
+
+
 def _send(world: World, service: str, operation: str, properties: Properties) -> None:
     """Make the call with those of the properties that it takes."""
     client = world.client(service)
@@ -296,7 +304,8 @@ _CHANGES: dict[str, tuple[frozenset[str], Callable[[World, str, Properties], Non
         ),
         _change_service,
     ),
-    "AWS::Events::Rule": (frozenset({"EventPattern"}), _change_rule),
+    "AWS::Events::Rule": (frozenset({"Description", "EventPattern"}), _change_rule),
+    "AWS::Scheduler::Schedule": (frozenset({"Description"}), _change_schedule),
     "AWS::CloudWatch::Alarm": (frozenset({"AlarmDescription"}), _change_alarm),
     "AWS::CloudWatch::Dashboard": (frozenset({"DashboardBody"}), _change_dashboard),
     _LISTENER: (
