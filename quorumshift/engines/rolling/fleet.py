@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of
 from quorumshift.adapters.aws.client import chunks, code, every, message
-from quorumshift.adapters.aws.ecs.service import EcsService
+from quorumshift.adapters.aws.ecs.service import EcsService, TaskListing, list_tasks
 from quorumshift.domain.cluster.observation import Colour, RaftView
 from quorumshift.domain.deployment.progress import Alarm, TaskFailure
 from quorumshift.domain.errors import DeploymentRefused, MissingResource, Transient
@@ -21,6 +21,8 @@ from quorumshift.ports.tasks import GreenTask, Roster
 
 _AT_ONCE = 10
 """The most services that one call of DescribeServices takes."""
+Listings = Mapping[str, TaskListing]
+"""By service."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,11 +128,20 @@ class Fleet:
             )
         return tuple(found[name] for name in self._each)
 
+    def listings(self) -> Listings:
+        """Read the tasks of all services."""
+        found = list_tasks(self._ecs, self._cluster, list(self._each))
+        return dict(zip(self._each, found, strict=True))
+
     def tasks(
-        self, services: Sequence[ServiceState], *, deploying: bool
+        self, services: Sequence[ServiceState], *, deploying: bool, read: Listings | None = None
     ) -> tuple[Roster, tuple[ServiceTasks, ...]]:
-        """The tasks of all services, and of each one."""
-        rosters = [self._each[one.name].roster(None, dict(one.described)) for one in services]
+        """The tasks of all services, and of each one. ``read``: if they have been read."""
+        read = read or self.listings()
+        rosters = [
+            self._each[one.name].roster_of(read[one.name], dict(one.described), None)
+            for one in services
+        ]
         each = tuple(
             ServiceTasks(
                 name=service.name,
@@ -171,12 +182,15 @@ class Fleet:
         """The current tasks that failed."""
         return self.failures_of({one.name: one.primary for one in self.services()})
 
-    def failures_of(self, targets: Mapping[str, Target]) -> tuple[TaskFailure, ...]:
+    def failures_of(
+        self, targets: Mapping[str, Target], read: Listings | None = None
+    ) -> tuple[TaskFailure, ...]:
         """The tasks of these deployments that failed. ``targets``: by service."""
+        read = read or self.listings()
         return tuple(
             failure
             for name, one in targets.items()
-            for failure in self._each[name].failures(one.id)
+            for failure in self._each[name].failures_in(read[name].stopped, {one.id})
         )
 
     def revisions(self) -> dict[str, str]:

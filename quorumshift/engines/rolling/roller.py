@@ -26,6 +26,7 @@ from quorumshift.domain.deployment.progress import (
     HookResult,
     Progress,
     StageStatus,
+    TaskFailure,
     answers_that_count,
 )
 from quorumshift.domain.errors import ChangeRefused, Transient
@@ -51,6 +52,8 @@ LONGEST_POLL = 80
 _PAUSE, _RETRY, _IDLE = 1.0, 0.2, 10.0
 """Seconds before the next observation: while a node is replaced, after Raft has refused a step,
 and while an approval or the end of a freeze is awaited."""
+_SOON = 0.01
+"""The shortest pause. None would keep a poll from ending with its news."""
 _FRESH_SECONDS = 5.0
 """No step is done on an older observation."""
 _LAG_SECONDS = 60.0
@@ -136,12 +139,13 @@ class Roller:
 
     def _iterate(self, seen: RollingObservation) -> tuple[RollingObservation, float]:
         """Observe and do one step. Returns the pause after it, too."""
-        record, newest = self.deployments.find(seen.deployment.id), self.deployments.newest()
+        fleet, own, newest = self.deployments.fleet, seen.deployment.id, self.deployments.newest()
+        record = newest if newest and newest.id == own else self.deployments.find(own)
         if record is None or newest is None or (self.back and record.status is Status.RUNNING):
             if seen.waited >= seen.deadline:
                 raise Transient("the deployment's record cannot be read from the evidence log")
             return replace(seen, waits_for="The deployment's record is not readable yet."), _PAUSE
-        services = self.deployments.fleet.services()
+        services = fleet.services()
         if newest.id != record.id:
             return self._superseded(seen, record, newest.id), 0
         if self.back and (later := record.superseding(services)):
@@ -152,7 +156,10 @@ class Roller:
             if record.status is not Status.RUNNING:
                 return self._ended(seen, record), 0
             seen = self._gather(seen, record)
-        roster, each = self.deployments.fleet.tasks(services, deploying=True)
+        read = fleet.listings()
+        if not self.back:
+            seen = _with_failures(seen, record, fleet.failures_of(record.targets, read))
+        roster, each = fleet.tasks(services, deploying=True, read=read)
         cluster = self.w.observer.of_roster(roster)
         facts = derive_facts(cluster, self.w.dialect, self.w.policy)
         each = tuple(
@@ -161,6 +168,7 @@ class Roller:
         )
         seen = _remember(replace(seen, cluster=cluster, verdict=facts.verdict), facts, each)
         seen = self._judge(seen, record, services, each)
+        checked = seen.memory.checked
         seen, gate, why = self._gate(seen, record, facts, each)
         move = next_move(facts, each, gate, managed=self.w.settings.manages_members)
         reason = why if why and move.whole else move.reason
@@ -171,8 +179,15 @@ class Roller:
         if move.step:
             return self._act(seen, move.step, cluster)
         self._warn_of_waits(seen, record)
-        pause = _IDLE if why and move.at_rest and seen.memory.progress_at == seen.at else _PAUSE
+        pause = 0 if seen.memory.checked != checked else self._pause(seen, bool(why), move)
         return self._conclude(seen, record, move, gate, each, services), pause
+
+    def _pause(self, seen: RollingObservation, gated: bool, move: Move) -> float:
+        """Seconds until the next observation. One falls on the end of the stabilisation."""
+        stable_at = seen.memory.steady_since + self.w.policy.stabilisation_seconds
+        if seen.at < stable_at:
+            return min(_PAUSE, max(_SOON, stable_at - self.w.clock.now()))
+        return _IDLE if gated and move.at_rest and seen.memory.progress_at == seen.at else _PAUSE
 
     # Whose deployment ECS makes
 
@@ -223,14 +238,8 @@ class Roller:
 
     def _gather(self, seen: RollingObservation, record: Record) -> RollingObservation:
         alarms = () if record.ungated else self.w.alarms.describe()
-        found = self.deployments.fleet.failures_of(record.targets)
-        failures = (*seen.failures, *(one for one in found if one.task not in record.excused))
-        return replace(
-            seen,
-            alarms=tuple(one for one in alarms if one.name not in record.excused),
-            failures=tuple({one.task: one for one in failures}.values())[-_MOST_STEPS:],
-            checks=self._checks(seen),
-        )
+        counted = tuple(one for one in alarms if one.name not in record.excused)
+        return replace(seen, alarms=counted, checks=self._checks(seen))
 
     def _checks(self, seen: RollingObservation) -> tuple[HookResult, ...]:
         """Those of the last poll count too, because the evidence lags."""
@@ -430,6 +439,15 @@ def first_observation(deployment: str, now: float, deadline: int) -> RollingObse
     """What the first poll starts from."""
     running = Deployment(deployment, Progress.RUNNING)
     return RollingObservation(now, 0, deadline, running, memory=Memory(now, progress_at=now))
+
+
+def _with_failures(
+    seen: RollingObservation, record: Record, found: Sequence[TaskFailure]
+) -> RollingObservation:
+    failures = (*seen.failures, *(one for one in found if one.task not in record.excused))
+    return replace(
+        seen, failures=tuple({one.task: one for one in failures}.values())[-_MOST_STEPS:]
+    )
 
 
 def _remember(

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import chain
+from typing import Any, NamedTuple
 
 from botocore.exceptions import ClientError
 
@@ -164,6 +165,40 @@ class TaskLocks:
             yield from found["tasks"]
 
 
+class TaskListing(NamedTuple):
+    """The running and the stopped tasks of a service. ``locks``: ARN → end of the protection."""
+
+    tasks: list[dict[str, Any]]
+    locks: Mapping[str, float]
+
+    @property
+    def stopped(self) -> list[dict[str, Any]]:
+        """Those that have stopped, or are stopping."""
+        return [task for task in self.tasks if task.get("desiredStatus") == _STOPPED]
+
+
+def list_tasks(ecs: Any, cluster: str, services: Sequence[str]) -> list[TaskListing]:
+    """Read the tasks of each service. All share the calls that describe them: ECS throttles the
+    reads of an account."""
+    reader = TaskLocks(ecs, cluster)
+    running = [_listed(ecs, cluster, one, "RUNNING") for one in services]
+    locks = reader.protected_until([*chain(*running)])
+    # Listed last, so that a task that begins to stop meanwhile is in at least one list.
+    each = [
+        dict.fromkeys([*arns, *_listed(ecs, cluster, one, _STOPPED)])
+        for one, arns in zip(services, running, strict=True)
+    ]
+    found = list(reader.described([*chain(*each)]))
+    return [TaskListing([one for one in found if one["taskArn"] in arns], locks) for arns in each]
+
+
+def _listed(ecs: Any, cluster: str, service: str, desired: str) -> list[str]:
+    listing = ecs.list_tasks
+    return list(
+        every(listing, "taskArns", cluster=cluster, serviceName=service, desiredStatus=desired)
+    )
+
+
 def record_of(task: dict[str, Any]) -> LockRecord | None:
     """The record of our last lock, from the task's tags."""
     records = map(read_lock_record, tags_named(TAG, task.get("tags")).values())
@@ -196,17 +231,19 @@ class EcsService:
         self._checked: dict[str, frozenset[str]] = {}
         self._task_sets = task_sets or _listed_task_sets
 
-    def roster(self, deployment: str | None, service: dict[str, Any] | None = None) -> Roster:
+    def roster(self, deployment: str | None) -> Roster:
         """All tasks that run and have an address. Raises ``MissingResource`` if there is no such
-        service, or if a task only has an IPv6 address. ``service``: if it is described already."""
-        service = service or self._describe_service()
-        sets = self._task_sets(service)
+        service, or if a task only has an IPv6 address."""
+        service = self._describe_service()
+        (listing,) = list_tasks(self._ecs, self._cluster, [self._service])
+        return self.roster_of(listing, service, deployment)
+
+    def roster_of(
+        self, listing: TaskListing, service: dict[str, Any], deployment: str | None
+    ) -> Roster:
+        """Like :meth:`roster`, from what has been read."""
+        sets, (found, locks) = self._task_sets(service), listing
         colours = _colours(sets, deployment)
-        arns = self._listed("RUNNING")
-        locks = self._locks.protected_until(arns)
-        # Listed last, so that a task that begins to stop meanwhile is in at least one list.
-        every = dict.fromkeys([*arns, *self._listed(_STOPPED)])
-        found = list(self._locks.described(list(every)))
         ended = {_address(task) for task in found if task.get("lastStatus") == _STOPPED}
         replacement = record_of_replacement(service)
         tasks = (
@@ -268,8 +305,13 @@ class EcsService:
         """The green tasks that failed, oldest first. ECS remembers a stopped task for about an
         hour."""
         failed = [task for task in self._tasks(_STOPPED) if not _was_wanted(task)]
-        green = self._green_ids(deployment) if failed else ()
-        dead = [task for task in failed if task.get("startedBy") in green]
+        return self.failures_in(failed, self._green_ids(deployment)) if failed else ()
+
+    def failures_in(
+        self, stopped: Iterable[dict[str, Any]], sets: Collection[str]
+    ) -> tuple[TaskFailure, ...]:
+        """Like :meth:`failures`, among these tasks. ``sets``: ids of the task sets that count."""
+        dead = [task for task in stopped if task.get("startedBy") in sets and not _was_wanted(task)]
         dead.sort(key=lambda task: str(task.get("stoppedAt") or task.get("stoppingAt") or ""))
         return tuple(self._failure(task) for task in dead)
 
@@ -331,19 +373,8 @@ class EcsService:
         sets = self._task_sets(self._describe_service())
         return {str(one["id"]) for one in sets if one.get("externalId") == deployment}
 
-    def _listed(self, desired: str) -> list[str]:
-        return list(
-            every(
-                self._ecs.list_tasks,
-                "taskArns",
-                cluster=self._cluster,
-                serviceName=self._service,
-                desiredStatus=desired,
-            )
-        )
-
     def _tasks(self, desired: str) -> Iterator[dict[str, Any]]:
-        return self._locks.described(self._listed(desired))
+        return self._locks.described(_listed(self._ecs, self._cluster, self._service, desired))
 
     def _is_ready(self, task: dict[str, Any]) -> bool:
         if task.get("lastStatus") != "RUNNING":
