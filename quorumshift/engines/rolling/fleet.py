@@ -185,13 +185,13 @@ class Fleet:
     def failures_of(
         self, targets: Mapping[str, Target], read: Listings | None = None
     ) -> tuple[TaskFailure, ...]:
-        """The tasks of these deployments that failed. ``targets``: by service."""
-        read = read or self.listings()
-        return tuple(
-            failure
-            for name, one in targets.items()
-            for failure in self._each[name].failures_in(read[name].stopped, {one.id})
-        )
+        """The tasks of these deployments that failed. ``targets``: by service. Without ``read``
+        only stopped tasks are read, and no lock, which not every caller may."""
+        found: list[TaskFailure] = []
+        for name, one in targets.items():
+            its = self._each[name]
+            found += its.failures_in(read[name].stopped, {one.id}) if read else its.failures(one.id)
+        return tuple(found)
 
     def revisions(self) -> dict[str, str]:
         """Address of a running task → ARN of its task definition."""

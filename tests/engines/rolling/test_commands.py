@@ -312,7 +312,7 @@ def test_the_picture_and_the_summary_show_the_nodes_and_the_steps(cluster, shape
     described = at.world.aws.operations["stepfunctions"]["describe_execution"](at.world.first.arn)
     events, running = at.history(), {**described, "status": "RUNNING", "stopDate": None}
     pictures = [drawn(seen(told(running, events[:end]))) for end in range(2, len(events), 4)]
-    for part in ("✔ Node 1", "waits for `quorumshift approve`", "to replace", "release 10.0.0.2"):
+    for part in ("✔ Node 1", "waits for `quorumshift approve`", "to replace", "lock 10.1.0.1"):
         assert any(part in picture for picture in pictures), part
     whole = told(described, events)
     assert "again" not in "".join(one for one in whole.lines if one.startswith("raft"))
