@@ -132,7 +132,7 @@ class SecurityGroups(Construct):
                 self._allow(self.functions, self.tasks, port, "health checks of hooks")
             elif port == service.port and any(check.path for check in configuration.checks):
                 self._allow(self.functions, self.tasks, port, "checks of a new node")
-        for port in (raft.port, raft.peer_port):
+        for port in (raft.port, *configuration.peer_ports):
             self._allow(self.tasks, self.tasks, port, "Raft between tasks")
         self._allow(self.functions, self.tasks, raft.port, "Raft observation and handover")
         for port in raft.recovery_ports:

@@ -128,6 +128,12 @@ class Configuration:
         return f"{self.service.name}.{namespace}" if namespace else ""
 
     @property
+    def peer_ports(self) -> tuple[int, ...]:
+        """The TCP ports that only the other tasks call."""
+        more = registry.server_kind(self.raft.dialect).more_peer_ports(self)
+        return self.raft.peer_port, *more
+
+    @property
     def provided_variables(self) -> dict[str, str]:
         """The variables that the stacks give the container, beside the user's own."""
         provided = {"QUORUMSHIFT_PEERS": self.peers_name} if self.peers_name else {}

@@ -424,7 +424,10 @@ def _connections(
     ports = {
         "load balancer → tasks": served,
         "functions → tasks": {*served, raft.port, *raft.control_ports},
-        "tasks ↔ tasks": {raft.peer_port} if only_peers else {raft.port, raft.peer_port},
+        "tasks ↔ tasks": {
+            *expected.configuration.peer_ports,
+            *(() if only_peers else (raft.port,)),
+        },
     }
     for name, source, target in _needed_connections(expected):
         if source not in ends or target not in ends:

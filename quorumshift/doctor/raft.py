@@ -140,7 +140,7 @@ def check_raft(checks: Checklist, expected: Expected, facts: Facts, pending: Pen
     elif expected.shifts_traffic:
         check_health(checks, seen.cluster, expected.dialect, expected.raft.policy)
     else:
-        _healthy(checks, seen.cluster, expected.dialect, expected.raft.policy)
+        check_healthy(checks, seen.cluster, expected.dialect, expected.raft.policy)
     _guard(checks, seen, expected.raft.policy)
 
 
@@ -186,9 +186,10 @@ def check_nodes(
     )
 
 
-def _healthy(
+def check_healthy(
     checks: Checklist, cluster: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
+    """Check that a deployment would begin."""
     verdict = assess(cluster, policy, dialect.limited_contract)
     fix = "do what the sentence says; if an election is running, `quorumshift verify` waits for it"
     checks.require(verdict.decision is Decision.PROCEED, _HEALTH, verdict.sentence, fix)
@@ -204,7 +205,7 @@ def check_health(
 ) -> None:
     """Check that a deployment would begin, and could hand over the votes. ``path``: name the
     steps."""
-    _healthy(checks, cluster, dialect, policy)
+    check_healthy(checks, cluster, dialect, policy)
     imagined, _ = imagine_green(cluster, Colour.GREEN)
     found = Objective(Colour.GREEN, dialect, policy).plan(imagined)
     least = min((row.tolerance for row in found.path), default=None)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Sequence
 
 from quorumshift.doctor.checks import Checklist, Group, because, listed
-from quorumshift.doctor.raft import check_health, check_nodes
+from quorumshift.doctor.raft import check_health, check_healthy, check_nodes
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
     Colour,
@@ -98,7 +98,10 @@ class RaftCheck:
             learners_in_all=self._raft.dialect.learners_in_all,
         )
         check_nodes(checks, found, self._api.manual)
-        check_health(checks, found, self._raft.dialect, self._policy, path=True)
+        if self._api.blue_green:
+            check_health(checks, found, self._raft.dialect, self._policy, path=True)
+        else:
+            check_healthy(checks, found, self._raft.dialect, self._policy)
         return checks.group()
 
     def changes(self, spare: str) -> Group:

@@ -42,6 +42,8 @@ class NodeApi(NamedTuple):
     """Why a handover through this API is unsafe; empty: it is safe."""
     remedy: str = ""
     """What to do about the gaps."""
+    blue_green: bool = True
+    """Whether to plan a blue/green handover too; not for a server that is only deployed rolling."""
 
 
 class ServerKind:
@@ -97,6 +99,10 @@ class ServerKind:
     """The module whose ``launch(options, health_socket)`` runs the unmodified server as a task's
     main process; empty: there is none. It is in the kind's package ``launcher``, and the kind's
     folder ``starter`` holds the other files that ``init --server`` writes."""
+
+    def more_peer_ports(self, configuration: Configuration) -> tuple[int, ...]:
+        """Return the TCP ports beside ``raft.peer_port`` on which the tasks call each other."""
+        return ()
 
     def needs_libraries(self, configuration: Configuration) -> bool:
         """Whether the client imports libraries that Lambda's runtime lacks. The functions then get
