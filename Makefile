@@ -11,6 +11,10 @@ MARKERS = $(if $(ARGS),,$(QUICK))
 # rehearsal or a test compiles its libraries anew, which takes most of the machine.
 unexport PYTHONDONTWRITEBYTECODE
 
+# Where scripts/servers.sh puts the real servers.
+export QUORUMSHIFT_TEST_SERVERS ?= $(CURDIR)/.tools/servers
+export PATH := $(QUORUMSHIFT_TEST_SERVERS)/bin:$(PATH)
+
 .PHONY: rehearse test test-full check unit soak etcds hashicorps mutants golden libraries dist proto synth package bench clean
 
 rehearse:
@@ -26,6 +30,7 @@ test:
 test-full:
 	@scripts/setup.sh rehearsal infra workflows dev
 	@scripts/tofu.sh
+	@scripts/servers.sh
 	@exec $(MAKE) --no-print-directory -j 2 check unit MARKERS=
 
 check:

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import io
 import os
+import re
 import zipfile
 from collections.abc import Mapping
 from pathlib import Path
@@ -24,27 +25,32 @@ sys.exit(main({server!r}, {module!r}, sys.argv[1:]))
 
 
 def servers() -> tuple[str, ...]:
-    """Return the names of the server kinds that have a launcher."""
-    return tuple(name for name in registry.SERVERS if registry.server_kind(name).launcher)
+    """Return the names of the server kinds that have such files."""
+    return tuple(name for name in registry.SERVERS if _folder(name).is_dir())
 
 
 def files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
-    """Return file name → content, for a service called ``name``. ``engine``: empty for the default
-    one. Raises ``InvalidRequest`` if the server kind has no configuration for it."""
-    folder = _SOURCES.joinpath(*registry.SERVERS[server].split("."), "starter")
-    known = {next(iter(registry.ENGINES)): folder / CONFIGURATION}
-    known |= {one: file for one in registry.ENGINES if (file := folder / f"{one}.toml").exists()}
-    configuration = known.get(engine) if engine else folder / CONFIGURATION
+    """Return file name → content, for a service called ``name``. ``engine``: empty for the first
+    that has a configuration. Raises ``InvalidRequest`` if the server kind has none for it."""
+    folder, default = _folder(server), next(iter(registry.ENGINES))
+    named = {one: CONFIGURATION if one == default else f"{one}.toml" for one in registry.ENGINES}
+    known = {one: folder / file for one, file in named.items() if (folder / file).exists()}
+    configuration = known.get(engine or next(iter(known)))
     if configuration is None:
         raise InvalidRequest(
             f"--server {server} has no file for --engine {engine}, only for {' and '.join(known)}; "
-            "leave --engine out, and set deployment.engine in the file"
+            "leave --engine out"
         )
+    others = (one for one in sorted(folder.iterdir()) if one.is_file() and one.suffix != ".toml")
     return {
-        CONFIGURATION: configuration.read_bytes().replace(b"NAME", name.encode()),
-        DOCKERFILE: (folder / DOCKERFILE).read_bytes(),
-        LAUNCHER: launcher(server),
+        CONFIGURATION: re.sub(rb"\bNAME\b", name.encode(), configuration.read_bytes()),
+        **{one.name: one.read_bytes() for one in others},
+        **({LAUNCHER: launcher(server)} if registry.server_kind(server).launcher else {}),
     }
+
+
+def _folder(server: str) -> Path:
+    return _SOURCES.joinpath(*registry.SERVERS[server].split("."), "starter")
 
 
 def launcher(server: str) -> bytes:

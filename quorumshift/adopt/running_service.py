@@ -6,6 +6,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from quorumshift import registry
 from quorumshift.config.schema import rooms
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
 from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
@@ -303,8 +304,8 @@ class RunningService:
 
     @property
     def server_kind(self) -> str:
-        """The server kind whose usual port a container maps; empty: there is none. All containers
-        of a task share its address."""
+        """The server kind whose usual image a container runs, or whose port it maps; empty: there
+        is none. All containers of a task share its address."""
         return next(filter(None, map(_server_kind, self.containers)), "")
 
     @property
@@ -339,7 +340,10 @@ class RunningService:
 
 def _server_kind(container: RunningContainer) -> str:
     ports = {name: own.defaults.get("raft.port") for name, own in rooms("raft").items()}
-    return next((name for name, port in ports.items() if port in container.ports), "")
+    image = re.split("[:@]", container.image.rpartition("/")[2])[0]
+    by_image = (name for name in ports if image in registry.server_kind(name).images)
+    by_port = (name for name, port in ports.items() if port in container.ports)
+    return next(by_image, "") or next(by_port, "")
 
 
 def short_name(service: str) -> str:

@@ -212,6 +212,13 @@ def _check_membership(configuration: Configuration, origin: Origin) -> None:
             f'"{kind.name}" can only be read, so its members cannot be replaced; it needs '
             f"{STATIC_NEEDS}",
         )
+    if kind.full_capabilities.automatic_promotion and configuration.shifts_traffic:
+        origin.refuse(
+            "raft.dialect",
+            f'"{kind.name}" gives new nodes votes by itself, so with blue/green all of green would '
+            "vote without a lock, and a rollback would cost the quorum; set deployment.engine = "
+            '"rolling", which adds one node at a time (docs/rolling.md)',
+        )
 
 
 def _check_policy(configuration: Configuration, origin: Origin) -> None:

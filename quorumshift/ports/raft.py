@@ -39,6 +39,14 @@ class RaftControl(Protocol):
         """Remove a member. Raises ``ChangeRefused`` if it is seen to lead."""
 
 
+class Draining(Protocol):
+    """The client of a server whose reports can name ``sole_copies``. Its ``remove`` drains too, and
+    raises ``Transient`` until the node has none."""
+
+    def drain(self, raft_id: str, via: Sequence[str]) -> None:
+        """Begin to move what only this member has to others. Raises like every change."""
+
+
 class CheckedRaft(RaftControl, Protocol):
     """A Raft whose nodes ``raft check`` can test one by one."""
 

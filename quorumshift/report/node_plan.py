@@ -159,6 +159,8 @@ class _Future:
                 return replace(node, role=role, raft_id=f"?{node.address}")
             case StepKind.PROMOTE:
                 return replace(node, role=RaftRole.VOTER)
+            case StepKind.DRAIN:
+                return replace(node, report=node.report and replace(node.report, sole_copies=()))
             case StepKind.REMOVE:
                 left = replace(node, role=RaftRole.NON_MEMBER, raft_id=None, report=None)
                 return left if node.task else None
@@ -242,7 +244,9 @@ class _Future:
         def report(node: Node) -> Report | None:
             if node.raft_id is None or node.address in self._unhealthy:
                 return node.report and replace(node.report, leader=None, voters=None)
-            return replace(pattern, raft_id=node.raft_id, leader=leader.raft_id, voters=None)
+            own = node.report.sole_copies if node.report else ()
+            follows = replace(pattern, leader=leader.raft_id, voters=None, complaint="")
+            return replace(follows, raft_id=node.raft_id, sole_copies=own)
 
         nodes = (replace(node, report=report(node)) for node in self.seen.nodes)
         self.seen = replace(self.seen, nodes=tuple(nodes))

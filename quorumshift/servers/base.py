@@ -6,10 +6,10 @@ imports what it needs when it is called.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
 from types import MappingProxyType, ModuleType
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorumshift.config.keys import LEARNERS, TRANSFER, OwnKeys
 
@@ -44,6 +44,21 @@ class NodeApi(NamedTuple):
     """What to do about the gaps."""
     blue_green: bool = True
     """Whether to plan a blue/green handover too; not for a server that is only deployed rolling."""
+
+
+class Finding(NamedTuple):
+    """What was seen of one subject. ``fix``: what to do; empty: nothing is wrong. ``unsure``: it
+    may be wrong, and nobody can tell."""
+
+    name: str
+    seen: str
+    fix: str = ""
+    unsure: bool = False
+
+    @property
+    def refuses(self) -> bool:
+        """Whether no deployment may start."""
+        return bool(self.fix) and not self.unsure
 
 
 class ServerKind:
@@ -97,8 +112,8 @@ class ServerKind:
 
     launcher: str = ""
     """The module whose ``launch(options, health_socket)`` runs the unmodified server as a task's
-    main process; empty: there is none. It is in the kind's package ``launcher``, and the kind's
-    folder ``starter`` holds the other files that ``init --server`` writes."""
+    main process; empty: there is none. It is in the kind's package ``launcher``. The kind's folder
+    ``starter`` holds the other files that ``init --server`` writes."""
 
     def more_peer_ports(self, configuration: Configuration) -> tuple[int, ...]:
         """Return the TCP ports beside ``raft.peer_port`` on which the tasks call each other."""
@@ -116,6 +131,9 @@ class ServerKind:
     rejoins_on_empty_disk: bool | None = None
     """Whether a node may come back under its old id without its data, as with static membership
     and no volume. ``None``: not known."""
+    images: tuple[str, ...] = ()
+    """The last parts of its usual images' names, by which ``init --from-service`` knows it. Without
+    one of them, the default of ``raft.port`` tells."""
     has_raft_check = False
     """Whether ``raft check --dialect`` offers this kind. Then it needs :meth:`raft_check`."""
 
@@ -125,6 +143,14 @@ class ServerKind:
         """Return the client with which ``raft check`` tests these nodes, and its API. Raises
         ``InvalidRequest`` for unusable options, and if a change could hit the wrong node."""
         raise NotImplementedError
+
+    def judge_container(
+        self, container: Mapping[str, Any], serving: Mapping[str, Any]
+    ) -> Iterable[Finding]:
+        """Judge the node's container definition, as ECS describes it, for a rolling deployment.
+        ``serving``: that of the revision which it replaces; the same if there is none, or if
+        an unfinished deployment is rolled back."""
+        return ()
 
     def checks(self) -> ModuleType | None:
         """Return the module with this kind's queries and checks for `quorumshift doctor`."""

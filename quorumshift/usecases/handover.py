@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import cast
 
 from quorumshift.domain.cluster.health import Decision, termination_guard
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
@@ -17,7 +18,7 @@ from quorumshift.domain.handover.memory import Iteration, StepResult
 from quorumshift.domain.handover.steps import OF_ECS, Step, StepKind
 from quorumshift.domain.text import comma_list
 from quorumshift.ports.deployments import DeploymentReader
-from quorumshift.ports.raft import RaftControl
+from quorumshift.ports.raft import Draining, RaftControl
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.retries import why_superseded
@@ -211,6 +212,8 @@ class Handover:
             self._raft.promote(step.raft_id, via)
         elif step.kind is StepKind.TRANSFER:
             self._raft.transfer(step.raft_id, via)
+        elif step.kind is StepKind.DRAIN:
+            cast("Draining", self._raft).drain(step.raft_id, via)
         else:
             self._raft.remove(step.raft_id, via)
 

@@ -47,7 +47,7 @@ def add_to(verb: Any) -> None:
     verb.add_argument(
         "--server",
         choices=starter.servers(),
-        help="also write a Dockerfile and the launcher, which run this server unmodified",
+        help="also write the files of an image that runs this server unmodified",
     )
     verb.add_argument(
         "--engine",

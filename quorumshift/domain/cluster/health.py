@@ -118,6 +118,8 @@ def complaint(node: Node, leader: Node, voters: Sequence[Node], policy: Policy) 
         return node.other_cluster or "does not answer"
     if leader.report is None:
         raise ValueError(f"{leader.address} leads without a report")
+    if report.complaint:
+        return report.complaint
     if report.term != leader.report.term:
         return f"is in term {report.term}, the leader in {leader.report.term}"
     if report.leader != leader.raft_id:
@@ -348,7 +350,8 @@ def _judge(
     decision, reasons = _judge_voters(observation, health, policy)
     problems = membership_problems(observation, policy, contract)
     if not problems:
-        return decision, reasons
+        waits = decision is Decision.PROCEED and observation.incomplete
+        return (Decision.WAIT, observation.incomplete) if waits else (decision, reasons)
     if decision is Decision.ABORT and observation.membership is Membership.CONFIRMED:
         return decision, (*reasons, *problems)  # this much is known, whatever else is inconsistent
     waiting_helps = not never_confirmable(observation, health, policy)

@@ -100,6 +100,7 @@ def combine(
         wanted_voters=wanted_voters,
         replacement=replacement,
         read_replicas=tuple(replicas),
+        incomplete=view.incomplete,
     )
 
 

@@ -89,6 +89,11 @@ class Report:
     """Why its cluster refuses writes, or what else is wrong; each with what to do about it."""
     learns: bool = False
     """Whether it believes that it is a learner."""
+    complaint: str = ""
+    """Why this node alone is not healthy, as the rest of a sentence that begins with its
+    address."""
+    sole_copies: tuple[str, ...] = ()
+    """The names of data that no other node has (see ``ports.raft.Draining``)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +103,8 @@ class RaftMember:
     raft_id: str
     """The member's Raft id."""
     address: str
-    """Where the other members expect it."""
+    """Where the other members expect it. If the membership is managed, it must be the task's
+    address also while the node does not answer. Otherwise the task is taken for a non-member."""
     role: RaftRole = field(metadata=stored_as("standing"))
     """Whether it is a learner or a voter."""
     replica: bool = False
@@ -132,6 +138,8 @@ class RaftView:
     """The addresses that answer for another cluster, and so have no report here. The value says
     what the node did and what to do about it, as the rest of a sentence that begins with the
     address."""
+    incomplete: tuple[str, ...] = ()
+    """Why no healthy node can be spared yet, a sentence each: further Raft groups lack replicas."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -242,6 +250,8 @@ class ClusterObservation:
     ``matching.wait_after_scale_in``)."""
     unreadable: tuple[str, ...] = ()
     """The tags of quorumshift whose values cannot be read, each with its place."""
+    incomplete: tuple[str, ...] = ()
+    """See ``RaftView.incomplete``."""
 
     @property
     def membership_unknown(self) -> bool:

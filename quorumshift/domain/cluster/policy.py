@@ -96,4 +96,6 @@ class Capabilities:
     )
     """The words for messages about nodes that can do less than this."""
     automatic_promotion: bool = False
-    """Whether the cluster makes new nodes voters by itself, and no setting prevents it."""
+    """Whether the cluster makes new nodes voters by itself, and no setting prevents it. Its
+    adapter lists a non-voter as a voter with a ``Report.complaint``: it will be promoted, even if
+    it dies first."""

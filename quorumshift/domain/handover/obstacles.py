@@ -49,7 +49,8 @@ def goal_obstacle(facts: Facts, goal: Goal, policy: Policy) -> Obstacle | None:
             "checked.",
             "Deploy a version of the service that lists them first.",
         )
-    if capabilities.automatic_promotion:
+    to_green = any(n.colour is Colour.GREEN for n in observation.nodes if n.address in goal.voters)
+    if capabilities.automatic_promotion and to_green:
         return (
             f"The Raft of {capabilities.name} promotes new nodes by itself, so green would vote "
             "before its tasks are locked.",
@@ -58,9 +59,7 @@ def goal_obstacle(facts: Facts, goal: Goal, policy: Policy) -> Obstacle | None:
     if observation.unsupported:
         return " ".join(observation.unsupported), "Then start again."
     reported = alarms(observation)
-    if reported and any(
-        n.colour is Colour.GREEN for n in observation.nodes if n.address in goal.voters
-    ):
+    if reported and to_green:
         return " ".join(reported), "Clear it, then start again."
     if never_confirmable(observation, facts.health, policy):
         return explain_missing_list(observation, capabilities.limited_contract)

@@ -14,6 +14,10 @@ and a rollback is only an update towards another primary deployment.
 A node is replaced in one of two ways. *Swap*: a current task runs beside it, gets a vote, and then
 the old member is removed and released. *Restart*: the old task is released first, and the cluster
 is one voter short until its successor votes. A static membership always restarts.
+
+Where the Raft promotes new nodes by itself, nobody can hold back or undo a vote. ECS's percentages
+limit the new voters, the gate holds back only the old member's removal, and a dead member is
+removed first of all: a version that keeps crashing would add one after the other.
 """
 
 from __future__ import annotations
@@ -73,15 +77,21 @@ def next_move(facts: Facts, services: Sequence[ServiceTasks], gate: Gate, *, man
     return _Cluster(facts, services, gate, managed).move()
 
 
-def lock_move(facts: Facts, services: Sequence[ServiceTasks]) -> Step | None:
-    """Return the next step that renews or takes locks. It is safe beside any other actor."""
-    return _Cluster(facts, services, Gate.CLOSED, managed=False).lock()
+def lock_move(
+    facts: Facts, services: Sequence[ServiceTasks], *, managed: bool = False
+) -> Step | None:
+    """Return the next step that renews or takes locks, or removes a dead member of a Raft that
+    promotes by itself. It is safe beside any other actor."""
+    cluster = _Cluster(facts, services, Gate.CLOSED, managed)
+    return cluster.remove_dead() or cluster.lock()
 
 
 def settling_move(facts: Facts, services: Sequence[ServiceTasks]) -> Step | None:
     """Return the next step that ends a swap which its execution has left half-done, so that every
     voter is locked again. It gives no vote. Only for managed members, while no execution runs."""
     cluster = _Cluster(facts, services, Gate.CLOSED, managed=True)
+    if removal := cluster.remove_dead():
+        return removal
     step = cluster.move().step
     if step is None or step.kind in (StepKind.LOCK, StepKind.RELEASE):
         return step
@@ -102,19 +112,23 @@ class _Cluster:
         # One service may lose its voter while another has two. The total then looks right.
         gaps = [service.desired - self._voters_of(service) for service in services]
         self.short = len(self.live) < self.wanted or min(gaps) < 0 < max(gaps)
-        self.whole = len(self.healthy) == len(seen.voters) and not self.short
+        self.whole = len(self.healthy) == len(seen.voters) and not (self.short or seen.incomplete)
+        self.automatic = managed and facts.capabilities.automatic_promotion
 
     def move(self) -> Move:
         if not self.facts.known or self.seen.unsupported:
             why = " ".join((*self.seen.unsupported, *self.facts.problems))
             return _do(self.lock()) or Move(why or self.facts.health.why_leaderless)
+        if removal := _do(self.remove_dead()):
+            return removal
         victim = self._victim()
         leaving = victim if victim and self._stops_as_voter(victim) else None
         if locking := _do(self._release_non_members() or self.lock(but=leaving)):
             return locking
         if leaving:
             return self._stop(leaving)
-        if self.managed and (changing := self._change_members(victim)):
+        change = self._follow_promotions if self.automatic else self._change_members
+        if self.managed and (changing := change(victim)):
             return changing
         return Move(self._awaited(victim), at_rest=True, whole=self.whole)
 
@@ -150,7 +164,8 @@ class _Cluster:
 
     def _victim(self) -> Node | None:
         """The outdated task whose turn it is, or whose swap has begun."""
-        begun = self.managed and (len(self.live) > self.wanted or self._learners())
+        swapping = len(self.live) > self.wanted or self._learners()
+        begun = self.managed and not self.automatic and swapping
         if self.gate is Gate.CLOSED or (self.gate is Gate.PAUSED and not begun):
             return None
         outdated = [
@@ -212,15 +227,57 @@ class _Cluster:
     def _stop(self, victim: Node) -> Move:
         if not self._is_locked(victim):
             return Move(f"ECS has not stopped {victim.address} yet.")
-        if victim is self.facts.leader and self.facts.capabilities.leadership_transfer:
-            others = (node for node in self.healthy if node is not victim)
-            to = max(others, key=self._is_current)
-            why = f"{victim.address} leads, and is next."
-            return Move(why, Step(StepKind.TRANSFER, to.address, to.raft_id, to.task, why))
+        if first := _do(_drain(victim) or self._transfer_from(victim)):
+            return first
         why = "The cluster can spare it." if victim in self.healthy else "It is not healthy."
         return Move(why, lock_step(StepKind.RELEASE, [victim], why))
 
-    # Changes of members
+    def _transfer_from(self, node: Node) -> Step | None:
+        others = [one for one in self.healthy if one is not node]
+        if not (
+            node is self.facts.leader and self.facts.capabilities.leadership_transfer and others
+        ):
+            return None
+        to = max(others, key=self._is_current)
+        return _step(StepKind.TRANSFER, to, f"{node.address} leads, and is next.")
+
+    # Changes of members, if the Raft promotes by itself
+
+    def remove_dead(self) -> Step | None:
+        if not (self.automatic and self.facts.known):
+            return None
+        for node in self.seen.voters:
+            if not node.task and node is not self.facts.leader:
+                return _step(StepKind.REMOVE, node, "Its task has stopped.")
+        return None
+
+    def _follow_promotions(self, victim: Node | None) -> Move | None:
+        """Remove the voter that is one too many, or else let a new task join."""
+        spares = [node for one in self.services for node in self._spares(one)]
+        surplus = len(self.live) > self.wanted
+        if victim and (surplus or (spares and victim not in self.healthy)):
+            return self._remove(victim)
+        if surplus and not any(one.outdated for one in self.services) and (last := self._surplus()):
+            return self._remove(last)  # the service was scaled in
+        if self.gate is not Gate.OPEN:  # a rollback would stop an unlocked task
+            unlocked = (node for node in self.live if not self._is_locked(node))
+            if draining := next(filter(None, map(_drain, unlocked)), None):
+                return _do(draining)
+        guarded = sum(map(self._is_locked, self.healthy)) >= quorum(len(self.seen.voters) + 1)
+        for node in spares if guarded else ():
+            service = self._service(node)
+            needed = self.short and self._voters_of(service) < service.desired
+            if needed or (victim and self._service(victim) is service):
+                return _do(_step(StepKind.ADMIT, node, "It joins, and its Raft gives it a vote."))
+        return None
+
+    def _remove(self, node: Node) -> Move | None:
+        if self._cannot_hand_over(node):
+            return self._stop(node)
+        why = "The cluster can spare it." if node in self.healthy else "It is not healthy."
+        return _do(self._transfer_from(node) or _step(StepKind.REMOVE, node, why))
+
+    # Changes of members, if we promote
 
     def _change_members(self, victim: Node | None) -> Move | None:
         """Follow the planner to the voters that are wanted now; ``None``: they vote."""
@@ -263,7 +320,7 @@ class _Cluster:
         for down in self.seen.voters:
             if down.address not in goal and down not in (*self.healthy, self.facts.leader):
                 why = f"It is not healthy, and {address} takes its place."
-                return Step(StepKind.REMOVE, down.address, down.raft_id, down.task, why)
+                return _step(StepKind.REMOVE, down, why)
         return None
 
     def _goal(self, victim: Node | None) -> list[str]:
@@ -316,7 +373,8 @@ class _Cluster:
         if complaints := self.facts.health.complaints:
             return " ".join(f"{address} {why}." for address, why in sorted(complaints.items()))
         if not self.whole:
-            return f"{len(self.healthy)} of {self.wanted} voters are there."
+            missing = f"{len(self.healthy)} of {self.wanted} voters are there."
+            return " ".join(self.seen.incomplete) or missing
         if unlocked := _addresses(node for node in self.healthy if not self._is_locked(node)):
             return f"ECS has no slot to protect {unlocked}."
         if self.seen.desired < self.wanted:
@@ -341,6 +399,16 @@ class _Cluster:
 
 def _do(step: Step | None) -> Move | None:
     return Move(step.reason, step) if step else None
+
+
+def _step(kind: StepKind, node: Node, reason: str) -> Step:
+    return Step(kind, node.address, node.raft_id, node.task, reason)
+
+
+def _drain(node: Node) -> Step | None:
+    if not (node.report and node.report.sole_copies):
+        return None
+    return _step(StepKind.DRAIN, node, f"Only it has {comma_list(node.report.sole_copies[:5])}.")
 
 
 def _addresses(nodes: Iterable[Node]) -> str:

@@ -35,7 +35,7 @@ class StepKind(StrEnum):
     ``ADMIT``: adds a learner; a voter, if the Raft has no learners. ``PROMOTE``: makes a learner a
     voter. ``TRANSFER``: moves leadership to a voter. ``END``: stops the leader's task, if the Raft
     cannot move leadership. ``REMOVE``: takes a member out of the cluster. ``LOCK``, ``RELEASE``:
-    set and remove ECS task protection.
+    set and remove ECS task protection. ``DRAIN``: moves the data that only this node has.
     """
 
     ADMIT = "admit"
@@ -45,6 +45,7 @@ class StepKind(StrEnum):
     REMOVE = "remove"
     LOCK = "lock"
     RELEASE = "release"
+    DRAIN = "drain"
 
 
 OF_ECS = (StepKind.LOCK, StepKind.RELEASE, StepKind.END)

@@ -7,11 +7,12 @@ Percentages are rounded as ECS rounds them (Amazon ECS API Reference, Deployment
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
 from quorumshift.config.keys import STATIC
 from quorumshift.domain.request.images import lacking
+from quorumshift.servers.base import Finding
 
 if TYPE_CHECKING:
     from quorumshift.config.settings import Settings
@@ -30,23 +31,11 @@ _SHARED_STORAGE = {
 with the task (Amazon ECS Developer Guide, "Use Amazon EBS volumes with Amazon ECS")."""
 
 
-class Finding(NamedTuple):
-    """What was seen of one subject. ``fix``: what to do; empty: nothing is wrong. ``unsure``: it
-    may be wrong, and nobody can tell."""
-
-    name: str
-    seen: str
-    fix: str = ""
-    unsure: bool = False
-
-    @property
-    def refuses(self) -> bool:
-        """Whether no deployment may start."""
-        return bool(self.fix) and not self.unsure
-
-
-def judge(settings: Settings, service: Json, definition: Json | None) -> tuple[Finding, ...]:
-    """Judge one service and a revision for it. ``definition``: ``None`` if it is not known."""
+def judge(
+    settings: Settings, service: Json, definition: Json | None, serving: Json | None = None
+) -> tuple[Finding, ...]:
+    """Judge one service and a revision for it. ``definition``: ``None`` if it is not known.
+    ``serving``: the revision that it replaces."""
     if obstacles := tuple(_obstacles(service, definition)):
         return obstacles
     desired, node = int(service["desiredCount"]), _node(settings, definition or {})
@@ -61,6 +50,8 @@ def judge(settings: Settings, service: Json, definition: Json | None) -> tuple[F
     found = [_percentages(settings, service, votes_by_itself)] if desired else []
     if definition and settings.membership == STATIC:
         found.append(_disk(kind.name, kind.rejoins_on_empty_disk, definition, node))
+    if node:
+        found += kind.judge_container(node, _node(settings, serving or {}) or node)
     return tuple(found)
 
 
@@ -111,22 +102,23 @@ def _percentages(settings: Settings, service: Json, votes_by_itself: bool) -> Fi
         why = "ECS can neither start a task nor stop one, so a deployment never ends"
     elif surplus > 0 and static:
         why = "the new task would run beside the old one, under the same id"
-    elif surplus >= voters and votes_by_itself:
-        # N locked voters are a quorum of N + s only while s < N.
+    elif 2 * surplus >= voters and votes_by_itself:
+        # A rollback stops s new voters and starts s more, beside the N that are locked.
         why = (
-            "new tasks vote by themselves, and are as many as the locked voters; a rollback that "
-            "stops them would cost the quorum"
+            "new tasks vote by themselves, and with so many of them the locked voters would be no "
+            "quorum in a rollback"
         )
     else:
         why = ""
     seen = f"minimumHealthyPercent {low} and maximumPercent {high}: {fewest} to {most} tasks"
     if not why:
         return Finding("percentages", seen)
-    if static or (votes_by_itself and voters == 1):
+    if static or (votes_by_itself and voters < 3):
         low, high = 100 * (desired - 1) // desired, 100
     else:
         exact = -(-100 * (desired + 1) // desired)
-        low, high = 100, _ONE_MORE if 0 < desired * _ONE_MORE // 100 - desired < voters else exact
+        more = desired * _ONE_MORE // 100 - desired
+        low, high = 100, _ONE_MORE if 0 < 2 * more < voters else exact
     fix = f"set minimumHealthyPercent to {low} and maximumPercent to {high}"
     if high == 100 and service.get("availabilityZoneRebalancing") == "ENABLED":
         # Amazon ECS Developer Guide, "Balancing an Amazon ECS service across Availability Zones"

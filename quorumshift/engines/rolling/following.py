@@ -10,6 +10,7 @@ import hashlib
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
@@ -162,7 +163,8 @@ class Follower:
         while True:
             roster, each = fleet.tasks(services, deploying=False)
             seen = w.observer.of_roster(roster)
-            decide = settling_move if settles else lock_move
+            sweep = partial(lock_move, managed=w.settings.manages_members)
+            decide = settling_move if settles else sweep
             facts = derive_facts(seen, w.dialect, w.policy)
             step = None if beside_execution else decide(facts, each)
             ours = [node for node in seen.nodes if is_ours(node, seen.at)]
@@ -172,10 +174,10 @@ class Follower:
                 return seen, tuple(failed)
             tried.add(key)
             try:
-                if settles:
-                    w.handover.apply(step, seen)
-                else:
+                if step.kind is StepKind.LOCK:
                     w.locks.apply(step)
+                else:
+                    w.handover.apply(step, seen)
             except (ChangeRefused, Transient) as error:
                 failed.append(str(error))
 

@@ -258,6 +258,8 @@ class Roller:
             return seen
         final = record.mark.irreversible and not any(one.outdated for one in each)
         fault = None if self.back or final else first_fault(seen) or _given_up(record, services)
+        if fault is None and not self.back and seen.cluster and seen.cluster.unsupported:
+            fault = _fault("ClusterUnsupported", " ".join(seen.cluster.unsupported), "")
         if fault is None and seen.at - memory.progress_at >= self.w.settings.node_minutes * 60:
             fault = _fault(
                 "NodeNotReplaced",

@@ -157,6 +157,8 @@ def register_task_definition(w: Wiring, event: Json, usual: Usual) -> Json:
         revisions = {one.name: one.primary.revision for one in services}
         _refuse_unfit(w, services, revisions | {services[0].name: found["to"]})
         return found
+    else:  # it has begun, so a refusal holds it
+        _refuse_unfit(w, services, {one.name: one.primary.revision for one in services})
     last = deployments_of(w).newest()
     if last and last.bad and not last.is_finished and _is_automatic(DeployState.read(event)):
         good = [one for one in services if one.primary.id not in last.bad]
@@ -178,13 +180,17 @@ def why_unfit(
 ) -> list[str]:
     """Return why the services cannot be deployed one node at a time. ``revisions``: service → ARN
     of what it would run, as far as that is known."""
-    fleet = deployments_of(w).fleet
+    fleet, last = deployments_of(w).fleet, deployments_of(w).newest() if revisions else None
+    before = last.before if last and not last.is_finished else {}
     return [
         f"the service {service.name} cannot be deployed one node at a time "
         f"({one.name}: {one.seen}): {one.fix}"
         for service in services
         for definition in [fleet.definition(revisions[service.name]) if revisions else None]
-        for one in judge(w.settings, service.described, definition)
+        for serving in [
+            fleet.definition(before.get(service.name, service.serving)) if revisions else None
+        ]
+        for one in judge(w.settings, service.described, definition, serving)
         if one.refuses
     ]
 

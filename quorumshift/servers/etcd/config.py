@@ -40,12 +40,12 @@ def _check_launcher(configuration: Configuration, origin: Origin) -> None:
 
 KEYS = OwnKeys(
     exclusive={
-        "raft.launcher": "it starts etcd",
-        "raft.snapshot_days": "it saves the data of etcd",
+        "raft.launcher": "this server kind has no launcher",
+        "raft.snapshot_days": "this server kind has no call for a snapshot",
         "raft.grpc": "the other server kinds have no choice",
         "raft.max_learners": "it is an option of etcd",
-        "raft.tls": "the other server kinds connect without TLS",
-        "raft.secret": "the other server kinds take no credentials",
+        "raft.tls": "this server kind connects without TLS",
+        "raft.secret": "this server kind takes no credentials",
     },
     defaults={"raft.port": ETCD_PORT, "raft.peer_port": ETCD_PEER_PORT},
     check=_check_launcher,

@@ -5,6 +5,7 @@ Blue tasks are outdated, and green ones current. Between any two steps of ours t
 - crash or freeze a node, move leadership, or want another number of tasks
 - deploy again or roll back, in one service or in all
 - open, pause or close the gate, or mark the version as bad
+- have a node join, or a removed one come back, if the Raft promotes by itself
 - delay ECS for as long as it likes, and have it ignore ``minimumHealthyPercent``
 
 It never spends more than the tolerance: a node fails only if the voters that ECS leaves running
@@ -98,6 +99,8 @@ class Rolling:
     """The desired counts that the adversary may set."""
     most: float = math.inf
     """How many moments are visited, along random paths."""
+    swaps_leaders_lock: bool = False
+    """Allows the moment of docs/guarantees.md that a Raft without a transfer of leadership has."""
     decide: Callable[..., Move] = next_move
     calm: dict[Moment, tuple[Moment, ...]] = field(default_factory=dict)
     """What follows each moment without an event, while the gate is open."""
@@ -167,7 +170,9 @@ class Rolling:
     def _step(self, here: Moment, gate: Gate | str) -> Iterator[Moment]:
         move, before = self._move(here, gate), here.nodes
         if move.whole:
-            whole = fit(before) == locked_votes(before) >= here.desired * len(here.services)
+            # New voters that came by themselves wait for the gate without a slot.
+            all_locked = fit(before) == locked_votes(before) or self.dialect.automatic_promotion
+            whole = all_locked and locked_votes(before) >= here.desired * len(here.services)
             self._require(whole, "called whole, and a vote is missing or unlocked", here)
         if move.step:
             after = apply(before, move.step, self.dialect)
@@ -181,7 +186,11 @@ class Rolling:
         before, wanted = here.nodes, here.desired * len(here.services)
         changes = step.kind in (StepKind.ADMIT, StepKind.PROMOTE, StepKind.REMOVE)
         require(not (changes and self.shape.static), "a static membership is changed")
-        require(_is_guarded(after) or not _is_guarded(before), "the locked voters are no quorum")
+        if self.dialect.automatic_promotion and step.kind is StepKind.REMOVE and not self.counts:
+            require(before[int(step.address)].colour != GREEN, "a new member is removed for good")
+        if _is_guarded(before) and not _is_guarded(after):
+            swaps = self.swaps_leaders_lock and self._swaps_lock(here, step, after)
+            require(swaps, "the locked voters are no quorum")
         most = max(here.desired, *map(locks, here.services))
         require(max(map(locks, here.having(after).services)) <= most, "too many locks")
         if _kept(after) < _kept(before):
@@ -191,6 +200,14 @@ class Rolling:
             outdated = [[n for n in nodes if n.colour == BLUE] for nodes in (before, after)]
             old, now = (locked_votes(tuple(nodes)) for nodes in outdated)
             require(now >= old, "a voter is given up for a bad version")
+
+    def _swaps_lock(self, here: Moment, step: Step, after: Nodes) -> bool:
+        """Whether the leader's lock is released, and our very next step mends that."""
+        if step.kind is not StepKind.RELEASE or not here.nodes[int(step.address)].leads:
+            return False
+        then = here.having(after)
+        lock = self._move(then, Gate.OPEN).step
+        return bool(lock) and _is_guarded(apply(then.nodes, lock, self.dialect))
 
     def _check_done(self, here: Moment) -> None:
         nodes, move = here.nodes, self._move(here, Gate.OPEN)
@@ -241,6 +258,7 @@ class Rolling:
     def _events(self, here: Moment) -> Iterator[Moment]:
         yield from self._elections(here)
         yield from self._stops(here, 0)
+        yield from self._joins(here)
         less = here._replace(faults=here.faults - 1)
         for at, node in enumerate(here.nodes):
             if node.colour == BLUE and not node.alive and not node.taken:
@@ -254,6 +272,13 @@ class Rolling:
                     )
         if here.changes and _is_guarded(here.nodes):
             yield from self._changes(here._replace(changes=here.changes - 1))
+
+    def _joins(self, here: Moment) -> Iterator[Moment]:
+        """A joining node counts only once it has caught up, so it cannot spend the tolerance."""
+        for at, node in enumerate(here.nodes if self.dialect.automatic_promotion else ()):
+            if node.role == OUTSIDE and node.alive and node.colour != NONE:
+                both = (here.changing(at, role=VOTER, caught=caught) for caught in (False, True))
+                yield from (one for one in both if survives_stop(one.nodes, BLUE))
 
     def _changes(self, here: Moment) -> Iterator[Moment]:
         every = range(len(here.services))

@@ -8,11 +8,12 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.handover.rolling import Gate, _Cluster, next_move
-from tests.crash.rolling.scheduler import SHAPES
+from tests.crash.rolling.scheduler import SHAPES, Shape
 from tests.domain.handover.model.rolling import Rolling, fragile
 from tests.domain.handover.model.worlds import Flaw
 from tests.domain.strategies import NEITHER
 
+AUTOMATIC = replace(NEITHER, leadership_transfer=True, automatic_promotion=True)
 QUICK = ("stop-first", "static")
 EVERY = [pytest.param(name, marks=() if name in QUICK else pytest.mark.slow) for name in SHAPES]
 SWAP = {(4, 4, 3), (3, 3, 2)}
@@ -43,6 +44,33 @@ def test_the_service_may_be_scaled_at_any_moment(shape, size, counts):
 @pytest.mark.parametrize("shape", ["one-more", *QUICK])
 def test_four_nodes_need_neither_learners_nor_a_transfer(shape):
     Rolling(SHAPES[shape], 4, NEITHER).run(faults=1, changes=0)
+
+
+@pytest.mark.parametrize(
+    "shape", [pytest.param("one-more", marks=pytest.mark.slow), "each-stop-first", *QUICK]
+)
+def test_a_raft_that_promotes_by_itself_survives_a_failure_and_a_change_of_course(shape):
+    Rolling(SHAPES[shape], 3, AUTOMATIC).run(faults=1, changes=1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("dialect", [NEITHER, replace(NEITHER, automatic_promotion=True)])
+def test_without_a_transfer_only_the_swap_of_the_leaders_lock_is_unguarded(dialect):
+    Rolling(SHAPES["one-more"], 3, dialect, swaps_leaders_lock=True).run(faults=1, changes=1)
+    Rolling(SHAPES["one-more"], 5, dialect).run(faults=1, changes=0)
+    with pytest.raises(Flaw, match="the locked voters are no quorum: release"):
+        Rolling(SHAPES["one-more"], 3, dialect).run(faults=0, changes=0)
+
+
+@pytest.mark.slow
+def test_five_nodes_that_promote_by_themselves_survive_two_failures_and_scaling():
+    Rolling(Shape(100, 140), 5, AUTOMATIC, most=4000).run(faults=2, changes=1)
+    Rolling(SHAPES["one-more"], 5, AUTOMATIC, counts=(4, 6)).run(faults=0, changes=1)
+
+
+def test_it_does_not_survive_the_default_percentages_of_ecs():
+    with pytest.raises(Flaw, match="the locked voters are no quorum"):
+        Rolling(SHAPES["double"], 3, AUTOMATIC).run(faults=0, changes=0)
 
 
 @pytest.mark.parametrize("shape", EVERY)
