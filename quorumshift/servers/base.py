@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
-    from quorumshift.domain.cluster.policy import Capabilities
+    from quorumshift.domain.cluster.policy import Capabilities, Finding
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
 
@@ -44,21 +44,6 @@ class NodeApi(NamedTuple):
     """What to do about the gaps."""
     blue_green: bool = True
     """Whether to plan a blue/green handover too; not for a server that is only deployed rolling."""
-
-
-class Finding(NamedTuple):
-    """What was seen of one subject. ``fix``: what to do; empty: nothing is wrong. ``unsure``: it
-    may be wrong, and nobody can tell."""
-
-    name: str
-    seen: str
-    fix: str = ""
-    unsure: bool = False
-
-    @property
-    def refuses(self) -> bool:
-        """Whether no deployment may start."""
-        return bool(self.fix) and not self.unsure
 
 
 class ServerKind:

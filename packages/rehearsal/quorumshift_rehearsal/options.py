@@ -49,6 +49,8 @@ from quorumshift_rehearsal.service.node import EXTENDED, LEGACY
 _NEED_ETCD = (Action.MOVE_LEADER, Action.LOSE_QUORUM)
 _BAKE_MINUTES = 5
 """For a fault after the handover: without a bake time, ECS leaves no such moment."""
+_STOCK_STABILISATION = 2
+"""Seconds. A sample is for trying things out, so it need not wait as long as in production."""
 _DATA = "/kv"
 """The path of every sample's data."""
 _AUTHORITY = "SNAKETRON_DB_CA"
@@ -171,6 +173,10 @@ class Options:
         changed |= {f"deployment.{key}": value for key, value in self._deployment(plain).items()}
         if plain.service.desired_count != self.nodes:
             changed["service.desired_count"] = self.nodes
+        if server := self.program.server:
+            if self.configuration == sample_of(plain).file():
+                changed["raft.stabilisation_seconds"] = _STOCK_STABILISATION
+            changed |= server.overrides(plain, per_node=self.per_node)
         if sample_of(plain).database:
             changed["database.ca_file"] = str(ca_file())
             changed[f"service.environment.{_AUTHORITY}"] = str(ca_file())
@@ -187,6 +193,8 @@ class Options:
                 yield check
 
     def _answers(self, path: str, plain: Configuration) -> bool:
+        if self.program.server:
+            return False
         return self.program.protocol != KV or path in (plain.service.trial, _DATA)
 
     @property
@@ -245,12 +253,13 @@ class Options:
         """Raise :class:`CannotStart` for what this sample does not have."""
         self._check_rolling(sample)
         self._check_command()
-        wrong = ""
+        wrong, server = "", self.program.server
+        str(self.program)  # raises if the server is not installed
         if self.contract.name != EXTENDED and not sample.contracts:
             wrong = f"--contract {self.contract.name}: the sample {sample.name} has one only"
         elif self.players and not sample.players:
             wrong = f"--players {self.players}: the sample {sample.name} has none"
-        elif not sample.etcd and self.way.self_joining:
+        elif self.way.self_joining and not (sample.etcd or (server and server.joins_itself)):
             wrong = f"the baseline: the nodes of the sample {sample.name} never join by themselves"
         elif not sample.etcd and self.fault and self.fault.action in _NEED_ETCD:
             wrong = (
@@ -280,11 +289,13 @@ class Options:
             if self.shape or self.way is OUTSIDE:
                 raise CannotStart(f"--shape and --deployed-by outside need --engine {ROLLING}")
             return
-        if sample.database or (self.per_node and sample.name != ETCD.name):
+        if sample.database or (self.per_node and not sample.stock and sample is not ETCD):
             which = f"--shape {SERVICE_PER_NODE}" if self.per_node else f"--engine {ROLLING}"
             raise CannotStart(f"{which} has no sample {sample.name}; use --service {ETCD.name}")
         if self.per_node and self.command:
-            raise CannotStart(f"--shape {SERVICE_PER_NODE} runs a stock etcd; leave --command out")
+            raise CannotStart(
+                f"--shape {SERVICE_PER_NODE} runs a stock server; leave --command out"
+            )
         if self.way.scenario or self.strategy:
             raise CannotStart(f"--engine {ROLLING} takes neither --between nor --strategy")
         if self.fault:

@@ -133,6 +133,7 @@ class Rehearsal:
             *filter(None, (raft.recovery_port, raft.bootstrap_port)),
         }
         of_task = {service.port, service.health[0], *of_raft, *self.sample.ports}
+        of_task |= set(self.program.server.ports if self.program.server else ())
         wanted = [
             (block.aws, AWS_PORT),
             (block.balancer, balancer.listener_port),
@@ -217,6 +218,7 @@ class Rehearsal:
         if folder:
             say("stage", f"provisioning {self.configuration.names.service} from its templates")
             self.outputs = provision(world, folder)
+            self._set_up_server()
         else:
             self._adopt_node_services()
         say("stage", f"waiting for {options.nodes} tasks and their Raft cluster")
@@ -224,7 +226,8 @@ class Rehearsal:
         instances = world.directory if options.per_node else instances
         asked = self.configuration.raft.port
         port = CLIENT_PORT if self.sample.etcd and self.program.protocol == KV else asked
-        self.observer = Observer(world, instances, port, etcd=self.sample.etcd)
+        stock = self.sample.name if self.program.server else ""
+        self.observer = Observer(world, instances, port, etcd=self.sample.etcd, stock=stock)
         self.observer.start()
         report_membership(world, self.observer)
         self._wait_until(self._is_up, "the service to come up")
@@ -259,6 +262,7 @@ class Rehearsal:
             self.configuration.ecs_services,
             f"{service.name}.internal",
             service.container,
+            self.program.server,
         )
         self.install(self.services, f"{registry()}/{names.repository}:{service.image_tag}")
 
@@ -274,9 +278,25 @@ class Rehearsal:
             return not self._founding()
 
         self._wait_until(runs, "the team's services")
+        self._set_up_server()
         if folder:
             world.events.say("stage", "the guard's stack adopts them in place")
             self.outputs = provision(world, folder)
+
+    def _set_up_server(self) -> None:
+        server = self.program.server
+
+        def is_set_up() -> bool:
+            check_first_tasks(self.world, self.ecs)
+            addresses = sorted(self._addresses())
+            with contextlib.suppress(OSError):
+                all_run = len(addresses) >= self.options.nodes
+                return not server or (
+                    all_run and server.set_up(self.world, self.configuration, addresses)
+                )
+            return False
+
+        self._wait_until(is_set_up, "the first set-up of the server")
 
     def is_guarded(self) -> bool:
         """Whether each voter is locked, and no votes are moving."""
@@ -323,7 +343,7 @@ class Rehearsal:
             say("stage", f"that load suits {fits}; --rate sets another")
         first = next(iter(read_instances(instances).values()))
         how = {"protocol": protocol, "path": service.trial, "instances": instances, "first": first}
-        how["overwrites"] = "no" if protocol == GET else "yes"
+        how["overwrites"] = "no" if protocol == GET or self.program.server else "yes"
         if options.rolls:
             how |= {"hosts": self.ecs.cloud_map.hosts, "names": ",".join(self._hosts)}
         self.load = Load(world, url, options.rate, options.writes, **how)

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import math
+import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from quorumshift import bundle
+from quorumshift import bundle, starter
 from quorumshift.config.keys import LEARNERS
+from quorumshift_rehearsal import stock
 from quorumshift_rehearsal.service.node import EXTENDED, LEGACY
+from quorumshift_rehearsal.synthesis import cache_folder
 
 if TYPE_CHECKING:
     from quorumshift.config import Configuration
@@ -79,6 +82,18 @@ class Sample:
     nodes: int = 3
     rate: int = 200
     speed: float = math.inf
+    stock: bool = False
+    """It is an unmodified server, of the package ``stock``."""
+
+    def file(self) -> Path:
+        """Return its configuration. That of a stock server is written now, as ``init`` does."""
+        if not self.stock:
+            return self.configuration
+        file = cache_folder() / "samples" / self.name / starter.CONFIGURATION
+        file.parent.mkdir(parents=True, exist_ok=True)
+        draft = file.with_name(f"{os.getpid()}.new")
+        draft.write_bytes(starter.files(self.name, "sample")[starter.CONFIGURATION])
+        return draft.replace(file)
 
 
 SNAKETRON = Sample(
@@ -120,11 +135,24 @@ PYSYNCOBJ = replace(
     rate=50,  # its leader is one thread of Python
     speed=20.0,  # the handover takes real time, and must fit into CodeDeploy's hour
 )
-SAMPLES = {sample.name: sample for sample in (SNAKETRON, ETCD, HTTP, PYSYNCOBJ)}
+_STOCK = (
+    replace(
+        ETCD,
+        name=name,
+        about="the unmodified server from the PATH",
+        etcd=False,
+        rate=50,
+        speed=20.0,  # it starts and stops in real time, within ECS's limits
+        stock=True,
+    )
+    for name in stock.NAMES
+)
+SAMPLES = {sample.name: sample for sample in (SNAKETRON, ETCD, HTTP, PYSYNCOBJ, *_STOCK)}
 """By name. Each server kind has a sample of its name."""
 
 
 def sample_of(configuration: Configuration) -> Sample:
     """What stands for the configured service in a rehearsal: the sample of its server kind."""
     raft = configuration.raft
-    return PYSYNCOBJ if LEARNERS in raft.without else SAMPLES[raft.dialect]
+    sample = SAMPLES[raft.dialect]
+    return PYSYNCOBJ if LEARNERS in raft.without and not sample.stock else sample

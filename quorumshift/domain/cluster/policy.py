@@ -7,6 +7,7 @@ transferred is asked of each node, not of the service.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from quorumshift.domain.data import also_written_as
 
@@ -99,3 +100,18 @@ class Capabilities:
     """Whether the cluster makes new nodes voters by itself, and no setting prevents it. Its
     adapter lists a non-voter as a voter with a ``Report.complaint``: it will be promoted, even if
     it dies first."""
+
+
+class Finding(NamedTuple):
+    """What was seen of one subject of a service. ``fix``: what to do; empty: nothing is wrong.
+    ``unsure``: it may be wrong, and nobody can tell."""
+
+    name: str
+    seen: str
+    fix: str = ""
+    unsure: bool = False
+
+    @property
+    def refuses(self) -> bool:
+        """Whether no deployment may start."""
+        return bool(self.fix) and not self.unsure

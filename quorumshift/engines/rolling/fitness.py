@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
 from quorumshift.config.keys import STATIC
+from quorumshift.domain.cluster.policy import Finding
 from quorumshift.domain.request.images import lacking
-from quorumshift.servers.base import Finding
 
 if TYPE_CHECKING:
     from quorumshift.config.settings import Settings

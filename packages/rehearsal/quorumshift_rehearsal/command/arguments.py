@@ -10,12 +10,13 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.cli.service import default_configuration
+from quorumshift.config import load
 from quorumshift_rehearsal import CODEDEPLOY, ENGINES, ROLLING
 from quorumshift_rehearsal.between.scenarios import Scenario, parse_scenario
 from quorumshift_rehearsal.faults.table import Fault, parse_fault
 from quorumshift_rehearsal.processors import LEAST_RATE, carried_rate, free_processors
 from quorumshift_rehearsal.rolling.shapes import DEPLOYERS, SHAPES
-from quorumshift_rehearsal.samples import CONTRACTS, SAMPLES, SNAKETRON, Contract
+from quorumshift_rehearsal.samples import CONTRACTS, SAMPLES, SNAKETRON, Contract, Sample, sample_of
 from quorumshift_rehearsal.service.node import EXTENDED
 
 NODES = (3, 5, 7, 9)
@@ -130,7 +131,7 @@ def _add_engine_to(verb: Any) -> None:
         "--shape",
         choices=SHAPES,
         help="with the engine rolling: one service that the stacks create, or the team's own "
-        "service for each node, with a stock etcd (default: as the configuration says)",
+        "service for each node, with an unmodified server (default: as the configuration says)",
     )
     verb.add_argument(
         "--deployed-by",
@@ -241,7 +242,7 @@ def scale_of(
 ) -> dict[str, Any]:
     """What :func:`add_scale_to` added, as arguments of ``Options``. ``nodes``, ``speed``: unless
     the command says otherwise."""
-    sample = SAMPLES.get(options.service, SNAKETRON)
+    sample = SAMPLES.get(options.service) or _stock_sample(options) or SNAKETRON
     nodes = options.nodes or max(nodes, sample.nodes)
     free = None if options.rate else free_processors()
     return {
@@ -262,11 +263,16 @@ def scale_of(
     }
 
 
+def _stock_sample(options: argparse.Namespace) -> Sample | None:
+    sample = sample_of(load(configuration_of(options)))
+    return sample if sample.stock else None
+
+
 def configuration_of(options: argparse.Namespace) -> Path:
     """Where the service that was asked for is configured: without an option, where the other
     commands look for it too."""
     if options.config or options.service:
-        return options.config or SAMPLES[options.service].configuration
+        return options.config or SAMPLES[options.service].file()
     described = default_configuration().absolute()
     named = os.environ.get("QUORUMSHIFT_CONFIG")  # then a file that is missing is a mistake
     return described if named or described.exists() else SNAKETRON.configuration

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from awsstage.core.processes import die_with_parent
 from quorumshift_rehearsal.counting.protocols import KV
+from quorumshift_rehearsal.stock import NAMES
 
 
 def main() -> int:
@@ -22,7 +23,7 @@ def main() -> int:
     parser.add_argument(
         "--writes", type=int, default=50, help="percent of them that write (default 50)"
     )
-    parser.add_argument("--protocol", default=KV, help="kv (default), etcd or get")
+    parser.add_argument("--protocol", default=KV, help="kv (default), etcd, get or a stock server")
     parser.add_argument("--path", default="", help="what the protocol get asks for")
     parser.add_argument("--instances", type=Path, help="the stage's list of tasks")
     parser.add_argument("--first", default="", help="the image digest of version 1")
@@ -31,6 +32,7 @@ def main() -> int:
     parser.add_argument("--names", default="", help="the nodes' names in it, with commas")
     options = parser.parse_args()
     from quorumshift_rehearsal.load.generator import Service, run
+    from quorumshift_rehearsal.load.stock import StockGenerator
 
     service = Service(
         options.protocol,
@@ -41,7 +43,8 @@ def main() -> int:
         options.hosts,
         tuple(options.names.split(",")),
     )
-    return run(options.url, options.rate, options.writes, service)
+    kind = StockGenerator if options.protocol in NAMES else None
+    return run(options.url, options.rate, options.writes, service, kind)
 
 
 if __name__ == "__main__":

@@ -68,15 +68,20 @@ class Service:
 SAMPLE = Service()
 
 
-def run(url: str, rate: int, writes: int, service: Service) -> int:
+def run(
+    url: str, rate: int, writes: int, service: Service, kind: type[Generator] | None = None
+) -> int:
     """Put load on ``url`` until asked to finish; ``writes``: percent. Returns the exit code."""
-    return asyncio.run(_run(url, rate, writes, service))
+    return asyncio.run(_run(url, rate, writes, service, kind))
 
 
-async def _run(url: str, rate: int, writes: int, service: Service) -> int:
+async def _run(
+    url: str, rate: int, writes: int, service: Service, kind: type[Generator] | None
+) -> int:
     commands = await standard_input()
     async with _session(service) as session:
-        generator = Generator(session, url, rate, writes, service)
+        generator = (kind or Generator)(session, url, rate, writes, service)
+        await generator.connect()
         told = asyncio.create_task(commands.readline())
         endless = [asyncio.create_task(generator.issue()), asyncio.create_task(_report(generator))]
         hot = HotKeys(session, url, generator.protocol) if service.hot_keys else None
@@ -145,6 +150,9 @@ class Generator:
         self._began = self._clock()
         self._under_way: set[asyncio.Task[None]] = set()
 
+    async def connect(self) -> None:
+        """Connect, unless each request does that."""
+
     async def issue(self) -> None:
         """Start a request whenever one is due, for ever."""
         number = 0
@@ -178,6 +186,15 @@ class Generator:
         task.add_done_callback(self._under_way.discard)
 
     async def _request(self, write: bool, key: str, due: float) -> None:
+        version, error = await self._send(write, key)
+        if write and error is None:
+            self.acknowledged.append(key)
+        self.tally.add(
+            due=due, took=self.elapsed() - due, write=write, version=version, error=error
+        )
+
+    async def _send(self, write: bool, key: str) -> tuple[str | None, str | None]:
+        """Returns the version that has answered, and what was wrong."""
         version: str | None = None
         error: str | None = None
         if not key:
@@ -199,15 +216,7 @@ class Generator:
             error = f"no answer within {TIMEOUT_SECONDS:.0f} s"
         except (aiohttp.ClientError, OSError) as broken:
             error = f"{type(broken).__name__}: {broken}"
-        if write and error is None:
-            self.acknowledged.append(key)
-        self.tally.add(
-            due=due,
-            took=self.elapsed() - due,
-            write=write,
-            version=version,
-            error=None if error is None else f"{method}: {error}",
-        )
+        return version, None if error is None else f"{method}: {error}"
 
     def _version(self, address: str | None) -> str | None:
         instances = self._service.instances

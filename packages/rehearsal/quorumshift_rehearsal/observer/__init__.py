@@ -34,15 +34,27 @@ _FINISH_SECONDS = 20.0
 class Observer:
     """Watches the member of every task listed in the file ``instances``, which may not exist yet.
     With the stage's folder instead: of all services, and members may be listed by name.
-    ``etcd``: whether they are etcd's, or answer ``GET /raft/status``, on ``port``."""
+    ``etcd``: whether they are etcd's, or answer ``GET /raft/status``, on ``port``.
+    ``stock``: the name of the stock server that they are instead."""
 
     def __init__(
-        self, world: World, instances: Path, port: int = CLIENT_PORT, *, etcd: bool = True
+        self,
+        world: World,
+        instances: Path,
+        port: int = CLIENT_PORT,
+        *,
+        etcd: bool = True,
+        stock: str = "",
     ) -> None:
         self._child = Reporter(
             world,
             "quorumshift_rehearsal.observer",
-            ("--instances", str(instances), "--port", str(port), *(() if etcd else ("--no-etcd",))),
+            (
+                f"--instances={instances}",
+                f"--port={port}",
+                f"--stock={stock}",
+                *["--no-etcd"] * (not etcd),
+            ),
             ObserverSnapshot,
             ObserverResult,
         )

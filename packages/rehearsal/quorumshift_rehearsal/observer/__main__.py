@@ -18,10 +18,11 @@ def main() -> int:
     parser.add_argument("--instances", type=Path, required=True, help="the service's tasks")
     parser.add_argument("--no-etcd", action="store_true", help="ask GET /raft/status instead")
     parser.add_argument("--port", type=int, required=True, help="where a member is asked")
+    parser.add_argument("--stock", default="", help="ask this stock server instead")
     options = parser.parse_args()
     from quorumshift_rehearsal.observer.watch import run
 
-    return run(options.instances, options.port, etcd=not options.no_etcd)
+    return run(options.instances, options.port, etcd=not options.no_etcd, stock=options.stock)
 
 
 if __name__ == "__main__":

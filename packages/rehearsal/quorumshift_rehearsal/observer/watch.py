@@ -25,7 +25,9 @@ from quorumshift_rehearsal.observer.record import (
     Sample,
     VotersAt,
 )
+from quorumshift_rehearsal.observer.stock import StockGateway
 from quorumshift_rehearsal.reporting import standard_input, write_report
+from quorumshift_rehearsal.stock import stock_server
 from quorumshift_rehearsal.syncobj.client import ContractGateway
 
 INTERVAL_SECONDS = 0.1
@@ -38,16 +40,19 @@ _BLIND_SECONDS = 0.25
 _IP = re.compile(r"[\d.]+")
 
 
-def run(instances: Path, port: int, *, etcd: bool) -> int:
+def run(instances: Path, port: int, *, etcd: bool, stock: str = "") -> int:
     """Watch until asked to finish. Returns the exit code."""
+    if stock:
+        server, folder = stock_server(stock), instances if instances.is_dir() else instances.parent
+        return asyncio.run(_run(instances, StockGateway(server, folder), server.asks_every))
     return asyncio.run(_run(instances, Gateway(port) if etcd else ContractGateway(port)))
 
 
-async def _run(instances: Path, gateway: Gateway) -> int:
+async def _run(instances: Path, gateway: Gateway, interval: float | None = None) -> int:
     commands = await standard_input()
     watch = Watch(gateway, instances)
     told = asyncio.create_task(commands.readline())
-    endless = [asyncio.create_task(watch.beat()), asyncio.create_task(watch.follow())]
+    endless = [asyncio.create_task(watch.beat()), asyncio.create_task(watch.follow(interval))]
     ended, _ = await asyncio.wait([told, *endless], return_when=asyncio.FIRST_COMPLETED)
     for task in ended:
         task.result()  # raises what went wrong in one that should not have ended
@@ -125,12 +130,13 @@ class Watch:
             if late > _BLIND_SECONDS:
                 self._blind += late
 
-    async def follow(self) -> None:
-        """Sample and report, for ever."""
+    async def follow(self, interval: float | None = None) -> None:
+        """Sample and report, for ever. ``interval``: for a server that is costly to ask."""
         self._report()
         while True:
             before = self._clock()
             pause = TROUBLED_INTERVAL_SECONDS if self.record.troubled else INTERVAL_SECONDS
+            pause = interval or pause
             await self._sample(pause)
             self._report()
             await asyncio.sleep(max(0.0, before + pause - self._clock()))
@@ -187,7 +193,11 @@ class Watch:
         """A member that is listed by name is where Cloud Map says, or said last."""
         if _IP.fullmatch(member.address):
             return member.address
-        found = read_hosts(self._instances / HOSTS, [member.address])
+        found = (
+            read_hosts(self._instances / HOSTS, [member.address])
+            if self._instances.is_dir()
+            else []
+        )
         last = (one.address for one in self.members if one.raft_id == member.raft_id)
         return next(iter(found), None) or next(last, "")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import shlex
 import shutil
@@ -20,6 +21,8 @@ from quorumshift_rehearsal.programs.dockerfile import read_dockerfile
 from quorumshift_rehearsal.programs.etcd import find_etcd
 from quorumshift_rehearsal.samples import Sample, sample_of
 from quorumshift_rehearsal.service.node import CLIENT_PORT, HTTP_PORT, PEER_PORT, RECOVERY_PORT
+from quorumshift_rehearsal.stock import stock_server
+from quorumshift_rehearsal.stock.base import StockServer
 
 _REAL = {"normal", "exit"}
 """The behaviours that need no sample: any program can be replaced by one that exits."""
@@ -41,7 +44,12 @@ class Program:
     observed: bool = True
     """Whether the observer can ask its nodes."""
     stock: bool = False
-    """A stock etcd plays it, without the launcher."""
+    """Each node has a service of its own, which runs an unmodified server without a launcher."""
+
+    @property
+    def server(self) -> StockServer | None:
+        """The server that plays it, unless that is etcd, a sample or the user's command."""
+        return stock_server(self.sample.name) if self.sample.stock and not self.command else None
 
     @property
     def stand_in(self) -> bool:
@@ -51,6 +59,8 @@ class Program:
     @property
     def protocol(self) -> str:
         """What the load speaks."""
+        if self.server:
+            return self.server.name
         return GET if self.command else ETCD_JSON if self.launcher or self.stock else KV
 
     @property
@@ -61,6 +71,8 @@ class Program:
     def __str__(self) -> str:
         if self.command:
             return f"your command, {shlex.join(self.command)}"
+        if self.server:
+            return f"a stand-in: the unmodified {self.server.name} {_version(self.server)}"
         etcd = f"etcd {self.etcd_version}, {find_etcd().origin}" if self.etcd_version else ""
         if self.dockerfile:
             return f"the files of {self.dockerfile}, with {etcd}"
@@ -77,7 +89,7 @@ class Program:
         # A sample finds its peers as the launcher does. An adopted service has its own Cloud Map.
         if not plain.discovery.cloud_map and (raft.launcher or not self.command):
             changed["discovery.cloud_map"] = f"{service.name}.internal"
-        if self.launcher:
+        if self.launcher or self.server:
             return changed
         if service.command:
             changed["service.command"] = []
@@ -103,9 +115,12 @@ class Program:
         self, world: World, repository: str, tag: str, version: str, behaviour: str, **sample: Any
     ) -> str:
         """Push an image of it, and return the reference. ``sample``: for ``images.push``."""
+        if self.server and behaviour != "exit":
+            image = self.server.image(world, version, per_node=self.stock)
+            return images.push_stock(world, repository, tag, version, image)
         if self.stock and behaviour != "exit":
             return images.push_stock_etcd(world, repository, tag, version)
-        if not (self.command or self.launcher or self.stock):
+        if not (self.command or self.launcher or self.stock or self.server):
             module = self.sample.module
             return images.push(world, repository, tag, version, behaviour, module, **sample)
         if self.command or behaviour == "exit":
@@ -134,6 +149,8 @@ def choose(
             _runnable(own, Path.cwd() if command else file.parent),
             observed=dialect == "etcd" or (dialect == "http" and not plain.raft.admin_api),
         )
+    if sample.stock:
+        return Program(sample)
     if not plain.raft.launcher:
         return Program(sample, why="To run your own program, give --command.")
     if needs_sample:
@@ -145,6 +162,11 @@ def choose(
         return Program(sample, launcher=True, why=f"There is no {dockerfile}.")
     read_dockerfile(dockerfile, find_etcd().files)
     return Program(sample, launcher=True, dockerfile=dockerfile)
+
+
+@functools.cache
+def _version(server: StockServer) -> str:
+    return server.version()
 
 
 def _runnable(command: Sequence[str], folder: Path) -> tuple[str, ...]:

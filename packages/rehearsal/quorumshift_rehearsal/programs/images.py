@@ -22,6 +22,7 @@ from quorumshift_rehearsal.service.node import (
     PEER_PORT,
 )
 from quorumshift_rehearsal.service.peer_files import FOLDER
+from quorumshift_rehearsal.stock.base import Image
 
 DEFAULT_MODULE = "quorumshift_rehearsal.service"
 NEW_TAG = "v2"
@@ -106,6 +107,12 @@ def push_stock_etcd(world: World, repository: str, tag: str, version: str) -> st
     """Push an image that runs etcd as its ``ETCD_…`` variables say; return the reference."""
     says = {**with_etcd(world.directory), VERSION: version}
     return images.push_program(world, repository, tag, (sys.executable, "-ISc", _STOCK_ETCD), says)
+
+
+def push_stock(world: World, repository: str, tag: str, version: str, image: Image) -> str:
+    """Push the image of a stock server; return the reference."""
+    says = {**_ONE_PROCESSOR, **image.environment, VERSION: version}
+    return images.push_program(world, repository, tag, image.entrypoint, says)
 
 
 def push_command(

@@ -1,18 +1,19 @@
 """Creates what a team runs before it has heard of quorumshift: one ECS service for each node.
 
-Each runs one stock etcd, and stops it before it starts the next (0/100). The members are listed by
-their names in Cloud Map, and their data are on EFS, so a node comes back under its old id.
+Each runs one stock server, and stops it before it starts the next (0/100). The members are listed
+by their names in Cloud Map, and their data are on EFS, so a node comes back under its old id.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from awsstage.core.world import REGION, World
 from quorumshift_rehearsal.rolling.shapes import Network
 from quorumshift_rehearsal.service.node import CLIENT_PORT, PEER_PORT
+from quorumshift_rehearsal.stock.base import StockServer
 
 _VOLUME = "/srv"
 
@@ -49,6 +50,8 @@ class NodeServices:
     names: Sequence[str]
     namespace: str
     container: str = "app"
+    server: StockServer | None = None
+    """``None``: etcd."""
 
     @property
     def hosts(self) -> list[str]:
@@ -100,19 +103,13 @@ class NodeServices:
     def definition(self, name: str, image: str, volume: str) -> dict[str, Any]:
         """The arguments of RegisterTaskDefinition for one node."""
         hosts = dict(zip(self.names, self.hosts, strict=True))
-        peers = {one: f"http://{host}:{PEER_PORT}" for one, host in hosts.items()}
-        variables = {
-            "ETCD_NAME": name,
-            "ETCD_DATA_DIR": f"{_VOLUME}/{name}",
-            "ETCD_INITIAL_CLUSTER": ",".join(f"{one}={url}" for one, url in peers.items()),
-            "ETCD_INITIAL_ADVERTISE_PEER_URLS": peers[name],
-            "ETCD_ADVERTISE_CLIENT_URLS": f"http://{hosts[name]}:{CLIENT_PORT}",
-        }
+        variables = (self.server.node if self.server else _etcd_node)(name, hosts, _VOLUME)
+        ports = self.server.ports if self.server else (CLIENT_PORT, PEER_PORT)
         container = {
             "name": self.container,
             "image": image,
             "essential": True,
-            "portMappings": [{"containerPort": port} for port in (CLIENT_PORT, PEER_PORT)],
+            "portMappings": [{"containerPort": port} for port in ports],
             "environment": [{"name": key, "value": value} for key, value in variables.items()],
             "mountPoints": [{"sourceVolume": "data", "containerPath": _VOLUME}],
         }
@@ -126,3 +123,14 @@ class NodeServices:
             "volumes": [{"name": "data", "efsVolumeConfiguration": {"fileSystemId": volume}}],
             "containerDefinitions": [container],
         }
+
+
+def _etcd_node(name: str, hosts: Mapping[str, str], volume: str) -> dict[str, str]:
+    peers = {one: f"http://{host}:{PEER_PORT}" for one, host in hosts.items()}
+    return {
+        "ETCD_NAME": name,
+        "ETCD_DATA_DIR": f"{volume}/{name}",
+        "ETCD_INITIAL_CLUSTER": ",".join(f"{one}={url}" for one, url in peers.items()),
+        "ETCD_INITIAL_ADVERTISE_PEER_URLS": peers[name],
+        "ETCD_ADVERTISE_CLIENT_URLS": f"http://{hosts[name]}:{CLIENT_PORT}",
+    }

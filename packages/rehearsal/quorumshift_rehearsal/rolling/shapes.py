@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from quorumshift.config.keys import keys_of
 from quorumshift.domain.data import to_json
 from quorumshift_rehearsal import ROLLING
+from quorumshift_rehearsal.samples import sample_of
 from quorumshift_rehearsal.service.node import CLIENT_PORT, PEER_PORT
 
 if TYPE_CHECKING:
@@ -29,6 +30,12 @@ _OF_CREATED_TASKS = (
     "service.health_port service.environment service.secrets discovery.* scaling.* names.service "
     "raft.launcher raft.bootstrap_port raft.recovery_port raft.voters raft.max_learners"
 )
+_OF_ETCD = {
+    "service.port": CLIENT_PORT,
+    "service.health_path": "/health",
+    "raft.port": CLIENT_PORT,
+    "raft.peer_port": PEER_PORT,
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,25 +70,25 @@ def for_rolling(plain: Configuration, speed: float) -> dict[str, Any]:
 
 
 def for_node_services(plain: Configuration, nodes: int, network: Network) -> dict[str, Any]:
-    """Further overrides, with which it adopts one service of stock etcd for each node."""
+    """Further overrides, with which it adopts one service of a stock server for each node."""
     services = plain.cluster.services
     if len(services) != nodes:
         services = tuple(f"{plain.service.name}-{number}" for number in range(1, nodes + 1))
-    return _defaults(plain, _OF_CREATED_TASKS) | {
-        "discovery.cloud_map": "",
-        "service.port": CLIENT_PORT,
-        "service.health_path": "/health",
-        "raft.port": CLIENT_PORT,
-        "raft.peer_port": PEER_PORT,
-        "names.family": services[0],
-        "cluster.services": list(services),
-        "adopt.service": True,
-        "adopt.cluster": True,
-        "adopt.vpc": network.vpc,
-        "adopt.private_subnets": list(network.subnets),
-        "adopt.tasks_security_group": network.security_group,
-        "adopt.execution_role": network.execution_role,
-    }
+    return (
+        _defaults(plain, _OF_CREATED_TASKS)
+        | ({} if sample_of(plain).stock else _OF_ETCD)
+        | {
+            "discovery.cloud_map": "",
+            "names.family": services[0],
+            "cluster.services": list(services),
+            "adopt.service": True,
+            "adopt.cluster": True,
+            "adopt.vpc": network.vpc,
+            "adopt.private_subnets": list(network.subnets),
+            "adopt.tasks_security_group": network.security_group,
+            "adopt.execution_role": network.execution_role,
+        }
+    )
 
 
 def _defaults(plain: Configuration, patterns: str) -> dict[str, Any]:

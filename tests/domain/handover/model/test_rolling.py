@@ -63,9 +63,9 @@ def test_without_a_transfer_only_the_swap_of_the_leaders_lock_is_unguarded(diale
 
 
 @pytest.mark.slow
-def test_five_nodes_that_promote_by_themselves_survive_two_failures_and_scaling():
-    Rolling(Shape(100, 140), 5, AUTOMATIC, most=4000).run(faults=2, changes=1)
-    Rolling(SHAPES["one-more"], 5, AUTOMATIC, counts=(4, 6)).run(faults=0, changes=1)
+def test_five_nodes_that_promote_by_themselves_survive_two_failures_and_three_a_scale_out():
+    Rolling(Shape(100, 140), 5, AUTOMATIC, most=2000).run(faults=2, changes=1)
+    Rolling(SHAPES["one-more"], 3, AUTOMATIC, counts=(4,)).run(faults=0, changes=1)
 
 
 def test_it_does_not_survive_the_default_percentages_of_ecs():

@@ -1,0 +1,82 @@
+"""Puts load on an unmodified server through its usual client."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import random
+import sys
+from collections.abc import Iterator
+
+from awsstage.cloudmap.hosts import read_hosts
+from quorumshift_rehearsal.counting.read_back import value_of
+from quorumshift_rehearsal.instances import read_instances
+from quorumshift_rehearsal.load.generator import TIMEOUT_SECONDS, Generator
+from quorumshift_rehearsal.stock import stock_server
+from quorumshift_rehearsal.stock.base import Store
+
+_READERS = 8
+
+
+class StockGenerator(Generator):
+    """Keeps the same score as :class:`Generator`."""
+
+    _store: Store
+
+    async def connect(self) -> None:
+        """Connect the server's client."""
+        service, hosts = self._service, self._service.hosts
+        assert hosts is not None
+
+        def addresses() -> list[str]:
+            found = read_hosts(hosts, service.names)
+            return random.sample(found, len(found))
+
+        self._store = await stock_server(service.protocol).connect(hosts.parent, addresses)
+
+    async def _send(self, write: bool, key: str) -> tuple[str | None, str | None]:
+        try:
+            async with asyncio.timeout(TIMEOUT_SECONDS):
+                if write:
+                    address = await self._store.put(key, value_of(key))
+                    return self._version(address) or self._only_version(), None
+                value = await self._store.get(key)
+        except TimeoutError:
+            problem = f"no answer within {TIMEOUT_SECONDS:.0f} s"
+        except Exception as error:  # noqa: BLE001 # each client has errors of its own
+            problem = f"{type(error).__name__}: {error}"
+        else:
+            if value == value_of(key):
+                return self._only_version(), None
+            problem = f"the value is wrong: {value!r}"
+        return None, f"{'write' if write else 'read'}: {problem}"
+
+    def _only_version(self) -> str | None:
+        """The version of all tasks, if they have the same."""
+        instances = self._service.instances
+        digests = set(read_instances(instances).values()) if instances else set()
+        if len(digests) != 1:
+            return None
+        return "1" if digests == {self._service.first} else "2"
+
+    async def read_back(self, seconds: float) -> tuple[int, int]:
+        """Read each key. One that cannot be read is asked for again."""
+        found: dict[str, str | None] = {}
+
+        async def read(keys: Iterator[str]) -> None:
+            for key in keys:
+                while key not in found:
+                    try:
+                        async with asyncio.timeout(TIMEOUT_SECONDS):
+                            found[key] = await self._store.get(key)
+                    except Exception as error:  # noqa: BLE001 # each client has errors of its own
+                        print(f"{key} cannot be read back: {error!r}", file=sys.stderr)
+                        await asyncio.sleep(0.5)
+
+        keys = iter(self.acknowledged)
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await asyncio.gather(*(read(keys) for _ in range(_READERS)))
+                await self._store.close()
+        lost = sum(value != value_of(key) for key, value in found.items())
+        return lost, len(self.acknowledged) - len(found)

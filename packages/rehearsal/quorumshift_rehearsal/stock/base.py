@@ -1,0 +1,129 @@
+"""What a rehearsal needs to know of an unmodified server.
+
+Three processes use it: the rehearsal, its observer and its load. They share only the stage's
+``folder``. One service is created from the kind's ``starter/rolling.toml``; a service for each node
+is the team's own, and is adopted.
+"""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+
+from awsstage.core.preflight import CannotStart
+
+if TYPE_CHECKING:  # the observer and the load need no AWS client
+    from awsstage.core.world import World
+    from quorumshift.config import Configuration
+
+OWN_ADDRESS = """
+import json, os, urllib.request
+_task = json.load(urllib.request.urlopen(os.environ["ECS_CONTAINER_METADATA_URI_V4"]))
+address = _task["Networks"][0]["IPv4Addresses"][0]
+"""
+"""The start of a Python entrypoint. On AWS a server listens on all addresses; here the tasks share
+one machine, so it must listen on ``address``."""
+
+
+class Image(NamedTuple):
+    """Its tasks run ``entrypoint``, and then the container's command."""
+
+    entrypoint: Sequence[str]
+    environment: Mapping[str, str]
+
+
+class ListedMember(NamedTuple):
+    """``address``: an IP address, or a name in Cloud Map. ``votes``: its vote counts now."""
+
+    raft_id: str
+    address: str
+    votes: bool = True
+
+
+class NodeView(NamedTuple):
+    """What one node says, from its own memory. ``leader``: a Raft id; ``None``: it knows none.
+    ``term``: the same on all who follow one leader; 0 will do. ``members``: empty if this node
+    cannot list them. The leader's list counts."""
+
+    raft_id: str
+    term: int
+    leader: str | None
+    members: Sequence[ListedMember]
+
+
+class Store(Protocol):
+    """The server's usual client. Many calls run at once, none is repeated, and a failure raises any
+    ``Exception``. The load gives up after ten seconds."""
+
+    async def put(self, key: str, value: str) -> str | None:
+        """Return when the write is acknowledged: the address that was asked, if that is known."""
+
+    async def get(self, key: str) -> str | None:
+        """Read what was acknowledged, never something older; ``None``: there is no such key."""
+
+    async def close(self) -> None:
+        """Close the connections."""
+
+
+class StockServer:
+    """One server. Its module imports its client only inside of methods."""
+
+    name: str
+    install: str
+    """How to get the program, as a command."""
+    ports: tuple[int, ...] = ()
+    """All on which a node listens."""
+    joins_itself = False
+    """Whether a new task joins without us. Else one service has no ``--baseline``."""
+    asks_every = 0.25
+    """The observer's interval, in seconds."""
+
+    def version(self) -> str:
+        """Return the installed version, such as ``1.7.3``. Raises ``CannotStart``."""
+        raise NotImplementedError
+
+    def overrides(self, plain: Configuration, *, per_node: bool) -> dict[str, Any]:
+        """Return the keys that the rehearsal changes. They win over its own changes."""
+        return {}
+
+    def prepare(self, world: World, configuration: Configuration) -> None:
+        """Create what the team has before any task runs, such as a key or a secret."""
+
+    def image(self, world: World, version: str, *, per_node: bool) -> Image:
+        """Return the image of ``version``: ``1``, or one that begins with ``2``. It should run as
+        the official one would with the starter's files. Its tasks get
+        nothing that AWS would not give them."""
+        raise NotImplementedError
+
+    def node(self, name: str, hosts: Mapping[str, str], volume: str) -> dict[str, str]:
+        """Return the variables of the service ``name``, which runs one node. ``hosts``: each
+        service's name in Cloud Map. ``volume``: where EFS is mounted, the same for all."""
+        raise NotImplementedError
+
+    def set_up(self, world: World, configuration: Configuration, addresses: Sequence[str]) -> bool:
+        """Do what an operator does once, when the first tasks run. It is called until it returns
+        ``True``; an ``OSError`` counts as ``False``."""
+        return True
+
+    def look(self, folder: Path, address: str, seconds: float) -> NodeView:
+        """Ask one node, without the product's adapter, and without a quorum. Raises
+        ``TimeoutError`` after ``seconds``, and any other ``OSError`` if it is no member."""
+        raise NotImplementedError
+
+    async def connect(self, folder: Path, addresses: Callable[[], list[str]]) -> Store:
+        """Return a client. ``addresses``: what Cloud Map has now, in random order."""
+        raise NotImplementedError
+
+    def program(self, name: str) -> Path:
+        """Return a program on the PATH. Raises ``CannotStart``."""
+        if found := shutil.which(name):
+            return Path(found).resolve()
+        raise CannotStart(f"{name} is not on the PATH; install it: {self.install}")
+
+    def output(self, *command: str | Path, **environment: str) -> str:
+        """Run a program, with only these variables; return what it printed."""
+        ran = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=60)
+        return ran.stdout + ran.stderr

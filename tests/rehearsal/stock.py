@@ -1,0 +1,87 @@
+"""Plays several rolling deployments of one stock server on one stage, and prints what was seen.
+
+python -m tests.rehearsal.stock vault one-service [good bad stopped leader]
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+from dataclasses import replace
+
+from awsstage.core.quick import import_moto
+from quorumshift_rehearsal.faults.table import parse_fault
+from quorumshift_rehearsal.instances import read_instances
+from quorumshift_rehearsal.options import Options
+from quorumshift_rehearsal.rolling.deploying import Guarded, Outside
+from quorumshift_rehearsal.rolling.faults import RollingInjector
+from quorumshift_rehearsal.run import Rehearsal
+from quorumshift_rehearsal.samples import SAMPLES
+from quorumshift_rehearsal.views.live import live_view
+from quorumshift_rehearsal.waiting import wait_for
+
+ACTS = {
+    "bad": ("exit", None, "ours"),
+    "stopped": ("normal", "stop", "ours"),
+    "leader": ("normal", "kill-blue-leader", "ours"),
+    "good": ("normal", None, "outside"),
+}
+"""The new image's behaviour, the fault, and who deploys."""
+LONGEST_SECONDS = 420
+
+
+def play(server, shape, acts):
+    sample = SAMPLES[server]
+    options = Options(3, 20, 50, sample.speed, None, sample.file(), shape=shape)
+    with Rehearsal(options) as rehearsal, live_view(rehearsal, sys.stderr):
+        rehearsal.result = "keep the logs"
+        print("logs:", rehearsal.world.directory, file=sys.stderr)
+        rehearsal.bring_up()
+        seen = {name: _act(rehearsal, name) for name in acts}
+        load = rehearsal.load.finish(quorum=rehearsal.observer.snapshot().has_quorum)
+        watched = rehearsal.observer.finish()
+    return {
+        "program": str(rehearsal.program),
+        "acts": seen,
+        "acknowledged": load.acknowledged,
+        "lost": load.lost + load.unreadable,
+        "failed": load.failed,
+        "quorumLost": watched.quorum_lost_seconds,
+        "longestElection": watched.longest_gap_seconds,
+    }
+
+
+def _act(rehearsal, name):
+    behaviour, fault, who = ACTS[name]
+    now, world = rehearsal.running, rehearsal.world
+    repository = now.configuration.names.repository
+    before, began = set(read_instances(world.directory).values()), world.events.now()
+    new = rehearsal.program.push(world, repository, name, f"2-{name}", behaviour).partition("@")[2]
+    now = replace(now, request={"image": f"{repository}:{name}"})
+    deploying = Guarded(now) if who == "ours" else Outside(now, name)
+    injector = RollingInjector(
+        world,
+        now.configuration,
+        now.ecs,
+        now.observer,
+        now.aws,
+        lambda: rehearsal.options.described(world.directory),
+    )
+    with injector.during(fault and parse_fault(fault)):
+        deploying.start()
+        wait_for(world, lambda: deploying.ended() or injector.failed, name, LONGEST_SECONDS)
+    outcome, cause = deploying.outcome()
+    wait_for(world, rehearsal.is_guarded, "a lock for each voter", 60)
+    runs = set(read_instances(world.directory).values())
+    return {
+        "outcome": outcome.value,
+        "cause": cause,
+        "runs": "new" if runs == {new} else "old" if runs == before else "both",
+        "seconds": round(world.events.now() - began, 1),
+    }
+
+
+if __name__ == "__main__":
+    import_moto()
+    server, shape, *acts = sys.argv[1:]
+    print(json.dumps(play(server, shape, acts or ACTS), indent=1))

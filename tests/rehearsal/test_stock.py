@@ -1,0 +1,47 @@
+"""Rolling deployments of each unmodified server, with its real binary and its usual client."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+
+import pytest
+
+from awsstage.core.preflight import CannotStart
+from quorumshift.cli.main import main
+from quorumshift_rehearsal.rolling.shapes import SHAPES
+from quorumshift_rehearsal.stock import NAMES, stock_server
+from tests.config.files import ROOT
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1500)
+@pytest.mark.parametrize("shape", SHAPES)
+@pytest.mark.parametrize("server", NAMES)
+def test_a_bad_version_a_stop_a_killed_leader_and_a_deployment_lose_nothing(server, shape):
+    try:
+        stock_server(server).version()
+    except CannotStart as error:
+        pytest.skip(str(error))
+    command = [sys.executable, "-m", "tests.rehearsal.stock", server, shape]
+    ran = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    assert ran.returncode == 0, ran.stderr[-6000:]
+    assert " ERROR " not in ran.stderr, ran.stderr[-6000:]  # as a call that a role does not grant
+    seen = json.loads(ran.stdout)
+    print(ran.stdout)
+    assert {name: (one["outcome"], one["runs"]) for name, one in seen["acts"].items()} == {
+        "bad": ("RolledBack", "old"),
+        "stopped": ("RolledBack", "old"),
+        "leader": ("Deployed", "new"),
+        "good": ("Deployed", "new"),
+    }
+    assert (seen["lost"], seen["quorumLost"]) == (0, 0)
+    assert seen["acknowledged"] > 300
+
+
+@pytest.mark.parametrize("server", NAMES)
+def test_without_the_binary_it_says_how_to_install_it(server, monkeypatch, tmp_path, capsys):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert main(["rehearse", "--service", server, "--rate", "20"]) == 2
+    assert stock_server(server).install in " ".join(capsys.readouterr().err.split())
