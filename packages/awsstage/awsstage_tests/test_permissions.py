@@ -58,6 +58,17 @@ def test_what_is_not_granted_is_refused_loudly(aws: EmbeddedAws, world: World, l
     )
 
 
+def test_any_function_may_ask_who_it_is(world: World, functions: Functions) -> None:
+    source = f"""{SOURCE}
+def who(event, context):
+    return botocore.session.get_session().create_client("sts").get_caller_identity()["Arn"]
+"""
+    name, role = functions(source, "who")["who"], make_role(world, "ecs:ListClusters")
+    world.client("lambda").update_function_configuration(FunctionName=name, Role=role)
+    arn = json.loads(world.client("lambda").invoke(FunctionName=name)["Payload"].read())
+    assert arn == f"arn:aws:sts::{ACCOUNT}:assumed-role/{role.rpartition('/')[2]}/{name}"
+
+
 def test_a_role_may_be_made_while_another_is_looked_up(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -37,7 +37,7 @@ def needed(action: str, body: bytes) -> tuple[str, ...]:
     along (AWS CodeDeploy API reference, CreateDeployment, ``overrideAlarmConfiguration``)."""
     if action == "codedeploy:CreateDeployment" and b'"overrideAlarmConfiguration"' in body:
         return (action, "codedeploy:UpdateDeploymentGroup")
-    return (action,)
+    return () if action == "sts:GetCallerIdentity" else (action,)  # no policy can deny it
 
 
 def cluster_of(action: str, body: bytes) -> str:

@@ -21,7 +21,7 @@ from typing import Any
 from awsstage.cloudwatch.embedded_metrics import extract_metrics
 from awsstage.core.calls import Calls
 from awsstage.core.patching import replace
-from awsstage.core.world import ACCOUNT, World
+from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.core.wrapping import wrap
 from awsstage.lambdas.code import Unpacked
 from awsstage.lambdas.environment import (
@@ -74,6 +74,7 @@ class LambdaEngine:
     def install(self) -> None:
         """Take the place of moto's Docker containers."""
         from moto.awslambda.models import LambdaBackend, LambdaFunction
+        from moto.sts.models import STSBackend
 
         engine = self
 
@@ -93,7 +94,17 @@ class LambdaEngine:
         names = "self function_name message subject qualifier"
         replace(LambdaBackend, "send_sns_message", send_sns_message, names)
         wrap(LambdaBackend, "create_function", "self spec", self._create_function)
+        wrap(STSBackend, "get_caller_identity", "self access_key_id region", self._identity)
         install_account_settings()
+
+    def _identity(self, original: Any, _: Any, access_key_id: str, region: str) -> tuple[str, str, str]:
+        """To STS a function is a session of its role, named after the function."""
+        from moto.awslambda.models import lambda_backends
+
+        if not (name := self.calls.caller(access_key_id)):
+            return original(access_key_id, region)
+        role = lambda_backends[ACCOUNT][REGION].get_function(name).role.rpartition("/")[2]
+        return f"AROASTAGE:{name}", f"arn:aws:sts::{ACCOUNT}:assumed-role/{role}/{name}", ACCOUNT
 
     def _create_function(self, original: Any, _: Any, spec: dict[str, Any]) -> Any:
         if not self.names_source:
