@@ -78,6 +78,7 @@ STOCK = {
     "service.command": ["--log-level", "warn"],
     "service.health_command": ["/launcher", "health"],
     "service.disk_gib": 50,
+    "service.kms_key_variable": "SEAL_KEY",
     "service.architecture": "arm64",
     "discovery.cloud_map": "shop.internal",
     "discovery.list_tasks": True,

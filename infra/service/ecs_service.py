@@ -23,6 +23,7 @@ from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_ecr as ecr
 from aws_cdk import aws_ecs as ecs
 from aws_cdk import aws_iam as iam
+from aws_cdk import aws_kms as kms
 from aws_cdk import aws_logs as logs
 from aws_cdk import aws_secretsmanager as secretsmanager
 from aws_cdk import aws_servicediscovery as cloudmap
@@ -175,7 +176,11 @@ class EcsService(Construct):
             ),
             essential=True,
             command=list(service.command) or None,
-            environment={**service.environment, **self._configuration.provided_variables},
+            environment={
+                **service.environment,
+                **self._configuration.provided_variables,
+                **self._kms_key(definition.task_role),
+            },
             secrets={**self._generated(), **self._adopted(), **self._of_database()},
             port_mappings=[ecs.PortMapping(container_port=each) for each in ports],
             stop_timeout=Duration.seconds(service.stop_timeout_seconds),
@@ -205,6 +210,21 @@ class EcsService(Construct):
         if self._configuration.discovery.list_tasks:
             self._let_list_tasks(definition.task_role)
         return definition
+
+    def _kms_key(self, role: iam.IRole) -> dict[str, str]:
+        """Create the tasks' key, if they want one. Returns the variable with its ARN."""
+        if not (variable := self._configuration.service.kms_key_variable):
+            return {}
+        key = kms.Key(
+            self,
+            "Key",
+            description=f"{variable[:1000]} of {self._names.service}",
+            enable_key_rotation=True,
+            # Snapshots outlive the stack, and are worthless without it.
+            removal_policy=RemovalPolicy.RETAIN_ON_UPDATE_OR_DELETE,
+        )
+        key.grant(role, "kms:Decrypt", "kms:DescribeKey", "kms:Encrypt")
+        return {variable: key.key_arn}
 
     def _let_list_tasks(self, role: iam.IRole) -> None:
         grants = Grants(Arns(Stack.of(self), self._names), task_roles=())

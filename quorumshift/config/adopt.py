@@ -282,6 +282,7 @@ def _check_tasks(configuration: Configuration, origin: Origin) -> None:
     for name, given, why in (
         ("service.command", service.command, revision),
         ("service.health_command", service.health_command, revision),
+        ("service.kms_key_variable", service.kms_key_variable, revision),
         ("service.disk_gib", service.disk_gib != INCLUDED_DISK_GIB, revision),
         ("service.architecture", foreign, f"{revision}, and [build] builds no image"),
         ("discovery.cloud_map", discovery.cloud_map, "its owner registers it in Cloud Map"),

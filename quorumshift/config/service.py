@@ -128,6 +128,9 @@ class Service:
     """Plain variables that only look like secrets."""
     secrets: Mapping[str, str] = key({}, names=VARIABLE, **_NAME)
     """Variable → name of a secret that is generated as ``<service>/<name>``."""
+    kms_key_variable: str = keyword("", pattern=f"|{VARIABLE}", allowed="a variable, or empty")
+    """The stack creates a KMS key that the tasks may use, and puts its ARN into this variable. The
+    key is kept when the stack is deleted."""
     capacity_providers: Mapping[str, int] = key(
         {"FARGATE": 1}, names="FARGATE|FARGATE_SPOT", least=0, most=1000
     )
@@ -370,6 +373,8 @@ def _check_variables(configuration: Configuration, origin: Origin) -> None:
     """Check that every variable has one source, and that no secret is a plain variable."""
     service, provided = configuration.service, configuration.provided_variables
     sources: dict[str, str] = {}
+    if service.kms_key_variable:
+        provided = {**provided, service.kms_key_variable: "the ARN of service.kms_key_variable"}
     for table, variables in (
         ("service.secrets", service.secrets),
         ("service.environment", service.environment),

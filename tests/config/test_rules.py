@@ -94,6 +94,8 @@ LAUNCHED = {
         (INTERNAL | adopting(VPC | BALANCER), "for a load balancer that the stack creates"),
         (ADOPTED | {"service.command": ["etcd"]}, "its live revision defines"),
         (ADOPTED | {"service.health_command": ["true"]}, "its live revision defines"),
+        (ADOPTED | {"service.kms_key_variable": "KEY"}, "its live revision defines"),
+        ({"service.kms_key_variable": "A", "service.environment.A": "b"}, "is set by the stacks"),
         (ADOPTED | {"service.disk_gib": 21}, "its live revision defines"),
         (ADOPTED | {"service.architecture": "arm64"}, "[build] builds no image"),
         (ADOPTED | {"discovery.cloud_map": "a.internal"}, "its owner registers it"),

@@ -74,9 +74,13 @@ def test_the_image_is_built_on_arm(stock):
     assert (environment["Type"], environment["PrivilegedMode"]) == ("ARM_CONTAINER", True)
 
 
-def test_a_task_may_list_only_its_own_cluster(stock, keys):
+def test_a_task_may_list_only_its_own_cluster_and_use_only_its_own_key(stock, keys):
     cluster = CLUSTER.format(kind="cluster", name=keys["service.name"])
-    own = {one["Action"]: one for name, one in stock.statements() if "TaskRole" in name}
+    own = {str(one["Action"]): one for name, one in stock.statements() if "TaskRole" in name}
+    key = own.pop(str(["kms:Decrypt", "kms:DescribeKey", "kms:Encrypt"]))["Resource"]
+    (container,) = stock.one("AWS::ECS::TaskDefinition")["ContainerDefinitions"]
+    assert {"Name": "SEAL_KEY", "Value": key} in container["Environment"]
+    assert stock.resources[stock.target(key)]["DeletionPolicy"] == "RetainExceptOnCreate"
     assert own.keys() == {"ecs:DescribeTasks", "ecs:ListTasks"}
     assert stock.text(own["ecs:ListTasks"]["Condition"]["ArnEquals"]["ecs:cluster"]) == cluster
     tasks = CLUSTER.format(kind="task", name=keys["service.name"])

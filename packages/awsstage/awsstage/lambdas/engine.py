@@ -97,7 +97,9 @@ class LambdaEngine:
         wrap(STSBackend, "get_caller_identity", "self access_key_id region", self._identity)
         install_account_settings()
 
-    def _identity(self, original: Any, _: Any, access_key_id: str, region: str) -> tuple[str, str, str]:
+    def _identity(
+        self, original: Any, _: Any, access_key_id: str, region: str
+    ) -> tuple[str, str, str]:
         """To STS a function is a session of its role, named after the function."""
         from moto.awslambda.models import lambda_backends
 

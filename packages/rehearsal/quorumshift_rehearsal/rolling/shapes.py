@@ -28,7 +28,8 @@ _OF_BLUE_GREEN = (
 _OF_CREATED_TASKS = (
     "service.command service.health_command service.disk_gib service.architecture "
     "service.health_port service.environment service.secrets discovery.* scaling.* names.service "
-    "raft.launcher raft.bootstrap_port raft.recovery_port raft.voters raft.max_learners"
+    "raft.launcher raft.bootstrap_port raft.recovery_port raft.voters raft.max_learners "
+    "service.kms_key_variable"
 )
 _OF_ETCD = {
     "service.port": CLIENT_PORT,
