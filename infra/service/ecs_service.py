@@ -39,8 +39,11 @@ from quorumshift.config.keys import ARM64
 from quorumshift.config.service import INCLUDED_DISK_GIB
 from quorumshift.domain.request.images import private_registry
 from quorumshift.names import Names
+from quorumshift.registry import server_kind
 
 _PULL = ["ecr:BatchCheckLayerAvailability", "ecr:BatchGetImage", "ecr:GetDownloadUrlForLayer"]
+_A_THIRD_MORE = 134
+"""Where new tasks vote by themselves, the locked voters must stay a quorum beside them."""
 _ON_ARM = ecs.RuntimePlatform(
     cpu_architecture=ecs.CpuArchitecture.ARM64,
     operating_system_family=ecs.OperatingSystemFamily.LINUX,
@@ -314,6 +317,7 @@ class EcsService(Construct):
         network: NetworkResources,
     ) -> ecs.FargateService:
         service = self._configuration.service
+        kind = server_kind(self._configuration.raft.dialect)
         return ecs.FargateService(
             self,
             "Service",
@@ -322,7 +326,9 @@ class EcsService(Construct):
             task_definition=definition,
             desired_count=service.desired_count,
             min_healthy_percent=100,
-            max_healthy_percent=200,
+            max_healthy_percent=_A_THIRD_MORE
+            if kind.full_capabilities.automatic_promotion
+            else 200,
             **(_BY_CODEDEPLOY if self._configuration.shifts_traffic else _ROLLING),
             capacity_provider_strategies=[
                 ecs.CapacityProviderStrategy(
