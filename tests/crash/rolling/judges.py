@@ -160,7 +160,9 @@ class RollingWatcher(Watcher):
                 return f"{len(service.tasks)} tasks run"
             if misplaced := self._misplaced():
                 return misplaced
-        for task in self.voting():
+        # docs/guarantees.md: during a hold, ECS has no slot for a voter that joined by itself.
+        full = service.shape.joins and self.is_held() and len(self.locked()) >= service.desired
+        for task in () if full else self.voting():
             if not task.locked(now):
                 return f"{task.address} votes and is not locked"
         return self._overruled()

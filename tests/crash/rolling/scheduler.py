@@ -10,10 +10,12 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from quorumshift.domain.cluster.observation import RaftRole
 from tests.crash.cluster import JumpingCluster
 from tests.crash.hub import Hub
 from tests.crash.service import AGAIN_SECONDS, Service, Task, TaskSet
 from tests.sample import SETTINGS
+from tests.servers.memory_cluster import MemoryNode
 
 REACTS_SECONDS = 2.0
 """From a change, such as a release, until the scheduler acts on it."""
@@ -39,6 +41,8 @@ class Shape:
     most: int
     per_node: bool = False
     static: bool = False
+    joins: bool = False
+    """Whether a new node becomes a voter by itself, even one that is about to crash."""
 
     @property
     def stops_first(self) -> bool:
@@ -53,6 +57,10 @@ SHAPES = {
     "static": Shape(0, 100, per_node=True, static=True),
     "each": Shape(100, 200, per_node=True),
     "each-stop-first": Shape(0, 100, per_node=True),
+}
+JOINING = {
+    "joining": Shape(100, 134, joins=True),
+    "each-joining": Shape(0, 100, per_node=True, joins=True),
 }
 
 
@@ -77,6 +85,7 @@ class Scheduler(Service):
         self.turned_at = 0.0
         """When a service last got another PRIMARY deployment."""
         self.may_roll_back: Callable[[], bool] = lambda: True
+        self.may_crash: Callable[[Task], bool] = lambda task: True
         self.deployed: Callable[[TaskSet, str], None] = lambda one, event: None
         self.primaries: dict[str, TaskSet] = {}
         self.completed: dict[str, TaskSet] = {}
@@ -167,11 +176,25 @@ class Scheduler(Service):
     def boot(self, address: str) -> None:
         """See there. A static node comes back under its id, and has to catch up."""
         task = next((one for one in self.tasks if one.address == address and one.running), None)
+        if task and self.shape.joins and self.flaws.get(task) != NEVER_JOINS:
+            self._join(task)
         if task is None or self.flaws.get(task) in (CRASHES, NEVER_JOINS):
             return
         if self.shape.static:
             self.cluster.move(self.nodes[task.set.group], address)
         super().boot(address)
+
+    def _join(self, task: Task) -> None:
+        cluster = self.cluster
+        if any(node.address == task.address for node in cluster.nodes.values()):
+            return  # it was a member
+        if not cluster.leads():
+            self.hub.after(REACTS_SECONDS, lambda: self.boot(task.address))
+            return
+        raft_id, log = str(len(cluster.nodes) + 1), len(cluster.log)
+        cluster.nodes[raft_id] = MemoryNode(task.address, raft_id, True, cluster.now, log)
+        cluster.commit({**cluster.config(), raft_id: RaftRole.VOTER})
+        self.touch()
 
     def _add(self, name: str, revision: str, at: float) -> TaskSet:
         one = TaskSet(f"ecs-svc/{len(self.made) + 1}", "", revision, at, name, 0)
@@ -225,7 +248,9 @@ class Scheduler(Service):
         super()._runs(task)
 
     def _crash(self, task: Task) -> None:
-        if task in task.set.tasks:
+        if self.shape.joins and not self.may_crash(task):
+            self.hub.after(CRASHES_SECONDS, lambda: self._crash(task))
+        elif task in task.set.tasks:
             self.failed[task.set] += 1
             pause = min(LONGEST_BACKOFF, AGAIN_SECONDS * 2 ** min(10, self.failed[task.set] // 3))
             self._starts_at[task.set] = self.hub.now + pause

@@ -16,6 +16,7 @@ from quorumshift import registry
 from quorumshift.config.keys import MANAGED, STATIC
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import RaftView
+from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.data import key_at
 from quorumshift.domain.handover.lock_record import TAG, LockRecord
 from quorumshift.engines.rolling.records import id_for
@@ -26,7 +27,7 @@ from tests.crash.functions import TIMEOUT
 from tests.crash.machines import DEPLOY, Execution
 from tests.crash.rolling.ecs import RollingAws
 from tests.crash.rolling.judges import RollingWatcher, judge
-from tests.crash.rolling.scheduler import ALARMS, BAD, SHAPES, Scheduler
+from tests.crash.rolling.scheduler import ALARMS, BAD, JOINING, SHAPES, Scheduler
 from tests.crash.service import Task
 from tests.crash.verdict import Wrong
 from tests.crash.world import BEGAN, FIRST, SERVICE, World, status_changed
@@ -48,6 +49,7 @@ APART_SECONDS = 4.0
 """Between the updates of two services by somebody else."""
 READABLE_SECONDS = 2.0
 """From when a line is written to CloudWatch Logs until it can be read."""
+AUTOMATIC = Capabilities("joining", 0, True, True, automatic_promotion=True)
 OLD = f"{DEFINITION}11"
 _SPECS, _POLLS = FUNCTIONS_OF[ROLLING], ("PollDeployment", "PollRollback")
 
@@ -106,7 +108,7 @@ class RollingWorld(World):
 
     def __init__(self, schedule: Schedule = (), size: int = 3, *, engine: str, **more: Any) -> None:
         shape, *how = (engine.partition(":")[2] or next(iter(SHAPES))).split(",")
-        self._shape = SHAPES[shape]
+        self._shape = (SHAPES | JOINING)[shape]
         self.deploys_itself, self._deaf = "outside" not in how, "deaf" in how
         self._undoes, self._updating = "undo" in how, 0
         self.updates: list[tuple[str, str]] = []
@@ -114,6 +116,11 @@ class RollingWorld(World):
         super().__init__(schedule, size, engine=ROLLING, **more)
         self.service.deployed = lambda one, state: self._event("ECS Deployment State Change")
         self.service.may_roll_back = self.watcher.survives_deployment
+        if self._shape.joins:
+            self.raft.dialect = AUTOMATIC
+            self.raft.admit = lambda address, via: None
+            self._shortcuts = {**self._shortcuts, "quorumshift.wiring.Wiring.dialect": AUTOMATIC}
+        self.service.may_crash = lambda task: self.watcher.tolerates({task.address})
         self.machines.variants[DEPLOY] = "deploy-polling"
         self.functions.timeouts = TIMEOUT | {name: _SPECS[name].timeout_seconds for name in _POLLS}
         until = BEGAN + self.settings.policy.lock_minutes * 60
@@ -133,6 +140,8 @@ class RollingWorld(World):
             membership=STATIC if self._shape.static else MANAGED,
             watched_alarms=[ALARM],
             node_minutes=5,
+            # A new node votes while it starts, so only the stabilisation shows that it crashes.
+            policy=replace(SERVICE.policy, stabilisation_seconds=10) if self._shape.joins else SERVICE.policy,
             roll_back_others=self._undoes,
             listener="",
             test_url="",
