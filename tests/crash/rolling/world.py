@@ -120,7 +120,9 @@ class RollingWorld(World):
             self.raft.dialect = AUTOMATIC
             self.raft.admit = lambda address, via: None
             self._shortcuts = {**self._shortcuts, "quorumshift.wiring.Wiring.dialect": AUTOMATIC}
-        self.service.may_crash = lambda task: self.watcher.tolerates({task.address})
+        self.service.may_crash = lambda task: (
+            not self.deeds.struck or self.watcher.tolerates({task.address})
+        )
         self.machines.variants[DEPLOY] = "deploy-polling"
         self.functions.timeouts = TIMEOUT | {name: _SPECS[name].timeout_seconds for name in _POLLS}
         until = BEGAN + self.settings.policy.lock_minutes * 60
@@ -141,7 +143,9 @@ class RollingWorld(World):
             watched_alarms=[ALARM],
             node_minutes=5,
             # A new node votes while it starts, so only the stabilisation shows that it crashes.
-            policy=replace(SERVICE.policy, stabilisation_seconds=10) if self._shape.joins else SERVICE.policy,
+            policy=replace(SERVICE.policy, stabilisation_seconds=10)
+            if self._shape.joins
+            else SERVICE.policy,
             roll_back_others=self._undoes,
             listener="",
             test_url="",
