@@ -21,6 +21,7 @@ SERVERS = {
     "etcd": "quorumshift.servers.etcd",
     "http": "quorumshift.servers.http",
     "snaketron": "quorumshift.servers.snaketron",
+    "zookeeper": "quorumshift.servers.zookeeper",
 }
 """``raft.dialect`` → the package that defines ``KIND``. The first is the default."""
 OWN_RAFT = "http"

@@ -22,11 +22,14 @@ PORT = 2379
 
 @contextlib.contextmanager
 def listening(
-    address: str, talk: Callable[[socket.socket], None], tls: ssl.SSLContext | None = None
+    address: str,
+    talk: Callable[[socket.socket], None],
+    tls: ssl.SSLContext | None = None,
+    port: int = PORT,
 ) -> Iterator[None]:
     """Listen on ``address``; ``talk`` gets each connection, in a thread of its own. ``tls``: for a
     server's end."""
-    server = socket.create_server((address, PORT))
+    server = socket.create_server((address, port))
     server.settimeout(0.05)
     over = threading.Event()
     threads: list[threading.Thread] = []

@@ -1,0 +1,79 @@
+"""Apache ZooKeeper 3.5 and later, unmodified. Its protocol is Zab, which has Raft's quorums."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from quorumshift.config.keys import STATIC, OwnKeys
+from quorumshift.domain.cluster.policy import Capabilities
+from quorumshift.domain.errors import InvalidRequest
+from quorumshift.servers.base import NodeApi, ServerKind
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+
+    from quorumshift.adapters.access import Access
+    from quorumshift.config.configuration import Configuration
+    from quorumshift.config.settings import Settings
+    from quorumshift.ports.raft import CheckedRaft, RaftControl
+    from quorumshift.probe.nodes import Nodes
+    from quorumshift.servers.base import AwsClients
+
+
+class ZooKeeper(ServerKind):
+    name = "zookeeper"
+
+    # Configuration
+
+    @property
+    def own_keys(self) -> OwnKeys:
+        from quorumshift.servers.zookeeper.config import KEYS
+
+        return KEYS
+
+    # Running
+
+    full_capabilities = Capabilities(
+        name=name, learners_at_a_time=1, leadership_transfer=False, removal=True
+    )
+
+    def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
+        return _client(settings.raft_port, access, managed=settings.membership != STATIC)
+
+    # Provisioning
+
+    launcher = f"{__name__}.launcher.member"
+
+    def needs_libraries(self, configuration: Configuration) -> bool:
+        return True
+
+    # Doctor, probe and adoption
+
+    manual = "docs/zookeeper.md"
+    rejoins_on_empty_disk = True  # the leader sends it a snapshot
+    has_raft_check = True
+
+    def raft_check(
+        self, options: Namespace, nodes: Nodes, access: Access
+    ) -> tuple[CheckedRaft, NodeApi]:
+        from quorumshift.adapters.connection import has_port
+
+        if has_port(nodes.spare):
+            raise InvalidRequest(
+                "a spare ZooKeeper gets the ports of the others; give it an address of its own"
+            )
+        raft = _client(nodes.port, access, managed=options.change)
+        return raft, NodeApi(self.manual, self.manual)
+
+
+def _client(port: int, access: Access, *, managed: bool) -> CheckedRaft:
+    try:
+        from quorumshift.servers.zookeeper.client import ZooKeeperClient
+    except ImportError:
+        raise InvalidRequest("ZooKeeper needs its client library: pip install kazoo") from None
+    from quorumshift.servers.zookeeper.control import ZooKeeperRaft
+
+    return ZooKeeperRaft(ZooKeeperClient(port, access), managed=managed)
+
+
+KIND = ZooKeeper()

@@ -1,0 +1,114 @@
+"""Calls one ZooKeeper server: a four-letter word, or a few requests in a short session.
+
+kazoo encodes the messages. Its ``KazooClient`` is not used: that keeps threads and a session alive,
+which a frozen Lambda function cannot, moves to another server unasked, and reads keys from files.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import socket
+import struct
+from collections.abc import Iterator
+from typing import Any
+
+from kazoo.exceptions import EXCEPTIONS, ZookeeperError
+from kazoo.protocol.serialization import Auth, CloseInstance, Connect, ReplyHeader
+
+from quorumshift.adapters.access import Access
+from quorumshift.adapters.connection import (
+    MOST_BYTES,
+    Deadline,
+    DeadlineReader,
+    awaiting_reply,
+    connect,
+    endpoint,
+)
+
+_SESSION_MILLISECONDS = 10_000
+"""After this time the ensemble ends a session that we could not close."""
+_AUTH_XID = -4
+_LENGTH = struct.Struct("!i")
+
+
+class Session:
+    """A session with one server. ``zxid``: the last transaction that it had applied at its latest
+    reply."""
+
+    def __init__(self, connection: socket.socket, deadline: Deadline) -> None:
+        self._connection = connection
+        self._reader = io.BufferedReader(DeadlineReader(connection, deadline))
+        self._xid = 0
+        self.zxid = 0
+        hello = Connect(0, 0, _SESSION_MILLISECONDS, 0, bytes(16), False)
+        accepted, _ = Connect.deserialize(self._exchange(hello.serialize()), 0)
+        self.server_byte: int = accepted.session_id >> 56 & 0xFF
+        """The last byte of the server's id (``SessionTrackerImpl.initializeNextSessionId``). The
+        word ``conf`` has the whole id, but is switched off by default."""
+
+    def call(self, request: Any) -> Any:
+        """Send one of kazoo's requests, and return its result. Raises ``ZookeeperError``."""
+        self._xid += 1
+        xid = _AUTH_XID if isinstance(request, Auth) else self._xid
+        reply = self._exchange(struct.pack("!ii", xid, request.type) + request.serialize())
+        header, offset = ReplyHeader.deserialize(reply, 0)
+        if header.xid != xid:
+            raise ValueError("it answers another request")
+        self.zxid = max(self.zxid, header.zxid)
+        if header.err:
+            raise EXCEPTIONS.get(header.err, ZookeeperError)(header.err)
+        return request.deserialize(reply, offset) if len(reply) > offset else None
+
+    def _exchange(self, message: bytes) -> bytes:
+        self._connection.sendall(_LENGTH.pack(len(message)) + message)
+        (size,) = _LENGTH.unpack(self._read(_LENGTH.size))
+        if not 0 < size <= MOST_BYTES:
+            raise ValueError("this is not ZooKeeper's protocol")
+        return self._read(size)
+
+    def _read(self, size: int) -> bytes:
+        if len(found := self._reader.read(size)) < size:
+            raise ConnectionError("it closed the connection")
+        return found
+
+
+class ZooKeeperClient:
+    """Calls the servers on ``port``. Both methods raise ``NotSent`` and ``NoReply``."""
+
+    def __init__(self, port: int, access: Access | None = None) -> None:
+        self.port = port
+        self.access = access or Access()
+
+    def word(self, address: str, word: str, deadline: Deadline) -> str:
+        """Return the server's answer to a four-letter word."""
+        with self._connected(address, deadline) as connection:
+            connection.sendall(word.encode())
+            answer = io.BufferedReader(DeadlineReader(connection, deadline)).read(MOST_BYTES)
+            return answer.decode(errors="replace")
+
+    @contextlib.contextmanager
+    def session(self, address: str, deadline: Deadline) -> Iterator[Session]:
+        """Open a session, as the secret's user if there is one. Also raises ``ZookeeperError``."""
+        with self._connected(address, deadline) as connection:
+            session, known = Session(connection, deadline), self.access.known
+            try:
+                if known.username:
+                    session.call(Auth(0, "digest", f"{known.username}:{known.password}"))
+                yield session
+            except ZookeeperError:
+                _close(session)
+                raise
+            _close(session)
+
+    @contextlib.contextmanager
+    def _connected(self, address: str, deadline: Deadline) -> Iterator[socket.socket]:
+        host, port = endpoint(address, self.port)
+        connection = connect(host, port, deadline.remaining(), self.access.security)
+        with connection, awaiting_reply(port, deadline.seconds, struct.error, IndexError):
+            yield connection
+
+
+def _close(session: Session) -> None:
+    with contextlib.suppress(OSError, ValueError, struct.error, ZookeeperError):
+        session.call(CloseInstance)

@@ -1,0 +1,1 @@
+"""ZooKeeper's part of the launcher (:mod:`quorumshift.launcher`)."""

@@ -1,0 +1,275 @@
+"""Runs one task's ZooKeeper: as a non-member, admitted, removed, and perhaps admitted again.
+
+The server starts in two cases only: the task is named as a bootstrap node, or the ensemble lists an
+observer at its address, whose id becomes ``myid``. The disk is wiped only when the task's own
+server shows a committed list without it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import os
+import re
+import shutil
+import signal
+import sys
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+from quorumshift.launcher.control import Bootstrap, Conflict, ControlPort
+from quorumshift.launcher.task import (
+    Certificate,
+    LaunchError,
+    Task,
+    check_ports,
+    ending,
+    issue,
+    read_task,
+    spawn,
+    stop,
+)
+
+ELECTION_PORT = 3888
+PLAIN_PORT = 2182
+"""The client port beside TLS, because ``reconfig`` needs one. The stacks open it to nobody."""
+_PROGRAM = "zkServer.sh"
+_VARIABLES = {
+    "ZOO_TICK_TIME": ("tickTime", "2000"),
+    "ZOO_INIT_LIMIT": ("initLimit", "5"),
+    "ZOO_SYNC_LIMIT": ("syncLimit", "2"),
+    "ZOO_MAX_CLIENT_CNXNS": ("maxClientCnxns", "60"),
+    "ZOO_AUTOPURGE_PURGEINTERVAL": ("autopurge.purgeInterval", "0"),
+    "ZOO_AUTOPURGE_SNAPRETAINCOUNT": ("autopurge.snapRetainCount", "3"),
+    "ZOO_ADMINSERVER_ENABLED": ("admin.enableServer", "false"),
+    "ZOO_4LW_COMMANDS_WHITELIST": ("4lw.commands.whitelist", "srvr"),
+}
+"""The official image's variables → their keys in ``zoo.cfg``, and defaults."""
+_SUPER_DIGEST = "ZOO_SUPER_DIGEST"
+"""A variable of its own, so that it can come from a secret."""
+_RESERVED = re.compile(
+    r"server\..*|data(Log)?Dir|(secureC|c)lientPort.*|dynamicConfigFile|peerType|reconfigEnabled"
+    r"|standaloneEnabled|db\.autocreate|ZOO_MY_ID|ZOO_SERVERS"
+)
+_POLL_SECONDS = 0.25
+_ASK_SECONDS = 1.0
+_STOP_SECONDS = 3.0
+_STARTS = 5
+"""How often the server may fail in a row while the others serve."""
+_STEADY_SECONDS = 60.0
+"""After the server has run this long, its failures are counted from zero again."""
+log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True)
+class Listing:
+    """A committed member list. ``servers``: id → the rest of its line."""
+
+    version: int
+    servers: Mapping[str, str]
+
+    def at(self, address: str) -> str:
+        """The id of the member at this address; empty: there is none."""
+        found = (one for one, line in self.servers.items() if line.startswith(f"{address}:"))
+        return next(found, "")
+
+    def admits(self, address: str) -> bool:
+        """Whether a new server may start at this address. A participant there belongs to an earlier
+        task, whose votes and log a new one would not have."""
+        return ":observer" in self.servers.get(self.at(address), "")
+
+
+def read_options(arguments: Sequence[str], environment: Mapping[str, str]) -> dict[str, str]:
+    """Return the user's part of ``zoo.cfg``. Raises :class:`LaunchError`."""
+    options = {key: environment.get(name) or usual for name, (key, usual) in _VARIABLES.items()}
+    if digest := environment.get(_SUPER_DIGEST):
+        options["DigestAuthenticationProvider.superDigest"] = digest
+    for number, entry in enumerate((*environment.get("ZOO_CFG_EXTRA", "").split(), *arguments), 1):
+        key, equals, value = entry.partition("=")
+        if not equals:  # it is not quoted: it may be a part of a password
+            raise LaunchError(f"entry {number} of ZOO_CFG_EXTRA and the command is not key=value")
+        options[key] = value
+    for key in (*options, *(name for name in environment if name.startswith("ZOO_"))):
+        if _RESERVED.fullmatch(key):
+            raise LaunchError(f"{key} is set by the launcher; remove it")
+    options["4lw.commands.whitelist"] += ",srvr,conf"
+    return options
+
+
+class Member:
+    """Starts the server once it is a member, and keeps it running (implements
+    ``control.Controlled``). ``options``: the user's part of ``zoo.cfg``."""
+
+    def __init__(self, task: Task, options: Mapping[str, str], tls: Certificate | None) -> None:
+        self._task, self._options, self._tls = task, options, tls
+        self._context = tls.client() if tls else None
+        self._directory = task.directory / "zookeeper"
+        self._newest: Listing | None = None
+
+    @property
+    def has_data(self) -> bool:
+        """Whether this task has a member's data, or is getting them."""
+        return self._directory.exists()
+
+    @property
+    def fresh(self) -> bool:
+        """Whether this task has never been a member, nor seen an ensemble."""
+        return not self.has_data and self._newest is None
+
+    def bootstrap(self, record: Bootstrap) -> None:
+        """Start as one of the first voters. All of them make the same ids from the same record."""
+        log.info("this task is a bootstrap node of the cluster %s", record.cluster)
+        task = self._task
+        rest = f"{task.peer_port}:{ELECTION_PORT}:participant"
+        port = PLAIN_PORT if self._tls else task.raft_port
+        lines = (f"{at}:{rest};{at}:{port}" for at in sorted(record.nodes))
+        self._configure(Listing(0, {str(number): line for number, line in enumerate(lines, 1)}))
+        (self._directory / "initialize").touch()  # it may vote on an empty disk, this once
+
+    async def restart_alone(self, raft_id: str) -> None:
+        """Raise ``Conflict``."""
+        raise Conflict("ZooKeeper's launcher cannot restart a member alone")
+
+    async def restore(self, snapshot: AsyncIterator[bytes]) -> None:
+        """Raise ``Conflict``."""
+        raise Conflict("ZooKeeper's launcher cannot restore a snapshot")
+
+    async def live(self) -> None:
+        """Run until cancelled. Raises :class:`LaunchError` if the server cannot be kept running and
+        its data are not needed."""
+        if self.has_data:  # the container was started again, on its disk
+            raise LaunchError(
+                f"{self._directory} holds the data of an earlier launcher, whose member this one "
+                "cannot take over; give each task an empty disk"
+            )
+        while True:
+            log.info("waiting to be admitted, or to be named as a bootstrap node")
+            while not self.has_data:
+                found = await self._ask_peers()
+                if found and found.admits(self._task.address) and not self.has_data:
+                    self._configure(found)
+                else:
+                    await asyncio.sleep(_POLL_SECONDS)
+            await self._run_until_removed()
+            shutil.rmtree(self._directory)
+            log.info("our member was removed from the ensemble; its data are deleted")
+
+    async def _run_until_removed(self) -> None:
+        clock, failures = asyncio.get_running_loop().time, 0
+        address, myid = self._task.address, (self._directory / "myid").read_text()
+        log.info("ZooKeeper starts as server.%s", myid)
+        served = False
+        while True:
+            began = clock()
+            server = await spawn([_PROGRAM, "start-foreground", str(self._directory / "zoo.cfg")])
+            try:
+                while server.returncode is None:
+                    if own := await self._ask([address]):
+                        served = True
+                        if own.at(address) != myid:
+                            return
+                    await asyncio.sleep(_POLL_SECONDS * (4 if served else 1))
+            finally:
+                await stop(server, _STOP_SECONDS)
+            what = f"ZooKeeper {ending(server.returncode)}"
+            failures = 1 if clock() - began > _STEADY_SECONDS else failures + 1
+            others_serve = await self._ask_peers() is not None
+            if others_serve and (failures >= _STARTS or not served):
+                raise LaunchError(f"{what}; its log above says why")
+            # Without a quorum the task never exits: its disk may hold the last copy.
+            if not (others_serve or any(self._directory.glob("version-2/log.*"))):
+                raise LaunchError(f"{what} before it had any data; its log above says why")
+            log.warning("%s; it is started again on its data", what)
+
+    def _configure(self, listing: Listing) -> None:
+        """Write ``myid`` and ``zoo.cfg``. From then on the server keeps that file up to date."""
+        task = self._task
+        self._directory.mkdir(mode=0o700)
+        (self._directory / "myid").write_text(listing.at(task.address))
+        options = {
+            **self._secured(),
+            **self._options,
+            "dataDir": self._directory,
+            "reconfigEnabled": "true",
+            "standaloneEnabled": "false",
+            "db.autocreate": "false",  # on an empty disk it takes no part in an election
+            **{f"server.{one}": line for one, line in listing.servers.items()},
+        }
+        lines = (f"{key}={value}\n" for key, value in options.items())
+        (self._directory / "zoo.cfg").write_text("".join(lines))
+
+    def _secured(self) -> dict[str, object]:
+        if self._tls is None:
+            return {}
+        pair = self._directory / "keystore.pem"
+        pair.write_text(self._tls.key.read_text() + self._tls.certificate.read_text())
+        options: dict[str, object] = {
+            "secureClientPort": self._task.raft_port,
+            "secureClientPortAddress": self._task.address,
+            "serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory",
+            "sslQuorum": "true",
+        }
+        for side in ("ssl", "ssl.quorum"):
+            options[f"{side}.keyStore.location"] = pair
+            options[f"{side}.trustStore.location"] = self._tls.authority
+        return options
+
+    async def _ask_peers(self) -> Listing | None:
+        known = self._newest.servers.values() if self._newest else ()
+        peers = await self._task.peers() | {line.partition(":")[0] for line in known}
+        return await self._ask(peers - {self._task.address})
+
+    async def _ask(self, addresses: Iterable[str]) -> Listing | None:
+        """Return the newest list of these servers; ``None``: none of them serves."""
+        answers = await asyncio.gather(*map(self._listing, addresses))
+        found = max(filter(None, answers), key=lambda one: one.version, default=None)
+        self._newest = found or self._newest
+        return found
+
+    async def _listing(self, address: str) -> Listing | None:
+        try:
+            async with asyncio.timeout(_ASK_SECONDS):
+                port = self._task.raft_port
+                reader, writer = await asyncio.open_connection(address, port, ssl=self._context)
+                with contextlib.closing(writer):
+                    writer.write(b"conf")
+                    said = (await reader.read()).decode(errors="replace")
+        except OSError:
+            return None
+        version = re.search(r"^version=([0-9a-f]+)$", said, re.M)
+        servers = dict(re.findall(r"^server\.(\d+)=(\S+)$", said, re.M))
+        return Listing(int(version[1], 16), servers) if version else None
+
+
+def launch(options: Sequence[str], health_socket: str) -> int:
+    """Run until SIGTERM (exit code 0) or an error (1). ``options``: lines for ``zoo.cfg``."""
+    logging.basicConfig(stream=sys.stdout, level=logging.INFO, format="launcher: %(message)s")
+    try:
+        asyncio.run(_run(read_task(), read_options(options, os.environ), health_socket))
+    except LaunchError as error:
+        log.error("%s", error)
+        return 1
+    return 0
+
+
+async def _run(task: Task, options: Mapping[str, str], health_socket: str) -> None:
+    if not shutil.which(_PROGRAM):
+        raise LaunchError(f"{_PROGRAM} is not on the image's PATH")
+    if not os.access(task.directory, os.W_OK):
+        raise LaunchError(f"cannot write to {task.directory}; ZooKeeper keeps its data there")
+    ports = {
+        "raft.port": task.raft_port,
+        "raft.peer_port": task.peer_port,
+        "raft.bootstrap_port": task.control_port,
+        "elections": ELECTION_PORT,
+    }
+    check_ports(task.address, ports)
+    member = Member(task, options, await issue(task))
+    living = asyncio.create_task(member.live())
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, living.cancel)
+    await ControlPort(task, member).listen()
+    await asyncio.start_unix_server(lambda _, writer: writer.close(), health_socket)
+    with contextlib.suppress(asyncio.CancelledError):
+        await living

@@ -1,0 +1,294 @@
+"""Reads an ensemble: each server's mode, its member list, and whether it can commit a write.
+
+``srvr`` cannot be trusted alone. It calls a removed server a follower, and a leader that has lost
+its quorum goes on saying "leader" for some seconds. Nor does ``sync`` ask a quorum
+(``Leader.processSync``). So each server must first commit a transaction that changes nothing, and
+``/zookeeper/config`` is read after it in the same session.
+
+ZooKeeper's epoch is the term, and the counter of a zxid is the index. A follower does not name its
+leader, but an epoch has only one.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from kazoo.exceptions import BadVersionError, NoAuthError, ZookeeperError
+from kazoo.protocol.serialization import CheckVersion, GetData, Reconfig, SetData, Transaction
+
+from quorumshift.adapters.connection import (
+    LONGEST_TEXT,
+    CallFailed,
+    Deadline,
+    NoReply,
+    Untrusted,
+    has_port,
+    in_parallel,
+    speaks_tls,
+)
+from quorumshift.domain.cluster.observation import (
+    Membership,
+    RaftMember,
+    RaftRole,
+    RaftView,
+    Report,
+)
+from quorumshift.servers.statuses import NoStatus, ip_address, tls_troubles, unasked
+from quorumshift.servers.zookeeper.client import Session, ZooKeeperClient
+from quorumshift.servers.zookeeper.config import OLDEST, PAGE, SUPPORTED, TOO_NEW
+
+CONFIG = "/zookeeper/config"
+RECONFIG_DISABLED = -123
+"""An error code for which kazoo has no class."""
+NEEDS_RECONFIG = (
+    'Set reconfigEnabled=true on every server, or use cluster.membership = "static" with a service '
+    "for each node"
+)
+NEEDS_RIGHTS = f"Put a user who may write {CONFIG} into raft.secret ({PAGE})"
+_NO_VERSION = 2**31 - 1
+"""A version that neither the member list nor its znode has, so that a write with it must fail."""
+_SERVER = re.compile(r"server\.(\d+)=(\[[^\]]+\]|[^:]+)(:\d+:\d+)[^;]*?(:observer)?(;.*)?")
+_ANY_ADDRESS = ("0.0.0.0", "::")
+"""How a static list often names the server that reads it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Server:
+    """One line of the member list. ``ports``: ``:2888:3888``. ``client``: ``;0.0.0.0:2181``."""
+
+    host: str
+    ports: str
+    client: str
+    votes: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Ensemble:
+    """The member list, by server id, and the version that a change of it must name."""
+
+    servers: Mapping[str, Server]
+    version: int
+
+    @property
+    def voters(self) -> frozenset[str]:
+        """The ids of the participants."""
+        return frozenset(one for one, server in self.servers.items() if server.votes)
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """A server that has just committed a write. ``obstacle``: why its members cannot be changed."""
+
+    address: str
+    raft_id: str
+    mode: str
+    zxid: int
+    ensemble: Ensemble
+    connections: int
+    obstacle: str
+
+    @property
+    def epoch(self) -> int:
+        """The epoch in which it committed the write."""
+        return self.zxid >> 32
+
+
+@dataclass(frozen=True, slots=True)
+class Unsupported(NoStatus):
+    """A server that waiting cannot make readable."""
+
+
+@dataclass(frozen=True, slots=True)
+class Standalone(NoStatus):
+    """A server that was started without a member list."""
+
+
+def read_ensemble(text: str) -> Ensemble:
+    """Parse ``/zookeeper/config``. Raises ``ValueError``."""
+    servers, version = {}, None
+    for line in text.split():
+        if found := _SERVER.fullmatch(line):
+            host = found[2].strip("[]")
+            host = ip_address(host) or host
+            servers[found[1]] = Server(host, found[3], found[5] or "", not found[4])
+        elif re.fullmatch(r"version=[0-9a-f]+", line):
+            version = int(line.removeprefix("version="), 16)
+        elif line.startswith(("group.", "weight.")):
+            raise ValueError("it has hierarchical quorums, and only majorities are supported")
+        else:
+            raise ValueError(f"{line[:LONGEST_TEXT]!r} is not understood")
+    if version is None or not servers:
+        raise ValueError("it lacks the servers or the version")
+    if len({int(one) & 0xFF for one in servers}) < len(servers):
+        raise ValueError("two ids have the same last byte; give the servers ids from 1 to 255")
+    return Ensemble(servers, version)
+
+
+class Nodes:
+    """Observes an ensemble. ``timeout``: seconds for all calls to one server. ``managed``: we
+    change the members, so an ensemble that would refuse that is unsupported."""
+
+    def __init__(self, client: ZooKeeperClient, timeout: float, *, managed: bool) -> None:
+        self._client, self._timeout, self._managed = client, timeout, managed
+
+    def observe(self, addresses: Sequence[str]) -> tuple[RaftView, Status | None]:
+        """Return the view, and the server whose member list it has. Never raises."""
+        if nothing := unasked(addresses, self._client.access.refresh):
+            return nothing, None
+        asked = list(dict.fromkeys(addresses))
+        answers = dict(zip(asked, in_parallel(self.ask, asked), strict=True))
+        view, source = combine(answers)
+        # A member that answers and is no task must not be taken for dead, and removed.
+        heard = {report.raft_id for report in view.reports.values()}
+        silent = {one.address for one in view.members if one.raft_id not in heard} - answers.keys()
+        if more := [one for one in silent if ip_address(one) and not has_port(asked[0])]:
+            return combine(answers | dict(zip(more, in_parallel(self.ask, more), strict=True)))
+        return view, source
+
+    def ask(self, address: str) -> Status | NoStatus:
+        """Return the server's status, or why it has none."""
+        deadline = Deadline(self._timeout)
+        try:
+            said = self._client.word(address, "srvr", deadline)
+            if not said:
+                raise NoReply("it closed the connection")
+        except Untrusted as error:
+            return NoStatus(f"{address}: {error}", untrusted=address)
+        except CallFailed as error:
+            plain = isinstance(error, NoReply) and not self._client.access.speaks_tls
+            secure = plain and speaks_tls(address, self._client.port, deadline.remaining())
+            return NoStatus(f"{address}: {error}", tls_at=address if secure else "")
+        try:
+            return _refusal(address, said) or self._status(address, said, deadline)
+        except CallFailed as error:
+            return NoStatus(f"{address} commits no write: {error}")
+        except NoAuthError:
+            return Unsupported(f"{address} does not let us read {CONFIG}. {NEEDS_RIGHTS}")
+        except ZookeeperError as error:
+            return NoStatus(f"{address} answered {error!r}")
+        except ValueError as error:
+            return Unsupported(f"The member list of {address} cannot be used: {error}")
+
+    def _status(self, address: str, said: str, deadline: Deadline) -> Status | NoStatus:
+        fields = dict(re.findall(r"^(\w+): (\w+)", said, re.M))
+        with self._client.session(address, deadline) as session:
+            _commit(session, CheckVersion(CONFIG, -1))
+            listed, _ = session.call(GetData(CONFIG, None))
+            zxid, mode = session.zxid, fields["Mode"]
+            obstacle = _obstacle(session) if self._managed and mode == "leader" else ""
+        if mode == "leader" and int(fields["Zxid"], 16) >> 32 != zxid >> 32:
+            return NoStatus(f"{address} led before an election that has just ended")
+        ensemble = read_ensemble((listed or b"").decode())
+        own = (one for one in ensemble.servers if int(one) & 0xFF == session.server_byte)
+        raft_id = next(own, str(session.server_byte))
+        users = max(0, int(fields["Connections"]) - 1)  # one is ours
+        return Status(address, raft_id, mode, zxid, ensemble, users, obstacle)
+
+
+def _refusal(address: str, said: str) -> NoStatus | None:
+    """Why the answer to ``srvr`` shows that no session is worth opening."""
+    if "not currently serving" in said or "Mode: read-only" in said:
+        return NoStatus(f"{address} has no leader")
+    if "not in the whitelist" in said:
+        return Unsupported(f"{address} refuses srvr. Add it to 4lw.commands.whitelist")
+    found = re.search(
+        r"\AZookeeper version: (\d+)\.(\d+)\..*^Connections: \d+$.*^Zxid: 0x[0-9a-f]+$"
+        r".*^Mode: (leader|follower|observer|standalone)$",
+        said,
+        re.M | re.S,
+    )
+    if not found:
+        return Unsupported(
+            f"{address} answers srvr with {said[:LONGEST_TEXT]!r}, which is not understood. Check "
+            "that raft.port is ZooKeeper's client port"
+        )
+    if not OLDEST <= (int(found[1]), int(found[2])) < TOO_NEW:
+        return Unsupported(f"{address} runs ZooKeeper {found[1]}.{found[2]}; {SUPPORTED}")
+    return Standalone(f"{address} runs standalone") if found[3] == "standalone" else None
+
+
+def _commit(session: Session, operation: object) -> None:
+    """Have a quorum commit a transaction of one operation. Raises ``ZookeeperError``."""
+    for result in session.call(Transaction([operation])) or ():
+        if isinstance(result, ZookeeperError):
+            raise result
+
+
+def _obstacle(session: Session) -> str:
+    """Why ``reconfig`` would be refused, found with two writes that cannot succeed. ``reconfig``
+    compares the version before it checks the rights, and ``setData`` after."""
+    try:
+        session.call(Reconfig(None, None, None, _NO_VERSION))
+    except ZookeeperError as error:
+        if error.args == (RECONFIG_DISABLED,):
+            return f"The ensemble does not allow reconfig. {NEEDS_RECONFIG}"
+    try:
+        _commit(session, SetData(CONFIG, b"", _NO_VERSION))
+    except NoAuthError:
+        return f"The ensemble does not let us change its members. {NEEDS_RIGHTS}"
+    except BadVersionError:
+        pass
+    return ""
+
+
+def combine(answers: Mapping[str, Status | NoStatus]) -> tuple[RaftView, Status | None]:
+    """Return the view of these answers, and the server whose member list it has. Pure."""
+    failed = [one for one in answers.values() if isinstance(one, NoStatus)]
+    statuses = [one for one in answers.values() if isinstance(one, Status)]
+    apart = [at for at, one in answers.items() if isinstance(one, Standalone)]
+    if together := [one for one in statuses if len(one.ensemble.servers) > 1]:
+        apart += [one.address for one in statuses if one not in together]
+        statuses = together
+    text = "runs alone instead of joining (give it the ensemble's servers, as in ZOO_SERVERS)"
+    others = dict.fromkeys(apart, text)
+    unsupported = (
+        *(f"{one.why}." for one in failed if isinstance(one, Unsupported)),
+        *(f"{one.obstacle}." for one in statuses if one.obstacle),
+        *tls_troubles(failed),
+    )
+    if not statuses:
+        why = f"No server confirmed the member list ({'; '.join(one.why for one in failed)})."
+        return RaftView((), Membership.UNKNOWN, {}, (why,), unsupported, others), None
+    leaders = [one for one in statuses if one.mode == "leader"]
+    source = max(statuses, key=lambda one: (one.epoch, one in leaders, one.zxid))
+    reports = {one.address: _report(one, leaders) for one in statuses}
+    unknown = []
+    if len(leaders) > 1:
+        unknown.append(
+            f"{' and '.join(one.address for one in leaders)} each lead and commit writes. If that "
+            "lasts, they belong to different ensembles: give all servers the same list."
+        )
+    members = tuple(_members(source.ensemble, statuses))
+    unknown += [
+        one.why_not_located()
+        for one in members
+        if one.address not in reports and not ip_address(one.address)
+    ]
+    view = RaftView(members, Membership.CONFIRMED, reports, tuple(unknown), unsupported, others)
+    return view, source
+
+
+def _members(ensemble: Ensemble, statuses: Sequence[Status]) -> Iterator[RaftMember]:
+    """The members. One that is not listed by its IP address is where it answers."""
+    where = {one.raft_id: one.address for one in statuses}
+    for raft_id, server in ensemble.servers.items():
+        address = f"server.{raft_id}" if server.host in _ANY_ADDRESS else server.host
+        if raft_id in where and (not ip_address(address) or has_port(where[raft_id])):
+            address = where[raft_id]
+        yield RaftMember(raft_id, address, RaftRole.VOTER if server.votes else RaftRole.LEARNER)
+
+
+def _report(status: Status, leaders: Sequence[Status]) -> Report:
+    index = status.zxid & 0xFFFFFFFF
+    return Report(
+        raft_id=status.raft_id,
+        term=status.epoch,
+        leader=next((one.raft_id for one in leaders if one.epoch == status.epoch), None),
+        last_index=index,
+        applied_index=index,
+        voters=status.ensemble.voters,
+        connections=status.connections,
+        learns=status.mode == "observer",
+    )

@@ -1,0 +1,175 @@
+"""Real ZooKeeper servers on a loopback block of their own."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+import select
+import shutil
+import signal
+import socket
+import struct
+import time
+from pathlib import Path
+
+import pytest
+from kazoo.exceptions import NodeExistsError, ZookeeperError
+from kazoo.protocol.serialization import Create, GetData, Reconfig, SetData, Sync
+from kazoo.security import OPEN_ACL_UNSAFE
+
+from awsstage.core.block import take_block
+from awsstage.core.processes import Spawner
+from quorumshift.adapters.connection import CallFailed, Deadline
+from quorumshift.domain.cluster.observation import RaftRole
+from quorumshift.servers.zookeeper.client import ZooKeeperClient
+from quorumshift.servers.zookeeper.control import ZooKeeperRaft
+from tests.servers.bench import ids, leader, persist, until
+from tests.servers.etcd.strangers import listening
+
+PORT = 2181
+ROOT = Path(__file__).parents[3]
+PATH = f"{os.environ['PATH']}:/usr/share/zookeeper/bin"
+SERVER = shutil.which("zkServer.sh", path=PATH) or ""
+CHEAP = {
+    "JVMFLAGS": "-Xmx64m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData",
+    "JMXDISABLE": "true",
+}
+DYNAMIC = ("reconfigEnabled=true", "skipACL=yes")
+needs_zookeeper = pytest.mark.skipif(not SERVER, reason="zkServer.sh is not installed")
+
+
+class Ensemble:
+    """A :class:`~tests.servers.bench.RaftBench` of real servers. ``options``: for ``zoo.cfg``."""
+
+    def __init__(self, directory, *options, first_id=1, size=3):
+        self.directory, self.options = directory, options
+        self._block, self._spawner = take_block(), Spawner()
+        self._processes, self._exits = {}, contextlib.ExitStack()
+        self._used = size
+        self._aliases = itertools.count(250)
+        self.client = ZooKeeperClient(PORT)
+        self.control = ZooKeeperRaft(self.client)
+        self.voters = tuple(self._block.task(number) for number in range(size))
+        self.lines = {
+            str(first_id + number): f"{at}:2888:3888:participant;{at}:{PORT}"
+            for number, at in enumerate(self.voters)
+        }
+
+    def found(self):
+        for address, myid in zip(self.voters, self.lines, strict=True):
+            self.configure(address, myid, self.lines)
+            self.start(address)
+        self.wait_whole()
+        return self
+
+    def wait_whole(self):
+        def whole():
+            view = self.control.observe(self.voters)
+            return set(view.reports) >= set(self.voters) and leader(view) is not None
+
+        until(self, "all voters under one leader", whole)
+
+    def configure(self, address, myid, lines, *more):
+        home = self.directory / address
+        shutil.rmtree(home, ignore_errors=True)
+        home.mkdir(parents=True)
+        (home / "myid").write_text(myid)
+        usual = ("tickTime=500", "initLimit=40", "syncLimit=20", "admin.enableServer=false")
+        servers = (f"server.{one}={line}" for one, line in lines.items())
+        options = (one.format(at=address) for one in (*self.options, *more))
+        text = (*usual, "forceSync=no", "preAllocSize=64", f"dataDir={home}", *options, *servers)
+        (home / "zoo.cfg").write_text("\n".join(text))
+
+    def start(self, address):
+        self._processes[address] = self._spawner.python(
+            "tests.servers.etcd.process",
+            *(SERVER, "start-foreground", str(self.directory / address / "zoo.cfg")),
+            env={**os.environ, **CHEAP},
+            log=self.directory / f"{address}.log",
+            cwd=ROOT,
+        )
+
+    def heal(self):
+        """Make it three running voters again, for the next test; its spares are new addresses."""
+        for address, process in self._processes.items():
+            if process.poll() is None:
+                process.send_signal(signal.SIGCONT)
+            elif address in self.voters:
+                self.start(address)
+        running = [at for at, process in self._processes.items() if process.poll() is None]
+        until(self, "a leader", lambda: leader(self.control.observe(running)) is not None)
+        view = self.control.observe(running)
+        voters = [one.address for one in view.members if one.role is RaftRole.VOTER]
+        self.voters = tuple(sorted(voters, key=lambda at: at != leader(view))[:3])
+        self.wait_whole()
+        for address, raft_id in ids(view).items():
+            if address not in self.voters:
+                persist(self, lambda one=raft_id: self.control.remove(one, self.voters))
+        for address in set(running) - set(self.voters):
+            self.crash(address)
+        self._used += 6
+
+    def spare(self, number):
+        return self._block.task(self._used + number)
+
+    def boot(self, address):
+        with self.client.session(self.voters[0], Deadline(10)) as session:
+            session.call(Sync("/"))
+            listed = session.call(GetData("/zookeeper/config", None))[0].decode().split()
+        lines = dict(one.removeprefix("server.").split("=") for one in listed[:-1])
+        myid = next(one for one, line in lines.items() if line.startswith(f"{address}:"))
+        self.configure(address, myid, lines)
+        self.start(address)
+
+    def crash(self, address):
+        self._processes[address].kill()
+        self._processes[address].wait()
+
+    def freeze(self, address):
+        process = self._processes[address]
+        process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED)
+
+    def losing_replies(self, address):
+        def talk(near):
+            with socket.create_connection((address, PORT)) as far:
+                changing = False
+                while True:
+                    source = select.select([near, far], [], [])[0][0]
+                    data = source.recv(65536)
+                    if not data or (changing and source is far):
+                        return
+                    (far if source is near else near).sendall(data)
+                    changing = data[8:12] == struct.pack("!i", Reconfig.type) and len(data) > 32
+
+        alias = f"{self._block.prefix}.{next(self._aliases)}"
+        self.answer_at(alias, talk)
+        return alias
+
+    def answer_at(self, address, talk):
+        self._exits.enter_context(listening(address, talk, port=PORT))
+
+    def write(self, key, value, via):
+        try:
+            with self.client.session(via, Deadline(2)) as session:
+                with contextlib.suppress(NodeExistsError):
+                    session.call(Create(f"/{key}", b"", OPEN_ACL_UNSAFE, 0))
+                session.call(SetData(f"/{key}", value.encode(), -1))
+        except (CallFailed, ZookeeperError):
+            return False
+        return True
+
+    def read(self, key, via):
+        with self.client.session(via, Deadline(5)) as session:
+            return session.call(GetData(f"/{key}", None))[0].decode()
+
+    def pause(self):
+        time.sleep(0.1)
+
+    def close(self):
+        for address in self._processes:
+            self.crash(address)
+        self._spawner.close()
+        self._exits.close()
+        self._block.lock.close()

@@ -1,0 +1,93 @@
+"""Answers that no installed server gives."""
+
+import contextlib
+
+import pytest
+
+from quorumshift.domain.cluster.observation import Membership, RaftRole
+from quorumshift.servers.statuses import NoStatus
+from quorumshift.servers.zookeeper.nodes import Status, combine, read_ensemble
+from tests.servers.zookeeper.cluster import Ensemble
+
+SRVR = "Zookeeper version: {}-abc, built on 2024\nConnections: 1\nZxid: 0x100000002\nMode: {}\n"
+LEADER = SRVR.format("3.9.4", "leader")
+
+
+@pytest.mark.parametrize(
+    ("srvr", "session", "unknown", "unsupported"),
+    [
+        (SRVR.format("3.4.14", "leader"), b"", "", "runs ZooKeeper 3.4; 3.5 and later"),
+        (SRVR.format("4.0.0", "leader"), b"", "", "runs ZooKeeper 4.0"),
+        (SRVR.format("3.9.4", "witness"), b"", "", "not understood"),
+        ("HTTP/1.1 400 Bad Request\r\n\r\n", b"", "", "raft.port"),
+        ("srvr is not executed because it is not in the whitelist.", b"", "", "4lw.commands"),
+        ("This ZooKeeper instance is not currently serving requests", b"", "has no leader", ""),
+        (SRVR.format("3.9.4", "read-only"), b"", "has no leader", ""),
+        ("", b"", "closed the connection", ""),
+        (LEADER, b"", "commits no write", ""),
+        (LEADER, b"HTTP/1.1", "not ZooKeeper's protocol", ""),
+        (LEADER, b"\0\0\0\1\0", "commits no write", ""),
+    ],
+)
+def test_an_odd_server_confirms_nothing(tmp_path, srvr, session, unknown, unsupported):
+    def talk(connection):
+        connection.sendall(srvr.encode() if connection.recv(4096) == b"srvr" else session)
+
+    with contextlib.closing(Ensemble(tmp_path)) as bench:
+        bench.answer_at(bench.voters[0], talk)
+        view = bench.control.observe(bench.voters[:1])
+    assert (view.membership, view.reports) == (Membership.UNKNOWN, {})
+    assert unknown in view.unknown[0]
+    assert [unsupported in one for one in view.unsupported] == [True] * bool(unsupported)
+
+
+@pytest.mark.parametrize(
+    ("text", "why"),
+    [
+        ("", "lacks the servers"),
+        ("server.1=a:1:2:participant", "lacks the servers or the version"),
+        ("server.1=a:1:2 group.1=1 version=0", "hierarchical"),
+        ("server.1=a version=0", "not understood"),
+        ("server.1=a:1:2 server.257=b:1:2 version=0", "ids from 1 to 255"),
+    ],
+)
+def test_a_member_list_that_cannot_be_used(text, why):
+    with pytest.raises(ValueError, match=why):
+        read_ensemble(text)
+
+
+LISTED = read_ensemble(
+    "server.1=0.0.0.0:2888:3888:participant;0.0.0.0:2181\n"
+    "server.2=zk-2.internal:2888:3888:participant\n"
+    "server.3=zk-3.internal:2888:3888|zk-3.other:2888:3888:participant;2181\n"
+    "server.4=[fd00:0::4]:2888:3888:observer;[::]:2181\nversion=0"
+)
+
+
+def status(number, mode, epoch=1):
+    return Status(f"10.0.0.{number}", str(number), mode, epoch << 32 | 5, LISTED, 0, "")
+
+
+def view_of(*statuses):
+    return combine({one.address: one for one in statuses} | {"10.0.0.9": NoStatus("down")})[0]
+
+
+def test_members_that_are_listed_by_name_are_where_they_answer():
+    view = view_of(status(1, "leader"), status(2, "follower"))
+    assert [(one.address, one.role is RaftRole.VOTER) for one in view.members] == [
+        ("10.0.0.1", True),
+        ("10.0.0.2", True),
+        ("zk-3.internal", True),
+        ("fd00::4", False),
+    ]
+    assert view.unknown == (view.members[2].why_not_located(),)
+
+
+def test_a_follower_of_another_epoch_does_not_follow_this_leader():
+    view = view_of(status(1, "leader"), status(2, "follower"), status(3, "follower", epoch=2))
+    assert [report.leader for report in view.reports.values()] == ["1", "1", None]
+
+
+def test_two_leaders_leave_the_list_in_doubt():
+    view = view_of(status(1, "leader"), status(2, "leader", epoch=2), status(3, "follower"))
+    assert "different ensembles" in view.unknown[0]

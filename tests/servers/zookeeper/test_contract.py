@@ -1,0 +1,118 @@
+"""The contract suite, and what differs from it, against one real ensemble with ``reconfig``.
+
+The other cases of the suite need a leadership transfer, or a node that reports without a quorum.
+"""
+
+import contextlib
+
+import pytest
+from kazoo.protocol.serialization import Reconfig
+
+from quorumshift.adapters.connection import Deadline, NoReply
+from quorumshift.domain.cluster.observation import Membership, RaftRole
+from quorumshift.domain.errors import ChangeRefused, Transient
+from tests.servers import test_contract as contract
+from tests.servers.bench import ids, leader, persist, standings, until
+from tests.servers.zookeeper.cluster import DYNAMIC, Ensemble, needs_zookeeper
+
+pytestmark = needs_zookeeper
+slow = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def ensemble(tmp_path_factory):
+    with contextlib.closing(Ensemble(tmp_path_factory.mktemp("zookeeper"), *DYNAMIC)) as made:
+        yield made.found()
+
+
+@pytest.fixture
+def bench(ensemble):
+    ensemble.heal()
+    return ensemble
+
+
+@pytest.mark.parametrize(
+    "case",
+    [
+        pytest.param(contract.test_all_nodes_tell_one_story, marks=pytest.mark.seam("zookeeper")),
+        contract.test_members_that_do_not_exist,
+        contract.test_the_first_address_need_not_answer_and_one_must,
+        contract.test_the_leader_is_not_removed,
+        pytest.param(contract.test_another_voter_leads_after_the_leader_died, marks=slow),
+        pytest.param(contract.test_a_lost_reply_is_no_error_when_the_change_was_made, marks=slow),
+    ],
+)
+def test_the_contract(bench, case):
+    case(bench)
+
+
+@slow
+def test_a_node_joins_as_an_observer_and_a_removed_one_serves_on_as_no_member(bench):
+    control, via, new = bench.control, bench.voters, bench.spare(0)
+    assert bench.write("before", "1", via[0])
+    control.admit(new, via)
+    control.admit(new, via)
+    view = control.observe(via)
+    assert standings(view) == {**dict.fromkeys(via, RaftRole.VOTER), new: RaftRole.LEARNER}
+    with pytest.raises(Transient, match="in sync"):
+        control.promote(ids(view)[new], via)
+
+    bench.boot(new)
+    persist(bench, lambda: control.promote(ids(view)[new], via))
+    until(bench, "its vote", lambda: _votes(control.observe(via).reports.get(new)))
+    old = next(one for one in via if one != leader(view))
+    control.remove(ids(view)[old], via)
+
+    assert "Mode: follower" in bench.client.word(old, "srvr", Deadline(5))
+    after = control.observe([*via, new])
+    assert standings(after) == dict.fromkeys({*via, new} - {old}, RaftRole.VOTER)
+    assert after.reports[old].raft_id == ids(view)[old]
+    assert bench.read("before", new) == "1"
+
+
+def _votes(report):
+    return report is not None and not report.learns
+
+
+@slow
+def test_a_change_that_was_planned_on_an_older_list_is_not_made(bench, monkeypatch):
+    control, via = bench.control, bench.voters
+    stale = control._nodes.observe(via)
+    control.admit(bench.spare(0), via)
+    with monkeypatch.context() as patched:
+        patched.setattr(control._nodes, "observe", lambda _: stale)
+        with pytest.raises(Transient, match="BadVersion"):
+            control.admit(bench.spare(1), via)
+    assert set(ids(control.observe(via))) == {*via, bench.spare(0)}
+
+
+@slow
+def test_a_frozen_follower_may_go_but_costs_no_healthy_one(bench):
+    """ZooKeeper itself would begin to remove the healthy one, and then commit nothing."""
+    control, members = bench.control, ids(bench.control.observe(bench.voters))
+    frozen, healthy = contract.followers(bench)
+    bench.freeze(frozen)
+    with pytest.raises(Transient, match="1 of the 2 voters"):
+        control.remove(members[healthy], bench.voters)
+    with pytest.raises(ChangeRefused, match="Remove it first"):
+        control.admit(frozen, bench.voters)
+    assert bench.write("still", "1", healthy)
+
+
+@slow
+def test_an_uncommitted_list_is_not_confirmed_though_srvr_says_leader(bench):
+    control = bench.control
+    at, (one, two) = leader(control.observe(bench.voters)), contract.followers(bench)
+    line = f"server.77={bench.spare(0)}:2888:3888:observer;{bench.spare(0)}:2181"
+    with pytest.raises(NoReply), bench.client.session(at, Deadline(1)) as session:  # noqa: PT012 # the session must be older than the freeze
+        bench.freeze(one)
+        bench.freeze(two)
+        session.call(Reconfig(line, None, None, -1))
+
+    view = control.observe(bench.voters)
+
+    assert "Mode: leader" in bench.client.word(at, "srvr", Deadline(5))
+    assert (view.membership, view.members, view.reports) == (Membership.UNKNOWN, (), {})
+    assert f"{at} commits no write" in view.unknown[0]
+    with pytest.raises(Transient, match="No server confirmed"):
+        control.remove("77", [at])

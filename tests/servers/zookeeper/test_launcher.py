@@ -1,0 +1,136 @@
+"""The packed launcher with real servers."""
+
+import base64
+import contextlib
+import hashlib
+import os
+
+import pytest
+import trustme
+from kazoo.protocol.serialization import SetACL
+from kazoo.security import make_acl, make_digest_acl
+
+from quorumshift import starter
+from quorumshift.adapters.access import Access, NodeCredentials
+from quorumshift.adapters.connection import Deadline
+from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.launcher.task import CA, CA_KEY, LaunchError
+from quorumshift.servers.zookeeper.client import ZooKeeperClient
+from quorumshift.servers.zookeeper.control import ZooKeeperRaft
+from quorumshift.servers.zookeeper.launcher.member import Listing, read_options
+from tests.launcher.tasks import PYTHON, Launchers
+from tests.rehearsal.fleet import control, until
+from tests.servers.bench import ids, leader
+from tests.servers.zookeeper.cluster import CHEAP, PATH, PORT, needs_zookeeper
+
+
+class Tasks(Launchers):
+    def __init__(self, directory):
+        super().__init__(directory)
+        self.launcher.write_bytes(starter.launcher("zookeeper"))
+
+    def spawn(self, variables, log, directory):
+        ports = {"QUORUMSHIFT_RAFT_PORT": str(PORT), "QUORUMSHIFT_PEER_PORT": "2888"}
+        marked = {**variables, **CHEAP, **ports, "PATH": PATH, "FLEET": str(self.world.directory)}
+        self._reaper.watch(f"FLEET={self.world.directory}")
+        command = [PYTHON, str(self.launcher), "zookeeper", "forceSync=no", "preAllocSize=64"]
+        return self.world.processes.program(command, marked, log, directory)
+
+    def found(self, raft, **environment):
+        addresses = [self.start(**environment) for _ in range(3)]
+        self.bootstrap()
+        until(lambda: len((view := raft.observe(addresses)).reports) == 3 and leader(view))
+        return addresses
+
+
+@pytest.fixture
+def tasks(tmp_path):
+    with contextlib.closing(Tasks(tmp_path)) as made:
+        yield made
+
+
+def join(raft, address, via):
+    """Return the node's id when it votes."""
+    raft.admit(address, via)
+    raft_id = ids(raft.observe(via))[address]
+
+    def votes():
+        with contextlib.suppress(Transient):
+            raft.promote(raft_id, via)
+        report = raft.observe(via).reports.get(address)
+        return report and not report.learns
+
+    until(votes)
+    return raft_id
+
+
+@needs_zookeeper
+@pytest.mark.slow
+def test_a_task_waits_joins_is_removed_and_joins_again(tasks):
+    raft = ZooKeeperRaft(ZooKeeperClient(PORT))
+    via = tasks.found(raft, ZOO_CFG_EXTRA="skipACL=yes")
+    new = tasks.start(ZOO_CFG_EXTRA="skipACL=yes")
+    until(lambda: control(new, "/member")[1].get("fresh") is False)
+    assert not control(new, "/member")[1]["data"]
+
+    first = join(raft, new, via)
+    raft.remove(first, via)
+    tasks.says(new, "its data are deleted")
+    assert join(raft, new, via) != first
+
+    bad = tasks.start(ZOO_CFG_EXTRA="tickTime=soon")
+    raft.admit(bad, via)
+    assert tasks.tasks[bad].wait(60) == 1
+    assert "ZooKeeper exited with code" in tasks.log(bad).read_text()
+    tasks.tasks[new].terminate()
+    assert tasks.tasks[new].wait(60) == 0
+
+
+@needs_zookeeper
+@pytest.mark.slow
+def test_tls_and_a_user_who_may_only_write_the_member_list(tasks):
+    authority, password = trustme.CA(), os.urandom(8).hex()
+    pem, issued = authority.cert_pem.bytes().decode(), authority.issue_cert("client.example")
+    pair = issued.cert_chain_pems[0].bytes().decode(), issued.private_key_pem.bytes().decode()
+
+    def client(*user):
+        return ZooKeeperClient(PORT, Access(lambda: NodeCredentials(pem, *pair, *user), tls=True))
+
+    digest = base64.b64encode(hashlib.sha1(f"super:{password}".encode()).digest()).decode()
+    secrets = {CA: pem, CA_KEY: authority.private_key_pem.bytes().decode()}
+    secrets["ZOO_SUPER_DIGEST"] = f"super:{digest}"
+    # On one machine every connection comes from 127.0.0.1, which no task's certificate names.
+    secrets["ZOO_CFG_EXTRA"] = "ssl.quorum.hostnameVerification=false"
+    root, ours = client("super", password), ZooKeeperRaft(client("quorumshift", password))
+    via = tasks.found(ZooKeeperRaft(root), **secrets)
+    new = tasks.start(**secrets)
+    with pytest.raises(ChangeRefused, match="does not let us change its members") as refused:
+        ours.admit(new, via)
+    assert password not in str(refused.value)
+    plain = ZooKeeperRaft(ZooKeeperClient(PORT)).observe(via)
+    assert "only speaks TLS" in plain.unsupported[0]
+
+    acl = [make_acl("world", "anyone", read=True), make_digest_acl("quorumshift", password, write=True)]
+    with root.session(via[0], Deadline(30)) as session:
+        session.call(SetACL("/zookeeper/config", acl, -1))
+    ours.remove(join(ours, new, via), via)
+    assert not any(password in tasks.log(at).read_text() for at in tasks.tasks)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "environment", "why"),
+    [
+        ([], {"ZOO_MY_ID": "1"}, "ZOO_MY_ID is set by the launcher"),
+        ([], {"ZOO_CFG_EXTRA": "a=b reconfigEnabled=false"}, "reconfigEnabled is set by"),
+        (["server.1=a:1:2"], {}, "server.1 is set by"),
+        (["start-foreground"], {}, "entry 1 .* is not key=value"),
+    ],
+)
+def test_options_that_are_the_launchers_are_refused(arguments, environment, why):
+    with pytest.raises(LaunchError, match=why):
+        read_options(arguments, environment)
+
+
+def test_only_an_observer_at_its_own_address_admits_a_task():
+    listing = Listing(1, {"1": "10.0.0.1:1:2:participant;2181", "2": "10.0.0.22:1:2:observer;2181"})
+    assert [listing.admits(f"10.0.0.{last}") for last in (1, 2, 22)] == [False, False, True]
