@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any
 
 from quorumshift.config.keys import STATIC, OwnKeys
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.servers.base import NodeApi, ServerKind
+from quorumshift.servers.base import Finding, NodeApi, ServerKind
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -51,7 +52,15 @@ class ZooKeeper(ServerKind):
 
     manual = "docs/zookeeper.md"
     rejoins_on_empty_disk = True  # the leader sends it a snapshot
+    images = ("zookeeper", "cp-zookeeper")
     has_raft_check = True
+
+    def judge_container(
+        self, container: Mapping[str, Any], serving: Mapping[str, Any]
+    ) -> Iterable[Finding]:
+        from quorumshift.servers.zookeeper.revisions import judge
+
+        return judge(container, serving)
 
     def raft_check(
         self, options: Namespace, nodes: Nodes, access: Access

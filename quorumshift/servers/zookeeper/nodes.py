@@ -191,8 +191,6 @@ def _refusal(address: str, said: str) -> NoStatus | None:
     """Why the answer to ``srvr`` shows that no session is worth opening."""
     if "not currently serving" in said or "Mode: read-only" in said:
         return NoStatus(f"{address} has no leader")
-    if "not in the whitelist" in said:
-        return Unsupported(f"{address} refuses srvr. Add it to 4lw.commands.whitelist")
     found = re.search(
         r"\AZookeeper version: (\d+)\.(\d+)\..*^Connections: \d+$.*^Zxid: 0x[0-9a-f]+$"
         r".*^Mode: (leader|follower|observer|standalone)$",

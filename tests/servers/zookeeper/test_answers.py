@@ -20,7 +20,6 @@ LEADER = SRVR.format("3.9.4", "leader")
         (SRVR.format("4.0.0", "leader"), b"", "", "runs ZooKeeper 4.0"),
         (SRVR.format("3.9.4", "witness"), b"", "", "not understood"),
         ("HTTP/1.1 400 Bad Request\r\n\r\n", b"", "", "raft.port"),
-        ("srvr is not executed because it is not in the whitelist.", b"", "", "4lw.commands"),
         ("This ZooKeeper instance is not currently serving requests", b"", "has no leader", ""),
         (SRVR.format("3.9.4", "read-only"), b"", "has no leader", ""),
         ("", b"", "closed the connection", ""),

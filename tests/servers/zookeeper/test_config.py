@@ -1,0 +1,56 @@
+"""The configurations and the revisions that are refused."""
+
+import pytest
+
+from quorumshift import starter
+from quorumshift.config.reading import load
+from quorumshift.domain.errors import InvalidConfiguration
+from quorumshift.servers.zookeeper import KIND
+
+SERVERS = "server.1=a:2888:3888;2181 server.2=b:2888:3888;2181 server.3=c:2888:3888;2181"
+
+
+def container(image="zookeeper:3.8.4", health=(), **variables):
+    given = {"ZOO_MY_ID": "2", "ZOO_SERVERS": SERVERS} | variables
+    environment = [{"name": name, "value": value} for name, value in given.items() if value]
+    return {"image": image, "environment": environment, "healthCheck": {"command": health}}
+
+
+@pytest.mark.parametrize(
+    ("new", "seen", "refuses"),
+    [
+        (container("docker.io/library/zookeeper:3.9.4-jre-17"), "", False),
+        (container("ours/zookeeper:v7"), "", False),
+        (container(ZOO_SERVERS=f"{SERVERS} server.4=d:2888:3888:observer"), "", False),
+        (container("zookeeper:3.4.14"), "ZooKeeper 3.4", True),
+        (container("zookeeper:3.10"), "skips a version", False),
+        (container("zookeeper:3.7"), "downgrade", False),
+        (container(ZOO_MY_ID=""), "ZOO_MY_ID was 2, and is not set", True),
+        (container(ZOO_SERVERS=""), "lists nobody", True),
+        (container(health=["CMD", "zkServer.sh", "status"]), "ECS then stops all", False),
+    ],
+)
+def test_the_traps_of_a_revision(new, seen, refuses):
+    found = [(seen in one.seen, one.refuses) for one in KIND.judge_container(new, container())]
+    assert found == [(True, refuses)] * bool(seen)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "why"),
+    [
+        ('engine = "rolling"', 'engine = "ecs"', 'blue/green.*engine = "rolling"'),
+        ("launcher = true", "", "learns its myid from the launcher"),
+        ('cloud_map = "zk.internal"', "", "needs discovery.cloud_map"),
+        ("bootstrap_port = 2381", "", "needs raft.bootstrap_port"),
+        ("launcher = true", "launcher = true\nrecovery_port = 2381", "no raft.recovery_port"),
+        ("launcher = true", "launcher = true\nsnapshot_days = 1", "snapshot_days"),
+    ],
+)
+def test_a_file_that_cannot_work(tmp_path, old, new, why):
+    file = tmp_path / starter.CONFIGURATION
+    text = starter.files("zookeeper", "zk")[file.name].decode()
+    file.write_text(text)
+    assert load(file).peer_ports == (2888, 3888)
+    file.write_text(text.replace(old, new))
+    with pytest.raises(InvalidConfiguration, match=why):
+        load(file)
