@@ -45,6 +45,11 @@ class ZooKeeper(ServerKind):
 
     launcher = f"{__name__}.launcher.member"
 
+    def more_peer_ports(self, configuration: Configuration) -> tuple[int, ...]:
+        from quorumshift.servers.zookeeper.config import ELECTION_PORT
+
+        return (ELECTION_PORT,) if configuration.raft.launcher else ()  # else the team chooses
+
     def needs_libraries(self, configuration: Configuration) -> bool:
         return True
 
@@ -72,7 +77,7 @@ class ZooKeeper(ServerKind):
                 "a spare ZooKeeper gets the ports of the others; give it an address of its own"
             )
         raft = _client(nodes.port, access, managed=options.change)
-        return raft, NodeApi(self.manual, self.manual)
+        return raft, NodeApi(self.manual, self.manual, blue_green=False)
 
 
 def _client(port: int, access: Access, *, managed: bool) -> CheckedRaft:
