@@ -32,7 +32,8 @@ ROOT = Path(__file__).parents[3]
 PATH = f"{os.environ['PATH']}:/usr/share/zookeeper/bin"
 SERVER = shutil.which("zkServer.sh", path=PATH) or ""
 CHEAP = {
-    "JVMFLAGS": "-Xmx64m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData",
+    "JVMFLAGS": "-Xmx64m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData "
+    "-Djdk.net.hosts.file=/etc/hosts",  # it asks no name server
     "JMXDISABLE": "true",
 }
 DYNAMIC = ("reconfigEnabled=true", "skipACL=yes")

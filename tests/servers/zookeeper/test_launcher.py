@@ -113,7 +113,10 @@ def test_tls_and_a_user_who_may_only_write_the_member_list(tasks):
     plain = ZooKeeperRaft(ZooKeeperClient(PORT)).observe(via)
     assert "only speaks TLS" in plain.unsupported[0]
 
-    acl = [make_acl("world", "anyone", read=True), make_digest_acl("quorumshift", password, write=True)]
+    acl = [
+        make_acl("world", "anyone", read=True),
+        make_digest_acl("quorumshift", password, write=True),
+    ]
     with root.session(via[0], Deadline(30)) as session:
         session.call(SetACL("/zookeeper/config", acl, -1))
     ours.remove(join(ours, new, via), via)
