@@ -69,7 +69,7 @@ class Raft:
     """Where a task is told that it is a bootstrap node; 0: the service bootstraps itself. It may
     equal ``recovery_port``."""
     launcher: bool = keyword(False)
-    """The image runs quorumshift's launcher, which starts etcd."""
+    """The image runs quorumshift's launcher, which starts etcd or ZooKeeper."""
     grpc: bool = key(False)
     """Query etcd over gRPC, not through its JSON gateway (docs/etcd.md)."""
     max_learners: int = key(1, least=1, most=99)

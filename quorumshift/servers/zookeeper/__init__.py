@@ -6,9 +6,9 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.config.keys import STATIC, OwnKeys
-from quorumshift.domain.cluster.policy import Capabilities
+from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.servers.base import Finding, NodeApi, ServerKind
+from quorumshift.servers.base import NodeApi, ServerKind
 
 if TYPE_CHECKING:
     from argparse import Namespace

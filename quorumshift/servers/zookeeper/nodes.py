@@ -158,7 +158,8 @@ class Nodes:
             return NoStatus(f"{address}: {error}", untrusted=address)
         except CallFailed as error:
             plain = isinstance(error, NoReply) and not self._client.access.speaks_tls
-            secure = plain and speaks_tls(address, self._client.port, deadline.remaining())
+            # A TLS port stays silent, because a record's header is longer than a word.
+            secure = plain and speaks_tls(address, self._client.port, self._timeout / 2)
             return NoStatus(f"{address}: {error}", tls_at=address if secure else "")
         try:
             return _refusal(address, said) or self._status(address, said, deadline)

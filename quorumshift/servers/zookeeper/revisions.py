@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from quorumshift.servers.base import Finding
+from quorumshift.domain.cluster.policy import Finding
 from quorumshift.servers.zookeeper.config import OLDEST, SUPPORTED
 
 Container = Mapping[str, Any]

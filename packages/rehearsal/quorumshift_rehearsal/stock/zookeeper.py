@@ -136,7 +136,8 @@ class ZooKeeper(StockServer):
         return Znodes(addresses)
 
     def _script(self) -> Path:
-        found = shutil.which("zkServer.sh") or shutil.which("zkServer.sh", path=_DEBIAN)
+        debian = shutil.which("java") and shutil.which("zkServer.sh", path=_DEBIAN)
+        found = shutil.which("zkServer.sh") or debian
         return Path(found).resolve() if found else self.program("zkServer.sh")
 
     def _java(self) -> dict[str, str]:
