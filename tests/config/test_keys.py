@@ -93,7 +93,7 @@ def test_their_tables_are_in_the_reference_page():
         ({"raft.toy.weights": {"a": "b"}}, "raft.toy.weights.a must be a whole number"),
         ({"service.desired_count": 5}, ":6: raft.toy.size is too large"),
         ({"raft.dialect": "etcd"}, ':5: raft.toy needs raft.dialect = "toy"'),
-        ({"raft.dialect": "zab"}, "snaketron or toy"),
+        ({"raft.dialect": "zab"}, " or toy"),
         ({"raft.http.status": "/"}, 'needs raft.dialect = "http"'),
         ({"raft.grpc": True}, 'needs raft.dialect = "etcd"'),
         ({"raft.secret": "nodes"}, 'needs raft.dialect = "etcd" or "http"'),

@@ -72,8 +72,11 @@ class ZooKeeper(StockServer):
 
     def image(self, world: World, version: str, *, per_node: bool) -> Image:
         """See ``StockServer``."""
+        programs = world.directory / f"{self.name}-bin"
         variables = {
-            "PATH": f"{self._script().parent}{os.pathsep}{os.environ['PATH']}",
+            "PATH": os.pathsep.join(
+                (str(programs), str(self._script().parent), *os.get_exec_path())
+            ),
             "JVMFLAGS": f"{_JVM} -Djdk.net.hosts.file={world.directory / cloud_map.FILE}",
             "JMXDISABLE": "true",
             "ZOO_LOG_DIR": "logs",
@@ -81,10 +84,13 @@ class ZooKeeper(StockServer):
         }
         if per_node:
             return Image([sys.executable, "-c", _ENTRYPOINT], variables)
-        launcher = world.directory / f"{self.name}-{starter.LAUNCHER}"
-        if not launcher.exists():
+        launcher = programs / "quorumshift-launcher"
+        if not programs.exists():
+            programs.mkdir()
             launcher.write_bytes(starter.launcher(self.name))
-        return Image([sys.executable, str(launcher), self.name], variables)
+            launcher.chmod(0o755)
+            (programs / "python3").symlink_to(Path(sys.executable).resolve())
+        return Image([str(launcher), self.name], variables)
 
     def node(self, name: str, hosts: Mapping[str, str], volume: str) -> dict[str, str]:
         """See ``StockServer``. As is usual, a node lists itself as 0.0.0.0."""
