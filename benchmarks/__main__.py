@@ -82,7 +82,7 @@ def _options() -> argparse.Namespace:
     parser.add_argument(
         "--match",
         default="",
-        help="only faults (a regular expression), scenarios or shapes of this name",
+        help="only faults (a regular expression), scenarios, servers or shapes of this name",
     )
     parser.add_argument("--jobs", type=int, default=2, help="faults side by side (default 2)")
     parser.add_argument(
@@ -277,6 +277,13 @@ def rolling_deployments(options: argparse.Namespace) -> Section:
     return rolling.measure(options.match, runs, bare, nine, command)
 
 
+def stock_servers(options: argparse.Namespace) -> Section:
+    """Each stock server in each shape: guarded, by a bare script, and unguarded."""
+    runs = options.runs or 1
+    command = f"make bench ARGS='--only servers --runs {runs}'"
+    return rolling.measure_servers(options.match, runs, command)
+
+
 def week(_options: argparse.Namespace) -> Section:
     """What a week costs in which nothing happens, in virtual time."""
     seen = quiet_week()
@@ -307,6 +314,7 @@ SECTIONS = {
     "faults": all_faults,
     "between": scenarios,
     "rolling": rolling_deployments,
+    "servers": stock_servers,
     "week": week,
 }
 

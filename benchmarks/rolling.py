@@ -7,36 +7,41 @@ a task starts far sooner than on AWS, and the guard's share of the time is large
 
 from __future__ import annotations
 
+import functools
 import itertools
 import math
 import multiprocessing
+import re
 import statistics
 import sys
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, field
+from typing import cast
 
 from awsstage.core.quick import import_moto
 from benchmarks.page import Section, measured_by, spread, table
+from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.errors import Transient
-from quorumshift.servers.etcd.client import EtcdClient
-from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift.ports.raft import Draining
+from quorumshift.wiring import Wiring
 from quorumshift_rehearsal import ROLLING
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.images import NEW_TAG
 from quorumshift_rehearsal.result import Outcome
-from quorumshift_rehearsal.rolling.deploying import Outside, update_service
+from quorumshift_rehearsal.rolling.deploying import Outside, Unguarded, update_service
 from quorumshift_rehearsal.rolling.shapes import SHAPES
 from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.running import RunningService
-from quorumshift_rehearsal.samples import ETCD
+from quorumshift_rehearsal.samples import ETCD, SAMPLES, Sample
+from quorumshift_rehearsal.stock import NAMES
 from quorumshift_rehearsal.waiting import wait_for
 
-RATE, SPEED = 50, 60.0
+RATE, STOCK_RATE, SPEED = 50, 20, 60.0
 MOST_OVER_BARE, MOST_RELEASE_SECONDS, MOST_NINE_OVER_THREE = 1.25, 5.0, 3.5
-_STEP_SECONDS, _DEPLOYMENT_SECONDS = 120.0, 900.0
+_STEP_SECONDS, _DEPLOYMENT_SECONDS, _RECOVERY_SECONDS = 120.0, 900.0, 20.0
 
 
 @dataclass
@@ -51,6 +56,9 @@ class Series:
     acknowledged: int = 0
     lost: int = 0
     failed: int = 0
+    failed_guarded: int = 0
+    unguarded: str = "–"
+    """How many requests failed in one deployment without a guard, and what else was lost."""
 
 
 def measure(match: str, runs: int, bare: int, nine: int, command: str) -> Section:
@@ -96,37 +104,74 @@ def measure(match: str, runs: int, bare: int, nine: int, command: str) -> Sectio
     return Section(f"{measured_by(command)}\n\n{table(head, rows)}", tuple(missed))
 
 
+def measure_servers(match: str, runs: int, command: str) -> Section:
+    """The stock servers. ``match``: a regular expression for ``SERVER SHAPE``."""
+    rows, missed = [], []
+    for server, shape in itertools.product(NAMES, SHAPES):
+        if not re.search(match, f"{server} {shape}"):
+            continue
+        one = _apart(shape, 3, runs, runs, server)
+        ratio = _ratio(one.guarded, one.bare)
+        seconds = (
+            f"{statistics.median(each or [math.nan]):.0f}" for each in (one.guarded, one.bare)
+        )
+        failed = f"{one.failed_guarded / runs:g}"
+        rows.append((server, shape, *seconds, f"{ratio:.2f}", failed, one.unguarded))
+        if len(one.guarded) < runs or one.lost or one.quorum_lost or ratio > MOST_OVER_BARE:
+            missed.append(f"{server}, {shape}: {ratio:.2f} times the bare script; {one}")
+    head = ("server", "shape", "guarded, s", "script, s", "ratio", "failed requests", "unguarded")
+    return Section(f"{measured_by(command)}\n\n{table(head, rows)}", tuple(missed))
+
+
 def _ratio(these: Sequence[float], those: Sequence[float]) -> float:
     return statistics.median(these) / statistics.median(those) if these and those else math.nan
 
 
-def _apart(shape: str, nodes: int, runs: int, bare: int) -> Series:
+def _apart(shape: str, nodes: int, runs: int, bare: int, sample: str = ETCD.name) -> Series:
     """A process holds only one embedded AWS."""
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn"), import_moto) as pool:
-        return pool.submit(_series, shape, nodes, runs, bare).result()
+        return pool.submit(_series, shape, nodes, runs, bare, SAMPLES[sample]).result()
 
 
-def _series(shape: str, nodes: int, runs: int, bare: int) -> Series:
+def _series(shape: str, nodes: int, runs: int, bare: int, sample: Sample) -> Series:
     found = Series()
-    options = Options(nodes, RATE, 50, SPEED, None, ETCD.configuration, engine=ROLLING, shape=shape)
+    rate, speed = STOCK_RATE if sample.stock else RATE, min(SPEED, sample.speed)
+    options = Options(nodes, rate, 50, speed, None, sample.file(), engine=ROLLING, shape=shape)
     with Rehearsal(options) as rehearsal:
         rehearsal.bring_up()
         now, load = rehearsal.running, rehearsal.load
         assert load is not None
-        tags = itertools.cycle((NEW_TAG, now.configuration.service.image_tag))
+        back = NEW_TAG if sample.stock else now.configuration.service.image_tag  # no downgrade
+        tags = itertools.cycle((NEW_TAG, back))
         for _ in range(runs):
             _guarded(now, next(tags), found)
+        found.failed_guarded = load.snapshot().failed
         rehearsal.remove_guard()
         for _ in range(bare):
             began = time.monotonic()
             _Script(now).run(next(tags))
             found.bare.append(time.monotonic() - began)
         counted = load.finish(quorum=now.observer.snapshot().has_quorum)
-        found.quorum_lost = now.observer.finish().quorum_lost_seconds
+        found.quorum_lost = now.observer.snapshot().quorum_lost_seconds
+        server = rehearsal.program.server
+        if server and (options.per_node or server.joins_itself):
+            found.unguarded = _unguarded(rehearsal)
     found.acknowledged, found.failed = counted.acknowledged, counted.failed
     found.lost = counted.lost + counted.unreadable
     print(f"{shape}, {nodes} nodes: {found}", file=sys.stderr, flush=True)
     return found
+
+
+def _unguarded(rehearsal: Rehearsal) -> str:
+    now, load = rehearsal.running, rehearsal.start_users()
+    deployment = Unguarded(now)
+    deployment.start()
+    wait_for(now.world, deployment.ended, "the end of the deployment", _DEPLOYMENT_SECONDS)
+    time.sleep(_RECOVERY_SECONDS)  # the same window for each server
+    stands = now.observer.snapshot().leader is not None
+    counted = load.finish(quorum=stands)
+    lost = f", {counted.lost} writes lost" if counted.lost else ""
+    return f"{counted.failed}{lost}{'' if stands else ', no leader afterwards'}"
 
 
 def _guarded(now: RunningService, tag: str, found: Series) -> None:
@@ -164,8 +209,11 @@ class _Script:
 
     def __init__(self, now: RunningService) -> None:
         self._now, self._configuration = now, now.configuration
-        self._raft = EtcdRaft(EtcdClient(now.configuration.raft.port))
+        settings = Settings.unprovisioned(now.configuration)
+        self._raft = Wiring(settings, lambda name, *_: now.world.client(name)).raft
+        self._can = self._raft.dialect
         self._old = {one.address: one for one in now.ecs.tasks() if one.wanted}
+        self._voters = set(self._old)
 
     def run(self, tag: str) -> None:
         now, configuration, left = self._now, self._configuration, set(self._old)
@@ -176,15 +224,17 @@ class _Script:
             old = min(left, key=lambda one: (one == now.observer.snapshot().leader, one))
             left.remove(old)
             if configuration.cluster.services:
+                self._repeat(lambda at=old: self._drain(at))
                 self._move_leadership(old)
                 update_service(now.world, configuration, self._old[old].service, tag)
             else:
                 self._swap(old)
             self._until(lambda gone=old: len(_voters(now) - {gone}) == len(self._old))
+            self._until(lambda: not self._raft.observe(sorted(_voters(now))).incomplete)
             time.sleep(configuration.raft.stabilisation_seconds)
 
     def _swap(self, old: str) -> None:
-        via = sorted(_voters(self._now))
+        via = sorted(self._voters)
 
         def spares() -> list[str]:
             tasks = (one for one in self._now.ecs.tasks() if one.wanted and one.proved)
@@ -194,16 +244,36 @@ class _Script:
         new = spares()[0]
         self._repeat(lambda: self._raft.admit(new, via))
         self._until(lambda: new in self._raft.observe([new]).reports)  # it serves clients
-        self._repeat(lambda: self._raft.promote(self._id(new), via))
+        if self._can.learners_at_a_time:
+            self._repeat(lambda: self._raft.promote(self._id(new), via))
+        else:
+            self._until(lambda: new in _voters(self._now))
+        if self._can.automatic_promotion:  # its vote cannot be undone, so it is watched first
+            time.sleep(self._configuration.raft.stabilisation_seconds)
         self._move_leadership(old)
-        self._repeat(lambda: self._raft.remove(self._id(old), [*{*via, new} - {old}]))
+        self._voters = {*via, new} - {old}
+        remove = functools.partial(self._raft.remove, self._id(old), sorted(self._voters))
+        stops_first = self._now.observer.snapshot().leader == old
+        if not stops_first:
+            self._repeat(remove)
         self._protect([old], enabled=False)
         self._protect([new], enabled=True)
+        if stops_first:
+            self._until(lambda: self._now.observer.snapshot().leader not in (old, None))
+            self._repeat(remove)
+
+    def _drain(self, old: str) -> None:
+        voters = sorted(_voters(self._now))
+        report = self._raft.observe(voters).reports.get(old)
+        if report and report.sole_copies:
+            cast("Draining", self._raft).drain(report.raft_id, voters)
+            raise Transient(f"{old} still has {report.sole_copies}")
 
     def _move_leadership(self, old: str) -> None:
-        if self._now.observer.snapshot().leader == old:
+        if self._now.observer.snapshot().leader == old and self._can.leadership_transfer:
             to = max(_voters(self._now) - {old}, key=lambda one: one not in self._old)
             self._repeat(lambda: self._raft.transfer(self._id(to), [old, to]))
+            self._until(lambda: self._now.observer.snapshot().leader not in (old, None))
 
     def _id(self, address: str) -> str:
         if report := self._raft.observe([address]).reports.get(address):

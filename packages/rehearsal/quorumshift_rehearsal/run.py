@@ -222,8 +222,7 @@ class Rehearsal:
         else:
             self._adopt_node_services()
         say("stage", f"waiting for {options.nodes} tasks and their Raft cluster")
-        instances = self.ecs.instances_path(self.configuration.names.service)
-        instances = world.directory if options.per_node else instances
+        instances = self._instances
         asked = self.configuration.raft.port
         port = CLIENT_PORT if self.sample.etcd and self.program.protocol == KV else asked
         stock = self.sample.name if self.program.server else ""
@@ -243,7 +242,7 @@ class Rehearsal:
         )
         if options.fault is not None:
             self.injector.before(options.fault)  # before the load, which has requests under way
-        self._start_users(instances)
+        self.start_users()
         self._pause(WARM_UP_SECONDS)
         if options.fault is None or options.fault.action is not Action.CUT_FOLLOWER_BEFORE:
             self._wait_until(self._quiet, "the alarms to be quiet under load")
@@ -329,7 +328,16 @@ class Rehearsal:
         found = [address for name in self._hosts for address in self.ecs.resolve(name)]
         return random.sample(found, len(found))
 
-    def _start_users(self, instances: Path) -> None:
+    @property
+    def _instances(self) -> Path:
+        """Where the stage lists the running tasks."""
+        if self.options.per_node:
+            return self.world.directory
+        return self.ecs.instances_path(self.configuration.names.service)
+
+    def start_users(self) -> Load:
+        """Start a new load, and the other users; return the load."""
+        instances = self._instances
         world, options, service = self.world, self.options, self.configuration.service
         say, protocol = world.events.say, self.program.protocol
         url = f"http://{world.block.balancer}:{self.configuration.load_balancer.listener_port}"
@@ -359,6 +367,7 @@ class Rehearsal:
             say("stage", f"{count} players, each with a WebSocket that stays open")
             self.players = Players(world, url, count, pace)
             self.players.start()
+        return self.load
 
     def _begin_database(self) -> Database:
         """It starts while the embedded AWS does."""
