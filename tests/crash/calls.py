@@ -17,7 +17,7 @@ from quorumshift.adapters.aws.newer_fields import RAW
 from quorumshift.domain.cluster.observation import Membership, RaftView
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.ports.traffic import Reply
+from quorumshift.ports.traffic import Reply, StatusSeen
 from tests.adapters.aws.api import model, refusal
 from tests.crash.faults import Schedule
 from tests.crash.functions import Functions
@@ -256,3 +256,10 @@ class FaultyProbe:
         return Reply(True, url)
 
     websocket = get
+
+    def status(self, url: str, seconds: float) -> StatusSeen:
+        """Never raises."""
+        try:
+            return StatusSeen(self._calls.make("probe", "status", url), url)
+        except (botocore.exceptions.BotoCoreError, botocore.exceptions.ClientError) as error:
+            return StatusSeen(0, str(error))

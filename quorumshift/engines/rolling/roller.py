@@ -58,6 +58,8 @@ _FRESH_SECONDS = 5.0
 """No step is done on an older observation."""
 _LAG_SECONDS = 60.0
 """How long ECS may show the state from before a change, and how long a swap may take to undo."""
+_OUTLIVES = 2
+"""After a new voter has crashed, the next node waits so many times as long as that one voted."""
 _MOST_STEPS, _MOST_EARLY = 100, 60
 """How many steps an execution keeps, and how many of its polls may end before their time."""
 _WAITS = (("Terraform", 20), ("CloudFormation", 180))
@@ -98,6 +100,10 @@ class Memory:
     """Why the version is bad."""
     fault_at: float = 0.0
     notified: tuple[str, ...] = ()
+    voted: Mapping[str, float] = field(default_factory=dict)
+    """Task → when it was first seen as a healthy voter; until it fails."""
+    probation: float = 0.0
+    """Seconds that the stabilisation lasts longer, because a new voter has crashed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,10 +190,13 @@ class Roller:
 
     def _pause(self, seen: RollingObservation, gated: bool, move: Move) -> float:
         """Seconds until the next observation. One falls on the end of the stabilisation."""
-        stable_at = seen.memory.steady_since + self.w.policy.stabilisation_seconds
-        if seen.at < stable_at:
+        if seen.at < (stable_at := self._stable_at(seen.memory)):
             return min(_PAUSE, max(_SOON, stable_at - self.w.clock.now()))
         return _IDLE if gated and move.at_rest and seen.memory.progress_at == seen.at else _PAUSE
+
+    def _stable_at(self, memory: Memory) -> float:
+        probation = min(memory.probation, self.w.settings.node_minutes * 60)
+        return memory.steady_since + self.w.policy.stabilisation_seconds + probation
 
     # Whose deployment ECS makes
 
@@ -286,8 +295,11 @@ class Roller:
             return seen, Gate.CLOSED, memory.fault.cause
         if not self.back and record.targets.keys() - memory.targets.keys():
             return seen, Gate.PAUSED, "ECS does not show the deployment yet."
-        if seen.at - memory.steady_since < self.w.policy.stabilisation_seconds:
-            return seen, Gate.PAUSED, "The cluster must stay healthy for a moment."
+        if seen.at < self._stable_at(memory):
+            if not memory.probation:
+                return seen, Gate.PAUSED, "The cluster must stay healthy for a moment."
+            why = "A new voter has crashed, so the cluster must stay healthy for longer."
+            return replace(seen, memory=replace(memory, progress_at=seen.at)), Gate.PAUSED, why
         if self.back:
             return seen, Gate.OPEN, ""
         new = {
@@ -461,7 +473,11 @@ def _remember(
         memory = replace(memory, voters=voters, steady_since=seen.at)
     if (left := sum(len(one.outdated) for one in each)) != memory.left:
         memory = replace(memory, left=left, progress_at=seen.at)
-    return replace(seen, memory=memory)
+    # One crash may be chance. If it is the version, the next one comes before the next release.
+    voted = dict.fromkeys(voters, seen.at) | dict(memory.voted)
+    lives = [seen.at - voted.pop(one.task) for one in seen.failures if one.task in voted]
+    probation = max(memory.probation, _OUTLIVES * max(lives, default=0))
+    return replace(seen, memory=replace(memory, voted=voted, probation=probation))
 
 
 def _staged(record: Record, memory: Memory, each: Sequence[ServiceTasks]) -> Deployment:

@@ -10,7 +10,7 @@ from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.deployment.budgets import ROOM_SECONDS
 from tests.crash.invariants import Watcher
 from tests.crash.machines import DEPLOY, Execution
-from tests.crash.service import MEASURED_SECONDS, Task
+from tests.crash.service import MEASURED_SECONDS, Task, TaskSet
 from tests.crash.verdict import (
     TELL_AN_END,
     Wrong,
@@ -43,6 +43,17 @@ class RollingWatcher(Watcher):
         self._locked: set[Task] = set()
         self._locked_quorum = True
         self._alarmed = False
+        self._passed: set[Task] = set()
+        self._refused: set[TaskSet] = set()
+        self._given_up_in_freeze = 0
+
+    def was_checked(self, task: Task, *, passed: bool) -> None:
+        """The task has answered the team's check."""
+        if passed:
+            self._passed.add(task)
+        else:
+            self._refused.add(task.set)
+            self.world.service.touch()
 
     def voting(self) -> list[Task]:
         """The tasks whose nodes vote and are up."""
@@ -84,7 +95,8 @@ class RollingWatcher(Watcher):
         self._seen = seen
         if not world.cluster.has_quorum():
             self.say("quorum", "the cluster has lost its quorum")
-        shows = world.aws.alarms or any(service.failed[one] for one in service.primaries.values())
+        failed = (service.failed[one] or one in self._refused for one in service.primaries.values())
+        shows = world.aws.alarms or any(failed)
         self.bad_since = (self.bad_since or world.hub.now) if shows else None
         self._alarmed = bool(world.aws.alarms)
         settled = all(map(service.is_current, service.staying)) and not self._misplaced()
@@ -119,10 +131,28 @@ class RollingWatcher(Watcher):
             self.say("exposed", f"{step} left only {len(locked)} voters locked")
         shown = self.bad_since is not None and world.hub.now - self.bad_since > MEASURED_SECONDS
         scaled_in = len(self._locked) > service.desired
-        for task in self._locked - locked if shown and not scaled_in else ():
+        for task in () if scaled_in else self._locked - locked:
             forward = service.primaries[task.set.group] not in service.rollbacks
-            if forward and not service.is_current(task) and not self._repairs(task):
-                self.say("bad", f"{step} gave up {task.address} after the version had shown as bad")
+            if forward and not service.is_current(task):
+                did = f"{step} gave up {task.address}"
+                if shown and not self._repairs(task):
+                    self.say("bad", f"{did} after the version had shown as bad")
+                self._judge_gates(did)
+
+    def _judge_gates(self, did: str) -> None:
+        """A swap that has begun is finished first, and its new voter is checked after that."""
+        world, service = self.world, self.world.service
+        begun = not service.shape.stops_first
+        frozen = any(a + MEASURED_SECONDS < world.hub.now < b for a, b in world.freezes)
+        self._given_up_in_freeze += frozen
+        if self._given_up_in_freeze > begun:
+            self.say("frozen", f"{did} during a freeze")
+        new = (
+            one for one in self.kept() if service.is_current(one) and one.set.made >= world.began
+        )
+        unchecked = [one.address for one in new if one not in self._passed]
+        if world.settings.checks and len(unchecked) > begun:
+            self.say("unchecked", f"{did} before {unchecked} had passed the checks")
 
     def _repairs(self, task: Task) -> bool:
         """Whether the task gives way to a later deployment than the one that made it go wrong."""

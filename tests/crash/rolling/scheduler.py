@@ -30,7 +30,8 @@ BREAKER_FAILURES = 3
 ENTRIES = 600
 """Of the Raft log, so that a new node lags for some seconds."""
 SCALED, CRASHED = "Scaling activity initiated by deployment", "Essential container in task exited"
-CRASHES, NEVER_JOINS, ALARMS = BAD = ("bad:crashes", "bad:joins", "bad:alarm")
+BAD = ("bad:crashes", "bad:joins", "bad:alarm", "bad:check", "bad:voter")
+CRASHES, NEVER_JOINS, ALARMS, FAILS_CHECK, CRASHES_AS_VOTER = BAD
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +83,9 @@ class Scheduler(Service):
         self.bad: dict[str, str] = {}
         self.flaws: dict[Task, str] = {}
         self.breaker = False
+        self.votes_for = 0.0
+        """Seconds from its vote to the crash of a task that is ``CRASHES_AS_VOTER``."""
+        self.may_lose: Callable[[Task], bool] = lambda task: True
         self.turned_at = 0.0
         """When a service last got another PRIMARY deployment."""
         self.may_roll_back: Callable[[], bool] = lambda: True
@@ -246,6 +250,21 @@ class Scheduler(Service):
         if self.flaws[task] == CRASHES:
             self.hub.after(CRASHES_SECONDS, lambda: self._crash(task))
         super()._runs(task)
+        if self.flaws[task] == CRASHES_AS_VOTER:
+            self._once(task, self._votes, self._crash_later)
+
+    def _votes(self, task: Task) -> bool:
+        return any(one.up and one.address == task.address for one in self.cluster.voters())
+
+    def _crash_later(self, task: Task) -> None:
+        self.hub.after(self.votes_for, lambda: self._once(task, self.may_lose, self._crash))
+
+    def _once(self, task: Task, holds: Callable[[Task], bool], do: Callable[[Task], None]) -> None:
+        """Do something with a task as soon as that holds of it, unless it ends before."""
+        if task in task.set.tasks and holds(task):
+            do(task)
+        elif task in task.set.tasks:
+            self.hub.after(1, lambda: self._once(task, holds, do))
 
     def _crash(self, task: Task) -> None:
         if self.shape.joins and not self.may_crash(task):

@@ -8,6 +8,7 @@ from quorumshift.domain.handover.rolling import _Cluster
 from quorumshift.engines.rolling import roller
 from quorumshift.engines.rolling.fleet import NamedAlarms
 from quorumshift.engines.rolling.following import Follower
+from quorumshift.usecases.own_checks import OwnChecks
 from tests.crash.campaign import run, tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling.scheduler import BAD, SHAPES
@@ -81,6 +82,28 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
     assert ends(engine, faults) == expected.split()
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("engine", "faults", "size", "expected"),
+    [
+        ("static", "checks@0", 3, "Deployed"),
+        ("each,outside", "checks@0 task@40", 3, "Deployed"),
+        ("double", "closed@0+120", 3, "Failed"),
+        ("double,outside", "closed@0+120", 3, "Deployed"),
+        ("double", "closed@60+900", 5, "Deployed"),
+        ("static,outside", "closed@60+900", 3, "Deployed"),
+        # It outlasts the deadline, so the deployment is held until it ends.
+        ("stop-first", "closed@60+14400", 3, "Failed Deployed"),
+        # It does not hold up a rollback.
+        ("static", "bad:check@0 closed@60+14400", 3, "RolledBack"),
+        # After a new voter had crashed, its successor let the next node begin.
+        ("static,outside", "bad:voter@0+25", 5, "Failed"),
+    ],
+)
+def test_checks_freezes_and_crashes_hold_between_nodes(engine, faults, size, expected):
+    assert ends(engine, faults, size) == expected.split()
+
+
 @pytest.mark.parametrize("part", sliced(PARTS))
 def test_schedules_of_several_end_safely(part, record_property):
     found = tally_of_seeds(range(part * SEEDS, (part + 1) * SEEDS), ROLLING_ENGINES)
@@ -96,6 +119,14 @@ PLANTED = {
     "alarms are not read": (
         ("one-more,outside", "bad:alarm@0", "bad"),
         (NamedAlarms, "describe", lambda self: ()),
+    ),
+    "a freeze is not heeded": (
+        ("static,outside", "closed@0+900", "frozen"),
+        (roller.Roller, "_frozen", lambda self, record: ""),
+    ),
+    "no node is checked": (
+        ("static", "checks@0", "unchecked"),
+        (OwnChecks, "ask", lambda self, deployment, so_far: so_far),
     ),
     "only events start an execution": (
         ("static,outside,deaf", "", "astray"),

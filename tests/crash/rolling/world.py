@@ -10,9 +10,12 @@ import json
 import random
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from datetime import UTC, datetime
 from typing import Any
+from urllib.parse import urlsplit
 
 from quorumshift import registry
+from quorumshift.config.checks import OwnCheck
 from quorumshift.config.keys import MANAGED, STATIC
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import RaftView
@@ -27,7 +30,15 @@ from tests.crash.functions import TIMEOUT
 from tests.crash.machines import DEPLOY, Execution
 from tests.crash.rolling.ecs import RollingAws
 from tests.crash.rolling.judges import RollingWatcher, judge
-from tests.crash.rolling.scheduler import ALARMS, BAD, JOINING, SHAPES, Scheduler
+from tests.crash.rolling.scheduler import (
+    ALARMS,
+    BAD,
+    CRASHES_AS_VOTER,
+    FAILS_CHECK,
+    JOINING,
+    SHAPES,
+    Scheduler,
+)
 from tests.crash.service import Task
 from tests.crash.verdict import Wrong
 from tests.crash.world import BEGAN, FIRST, SERVICE, World, status_changed
@@ -40,16 +51,20 @@ ROLLING_ENGINES = (
     *(f"{ROLLING}:{shape},outside,undo" for shape in ("double", "static")),
 )
 """Their number is a prime, so that a seed's engine does not decide its size."""
-BREAKER, UPDATE, REVERT = "breaker", "update", "revert"
-KINDS = (*BAD, BREAKER, UPDATE, REVERT)
-"""Further faults. ``bad:``: tasks of the new version that start from then on crash, never join, or
-make the alarm fire. ``breaker``: no fault; ECS's circuit breaker rolls back. ``update``: somebody
-deploys a third revision. ``revert``: somebody deploys the first one again."""
+BREAKER, UPDATE, REVERT, CHECKS, CLOSED = "breaker", "update", "revert", "checks", "closed"
+KINDS = (*BAD, BREAKER, UPDATE, REVERT, CHECKS, CLOSED)
+"""Further faults. ``bad:``: tasks of the new version that start from then on crash, never join,
+make the alarm fire, fail the check, or crash so many seconds after they got a vote. ``update``:
+somebody deploys a third revision. ``revert``: somebody deploys the first one again. No faults:
+``breaker`` (ECS's circuit breaker rolls back), ``checks`` (one is configured) and ``closed`` (a
+deployment freeze, in whole minutes)."""
 APART_SECONDS = 4.0
 """Between the updates of two services by somebody else."""
 READABLE_SECONDS = 2.0
 """From when a line is written to CloudWatch Logs until it can be read."""
 AUTOMATIC = Capabilities("joining", 0, True, True, automatic_promotion=True)
+MOST_CRASHES = 8
+"""Of voters. A version that has been deployed and keeps crashing would let no run end."""
 OLD = f"{DEFINITION}11"
 _SPECS, _POLLS = FUNCTIONS_OF[ROLLING], ("PollDeployment", "PollRollback")
 
@@ -62,7 +77,14 @@ def own_faults(seed: int, begin: float, end: float) -> Schedule:
     bad = [Fault(dice.choice(BAD), dice.choice((0, at)))] if dice.random() < 0.4 else []
     breaker = [Fault(BREAKER, 0)] if bad and dice.random() < 0.3 else []
     later = Fault(dice.choice((UPDATE, REVERT)), round(dice.uniform(begin, end + 60), 1))
-    return (*bad, *breaker, *([later] if dice.random() < 0.3 else []))
+    others = [later] if dice.random() < 0.3 else []
+    kinds = {one.kind for one in bad}
+    if CRASHES_AS_VOTER in kinds:
+        bad = [replace(bad[0], seconds=dice.choice((1, 8, 25)))]
+    checks = FAILS_CHECK in kinds or dice.random() < 0.2
+    closed = Fault(CLOSED, dice.choice((0, 60, 120)), dice.choice((60, 900, 4 * 3600)))
+    gates = [Fault(CHECKS, 0)] * checks + [closed] * (dice.random() < 0.15)
+    return (*bad, *breaker, *others, *gates)
 
 
 class RollingDeeds(Deeds):
@@ -80,6 +102,7 @@ class RollingDeeds(Deeds):
         world, service = self._world, self._service
         if fault.kind in BAD:
             service.bad |= {world.new: fault.kind} if world.new != OLD else {}
+            service.votes_for = fault.seconds
         elif fault.kind == BREAKER:
             service.breaker = True
         elif fault.kind in (UPDATE, REVERT):
@@ -111,6 +134,8 @@ class RollingWorld(World):
         self._shape = (SHAPES | JOINING)[shape]
         self.deploys_itself, self._deaf = "outside" not in how, "deaf" in how
         self._undoes, self._updating = "undo" in how, 0
+        closed = (one for one in schedule if one.kind == CLOSED)
+        self.freezes = [(BEGAN + one.at, BEGAN + one.at + one.seconds) for one in closed]
         self.updates: list[tuple[str, str]] = []
         self.new = OLD if "same" in how else f"{DEFINITION}12"
         super().__init__(schedule, size, engine=ROLLING, **more)
@@ -123,6 +148,7 @@ class RollingWorld(World):
         self.service.may_crash = lambda task: (
             not self.deeds.struck or self.watcher.tolerates({task.address})
         )
+        self.service.may_lose = self._may_lose
         self.machines.variants[DEPLOY] = "deploy-polling"
         self.functions.timeouts = TIMEOUT | {name: _SPECS[name].timeout_seconds for name in _POLLS}
         until = BEGAN + self.settings.policy.lock_minutes * 60
@@ -134,8 +160,11 @@ class RollingWorld(World):
         return Scheduler(self.hub, self.cluster, self.size, OLD, self._shape)
 
     def _make_settings(self, engine: str) -> Settings:
+        checked = any(one.kind in (CHECKS, FAILS_CHECK) for one in self.schedule)
         return replace(
             SERVICE,
+            checks=(OwnCheck("ready", "/ready"),) * checked,
+            freezes="; ".join(" - ".join(map(_minute, one)) for one in self.freezes),
             engine=engine,
             deployment_config=ROLLING,
             services=tuple(self.service.counts) if self._shape.per_node else (),
@@ -204,6 +233,23 @@ class RollingWorld(World):
             event = {"source": "aws.ecs", "detail-type": kind}
             self.hub.after(1, lambda: self.functions.send("Reconcile", event))
 
+    def _may_lose(self, task: Task) -> bool:
+        """Like every loss, it waits until the cluster tolerates it. A simulated node restarts
+        without its log, so it also waits until those have caught up."""
+        whole = all(one.applied == len(self.cluster.log) for one in self.cluster.voters() if one.up)
+        more = self.service.failed.total() < MOST_CRASHES
+        may = whole and more and self.watcher.tolerates({task.address})
+        self.deeds.struck += [self.hub.now] * may
+        return may
+
+    def _answer_check(self, url: str) -> int:
+        for task in self.service.tasks:
+            if task.running and task.address == urlsplit(url).hostname:
+                fails = self.service.flaws.get(task) == FAILS_CHECK
+                self.watcher.was_checked(task, passed=not fails)
+                return 500 if fails else 200
+        return 0
+
     def _task_changed(self, task: Task, status: str) -> None:
         self._event("ECS Task State Change")
         service = self.service
@@ -243,6 +289,8 @@ class RollingWorld(World):
         return super()._step(operation, whom, do, sent)
 
     def _call(self, api: str, operation: str, given: Any) -> Any:
+        if api == "probe":
+            return self._answer_check(given)
         if operation == "put_log_events":
             self.hub.after(
                 READABLE_SECONDS, functools.partial(super()._call, api, operation, given)
@@ -255,6 +303,10 @@ class RollingWorld(World):
 
     def _judge(self) -> Iterator[Wrong]:
         return judge(self)
+
+
+def _minute(at: float) -> str:
+    return f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d %H:%M}"
 
 
 def _digest(name: str) -> str:
