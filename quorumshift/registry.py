@@ -22,6 +22,7 @@ SERVERS = {
     "http": "quorumshift.servers.http",
     "snaketron": "quorumshift.servers.snaketron",
     "zookeeper": "quorumshift.servers.zookeeper",
+    "vault": "quorumshift.servers.vault",
 }
 """``raft.dialect`` → the package that defines ``KIND``. The first is the default."""
 OWN_RAFT = "http"

@@ -179,6 +179,13 @@ class RaftCheck:
         if first is None or other is None:
             checks.skip(because("there is one voter only" if first else "no voter leads"), _LEADER)
             return
+        if not self._api.aimed_transfer:
+            why = self._until(
+                lambda: self._raft.transfer(other.raft_id, self._via()),
+                lambda now: _leader(now) not in (None, leader),
+            )
+            checks.require(not why, _LEADER, why or f"{first.address} gave it up", _PAGE)
+            return
         for whom in (other, first):
 
             def move(raft_id: str = whom.raft_id) -> None:
@@ -230,6 +237,8 @@ class RaftCheck:
                 f"the leader lists it as {member.raft_id!r}, and the node itself says that it is "
                 f"{report.raft_id!r}; both must be the same"
             )
+        if report.complaint:
+            return f"{spare} {report.complaint}"
         leader = _leader(view)
         if report.leader != leader:
             return f"{spare} follows {report.leader!r}, and the leader is {leader!r}"

@@ -44,6 +44,8 @@ class NodeApi(NamedTuple):
     """What to do about the gaps."""
     blue_green: bool = True
     """Whether to plan a blue/green handover too; not for a server that is only deployed rolling."""
+    aimed_transfer: bool = True
+    """Whether leadership goes to the chosen voter, and not to any other."""
 
 
 class ServerKind:

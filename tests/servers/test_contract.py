@@ -29,7 +29,8 @@ def test_all_nodes_tell_one_story(bench: RaftBench) -> None:
     assert len({report.term for report in view.reports.values()}) == 1
     for address, report in view.reports.items():
         assert report.raft_id == ids(view)[address]
-        assert report.voters == frozenset(ids(view).values())
+        if getattr(bench, "reports_voters", True):
+            assert report.voters == frozenset(ids(view).values())
         assert 0 < report.applied_index <= report.last_index
 
 

@@ -1,0 +1,84 @@
+"""HashiCorp Vault with integrated storage, unmodified, in the community edition."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.config.keys import OwnKeys
+from quorumshift.domain.cluster.policy import Capabilities, Finding
+from quorumshift.servers.base import NodeApi, ServerKind
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+
+    from quorumshift.adapters.access import Access
+    from quorumshift.config.settings import Settings
+    from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
+    from quorumshift.probe.nodes import Nodes
+    from quorumshift.servers.base import AwsClients
+
+
+class Vault(ServerKind):
+    name = "vault"
+
+    # Configuration
+
+    @property
+    def own_keys(self) -> OwnKeys:
+        from quorumshift.servers.vault.config import KEYS
+
+        return KEYS
+
+    # Running
+
+    full_capabilities = Capabilities(
+        name=name,
+        learners_at_a_time=0,
+        leadership_transfer=True,
+        removal=True,
+        automatic_promotion=True,
+    )
+
+    def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
+        from quorumshift.servers.vault.client import VaultClient
+        from quorumshift.servers.vault.control import VaultRaft
+
+        return VaultRaft(
+            VaultClient(settings.raft_port, access, settings.raft_options),
+            self.full_capabilities,
+            managed=settings.manages_members,
+        )
+
+    def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
+        from quorumshift.servers.vault.client import VaultClient
+
+        return VaultClient(settings.raft_port, access, settings.raft_options)
+
+    # Doctor, probe and adoption
+
+    manual = "docs/vault.md"
+    rejoins_on_empty_disk = False  # it would vote at once, without its log
+    images = ("vault", "openbao")
+    has_raft_check = True
+
+    def raft_check(
+        self, options: Namespace, nodes: Nodes, access: Access
+    ) -> tuple[CheckedRaft, NodeApi]:
+        from quorumshift.servers.vault.client import VaultClient
+        from quorumshift.servers.vault.control import VaultRaft
+
+        client = VaultClient(nodes.port, access)
+        known = (*nodes.addresses, *filter(None, [nodes.spare]))
+        raft = VaultRaft(client, self.full_capabilities, managed=options.change, known=known)
+        return raft, NodeApi(self.manual, self.manual, blue_green=False, aimed_transfer=False)
+
+    def judge_container(
+        self, container: Mapping[str, Any], serving: Mapping[str, Any]
+    ) -> Iterable[Finding]:
+        from quorumshift.servers.vault.traps import judge
+
+        return judge(container, serving)
+
+
+KIND = Vault()

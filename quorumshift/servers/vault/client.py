@@ -1,0 +1,214 @@
+"""Calls Vault's HTTP API, logs in with the caller's IAM role, and reads snapshots."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import json
+import re
+import zlib
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from http import HTTPStatus
+from http.client import HTTPResponse
+from typing import Any
+
+from quorumshift.adapters.access import Access
+from quorumshift.adapters.connection import (
+    CONNECT_SECONDS,
+    LONGEST_TEXT,
+    MOST_BYTES,
+    CallFailed,
+    NoReply,
+    NotSent,
+    TimedOut,
+)
+from quorumshift.adapters.http import SUCCESS, request
+from quorumshift.domain.errors import SnapshotFailed, Transient
+from quorumshift.servers.vault.config import Login
+
+RAFT = "sys/storage/raft"
+SECONDS = 2.0
+"""The limit for a call that one node answers by itself, or with one entry in the log."""
+LONG_SECONDS = 10.0
+"""The limit for a change of the members, and for a call for which Vault asks KMS or STS."""
+_LAST_FILE, _TAIL = b"SHA256SUMS.sealed", 16_384
+"""The last file in a snapshot's archive, and within how many bytes of the end its name is."""
+_STS_IS_DOWN = re.compile(r"upstream request: (?!received error code 403)")
+"""Vault answers 400 also if STS throttles it, or does not answer."""
+
+Json = Mapping[str, Any]
+
+
+class Denied(CallFailed):
+    """Vault refuses the token or the login. The text is a sentence, with its remedy."""
+
+
+class Failed(CallFailed):
+    """Vault answered with an error."""
+
+    def __init__(self, status: int, path: str, errors: str) -> None:
+        super().__init__(f"HTTP {status} for {path}: {errors}")
+        self.status, self.errors = status, errors
+
+
+@dataclass(frozen=True, slots=True)
+class Reply:
+    """A successful response. ``node_id``: empty without ``enable_response_header_raft_node_id``."""
+
+    body: Json
+    node_id: str
+
+
+class VaultClient:
+    """Sends requests to the nodes. Implements ``ports.SnapshotSource``."""
+
+    def __init__(self, port: int, access: Access | None = None, login: Login | None = None) -> None:
+        self.port = port
+        self.access = access or Access()
+        self._login = login or Login()
+        self._token = ""
+
+    def public(
+        self, address: str, path: str, body: Json | None = None, seconds: float = SECONDS
+    ) -> Reply:
+        """GET, or POST a body, without a token: so none goes to a node that has not been
+        recognised. Raises ``CallFailed``."""
+        with self._open(address, path, body, seconds, "") as response:
+            return _reply(response)
+
+    def data(
+        self, address: str, path: str, body: Json | None = None, seconds: float = SECONDS
+    ) -> Json:
+        """The same with our token. Returns the response's ``data``."""
+        with self._authorised(address, path, body, seconds) as response:
+            return _reply(response).body.get("data") or {}
+
+    def snapshot(self, address: str, seconds: float) -> Iterator[bytes]:
+        """See ``ports.SnapshotSource``. The file is that of ``vault operator raft snapshot save``.
+
+        Vault has sent its status before it seals the hashes. If KMS then fails, the archive only
+        lacks its last file, and cannot be restored.
+        """
+        unpacker, tail = zlib.decompressobj(wbits=zlib.MAX_WBITS | 16), b""
+        try:
+            self.access.refresh(seconds)
+            with self._authorised(address, f"{RAFT}/snapshot", None, seconds) as response:
+                while piece := response.read(1 << 16):
+                    tail = (tail + unpacker.decompress(piece))[-_TAIL:]
+                    yield piece
+            if not unpacker.eof or _LAST_FILE not in tail:
+                raise NoReply("the archive is incomplete")
+        except Denied as error:
+            raise SnapshotFailed(f"no snapshot was saved. {error}") from None
+        except TimedOut:
+            raise SnapshotFailed(
+                f"no snapshot was saved: {address} had not sent all its data after {seconds:.0f} "
+                "s. Set raft.snapshot_days to 0, and save the data in another way"
+            ) from None
+        except (CallFailed, zlib.error) as error:
+            raise Transient(f"no snapshot was saved: {address}: {error}; try again") from None
+
+    @contextlib.contextmanager
+    def _authorised(
+        self, address: str, path: str, body: Json | None, seconds: float
+    ) -> Iterator[HTTPResponse]:
+        """Send a request with our token. One from an earlier login may have expired."""
+        with contextlib.ExitStack() as stack:
+
+            def send(token: str) -> HTTPResponse:
+                return stack.enter_context(self._open(address, path, body, seconds, token))
+
+            response = None
+            if self._token:
+                with contextlib.suppress(Denied):
+                    response = send(self._token)
+            yield response or send(self._new_token(address))
+
+    def _new_token(self, address: str) -> str:
+        login = self._login
+        if not login.role:
+            if token := self.access.known.token:
+                return token
+            raise Denied("Vault needs a token; put one into raft.secret, under the key token.")
+        try:
+            reply = self.public(address, f"auth/{login.mount}/login", _proof(login), LONG_SECONDS)
+        except Failed as error:
+            refused = error.status in (HTTPStatus.BAD_REQUEST, HTTPStatus.FORBIDDEN)
+            if not refused or _STS_IS_DOWN.search(error.errors):
+                raise
+            raise Denied(
+                f"Vault refuses the IAM login as {login.role} at auth/{login.mount} "
+                f"({error.errors}). Enable the method, and bind that role to the functions' roles "
+                "(docs/vault.md)."
+            ) from None
+        self._token = str((reply.body.get("auth") or {}).get("client_token") or "")
+        return self._token
+
+    @contextlib.contextmanager
+    def _open(
+        self, address: str, path: str, body: Json | None, seconds: float, token: str
+    ) -> Iterator[HTTPResponse]:
+        security = replace(self.access.security, token=token and f"Bearer {token}")
+        with request(
+            address,
+            self.port,
+            f"/v1/{path}",
+            body or {},
+            seconds,
+            security,
+            "GET" if body is None else "POST",
+            headers={"X-Vault-Request": "true"},  # a listener may require it
+            connect_seconds=CONNECT_SECONDS,
+        ) as response:
+            if response.status not in SUCCESS:
+                errors = _errors(response, token)
+                if not token or response.status != HTTPStatus.FORBIDDEN:
+                    raise Failed(response.status, path, errors)
+                raise Denied(
+                    f"Vault refuses our token for {path} ({errors}). It must be a valid service "
+                    "token, with the policy default and the one in docs/vault.md."
+                )
+            yield response
+
+
+def _reply(response: HTTPResponse) -> Reply:
+    body = json.loads(response.read(MOST_BYTES) or "{}")
+    if not isinstance(body, dict):
+        raise ValueError("no JSON object")
+    return Reply(body, response.getheader("X-Vault-Raft-Node-Id") or "")
+
+
+def _errors(response: HTTPResponse, token: str) -> str:
+    """Vault's error texts in one line. No other text is quoted."""
+    try:
+        text = " ".join(json.loads(response.read(MOST_BYTES))["errors"])
+    except (ValueError, KeyError, TypeError):
+        return "not an error of Vault's"
+    text = text.rpartition(" occurred:")[2].replace("\t* ", "")
+    lines = filter(None, (text.replace(token, "***") if token else text).splitlines())
+    return ", ".join(lines)[: 2 * LONGEST_TEXT]
+
+
+def _proof(login: Login) -> Json:
+    """A signed call of GetCallerIdentity. We do not send it: Vault does, and so learns who we are
+    (Vault's documentation, "AWS auth method")."""
+    from botocore.auth import SigV4Auth
+    from botocore.awsrequest import AWSRequest
+    from botocore.session import get_session
+
+    credentials = get_session().get_credentials()
+    if credentials is None:
+        raise NotSent("there are no AWS credentials for the IAM login")
+    region = login.sts_region
+    domain = "amazonaws.com.cn" if region.startswith("cn-") else "amazonaws.com"
+    url = f"https://sts.{region}.{domain}/" if region else f"https://sts.{domain}/"
+    body = "Action=GetCallerIdentity&Version=2011-06-15"
+    headers = {"Content-Type": "application/x-www-form-urlencoded; charset=utf-8"}
+    if login.server_id:
+        headers["X-Vault-AWS-IAM-Server-ID"] = login.server_id
+    signed = AWSRequest("POST", url, headers, body)
+    SigV4Auth(credentials.get_frozen_credentials(), "sts", region or "us-east-1").add_auth(signed)
+    parts = {"url": url, "body": body, "headers": json.dumps(dict(signed.headers.items()))}
+    encoded = {f"iam_request_{k}": base64.b64encode(v.encode()).decode() for k, v in parts.items()}
+    return {"role": login.role, "iam_http_request_method": "POST", **encoded}

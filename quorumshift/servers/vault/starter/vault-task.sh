@@ -1,0 +1,55 @@
+#!/bin/sh
+# Starts Vault at the task's own address, or checks its health. The node waits to be joined: it has
+# no retry_join, and no node_id, so that every task is a new member.
+#
+# VAULT_LOCAL_CONFIG: more configuration, in HCL.
+# VAULT_TLS_CERTIFICATE, VAULT_TLS_KEY: PEM, from secrets; with them Vault speaks TLS.
+set -eu
+umask 077
+
+if [ "${1:-}" = health ]; then
+    # It passes without a quorum, and while Vault is sealed or waits: a stopped task loses its data.
+    # It fails once the member is removed, because that task can never vote again.
+    codes='standbyok=true&sealedcode=200&uninitcode=200&haunhealthycode=200'
+    exec wget -q -O /dev/null -T 4 --no-check-certificate "$(cat url)/v1/sys/health?$codes"
+fi
+
+address=$(wget -q -O - "$ECS_CONTAINER_METADATA_URI_V4" |
+    sed -n 's/.*"IPv4Addresses": *\[ *"\([0-9.]*\)".*/\1/p')
+: "${address:?the task metadata has no IPv4 address}"
+
+scheme=http
+tls='tls_disable = true'
+if [ -n "${VAULT_TLS_CERTIFICATE:-}" ]; then
+    scheme=https
+    printf '%s\n' "$VAULT_TLS_CERTIFICATE" >certificate.pem
+    printf '%s\n' "$VAULT_TLS_KEY" >key.pem
+    unset VAULT_TLS_KEY
+    tls='tls_cert_file = "certificate.pem"
+  tls_key_file = "key.pem"'
+fi
+echo "$scheme://$address:8200" >url
+
+cat >vault.hcl <<END
+api_addr = "$scheme://$address:8200"
+cluster_addr = "https://$address:8201"
+disable_mlock = true
+enable_response_header_raft_node_id = true
+
+listener "tcp" {
+  address = "$address:8200"
+  $tls
+}
+
+storage "raft" {
+  path = "$PWD"
+  performance_multiplier = 1
+  autopilot_reconcile_interval = "2s"
+}
+
+# The key is in VAULT_AWSKMS_SEAL_KEY_ID.
+seal "awskms" {}
+
+${VAULT_LOCAL_CONFIG:-}
+END
+exec vault "$@" -config=vault.hcl

@@ -1,0 +1,216 @@
+"""Real Vault servers on a loopback block of their own, sealed by the embedded AWS's KMS."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+import time
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+import trustme
+
+from awsstage.core.block import take_block
+from awsstage.core.processes import Spawner
+from awsstage.core.world import CREDENTIALS, REGION
+from awsstage.testing.isolation import NO_ACCOUNT
+from quorumshift import starter
+from quorumshift.adapters import http
+from quorumshift.adapters.access import Access, NodeCredentials
+from quorumshift.adapters.connection import CallFailed
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.servers.vault import KIND
+from quorumshift.servers.vault.client import RAFT, VaultClient
+from quorumshift.servers.vault.control import VaultRaft
+from tests.servers.bench import leader, persist, until
+
+OLD, NEW = "1.21.4", "2.0.1"
+TLS_NAME = "vault.example"
+POLICY = starter.files("vault", "vault")["policy.hcl"].decode()
+
+
+def program(version=""):
+    """Vault's binary. Skips the test if it is missing."""
+    folder = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", ""), f"vault-{version}", "bin")
+    found = shutil.which("vault", path=folder if version else None)
+    return found or pytest.skip(f"vault {version} is missing: run scripts/servers.sh")
+
+
+class VaultBench:
+    """A ``RaftBench`` of real servers. Its ``control`` has only the starter's policy."""
+
+    reports_voters = False
+
+    def __init__(self, world, directory, version="", *, secured=False, header=True):
+        """``secured``: TLS with client certificates. ``header``: nodes tell their ids."""
+        program(version)
+        self._endpoint, self._directory, self._version = world.endpoint, directory, version
+        self._key = world.client("kms").create_key()["KeyMetadata"]["KeyId"]
+        self._block, self._spawner, self._processes = take_block(), Spawner(), {}
+        self._authority, self._header = trustme.CA() if secured else None, header
+        self.voters, self._untouched = (), False
+
+    def found(self, size=3):
+        """Initialise one node, and admit the others with the adapter."""
+        first, *others = addresses = [self._block.task(number) for number in range(size)]
+        self.boot(*addresses)
+        shares = {"recovery_shares": 1, "recovery_threshold": 1}
+        self.root = self.client(self.public(first, "sys/init", shares)["root_token"])
+        until(self, "an active node", lambda: self.is_active(first))
+        self.voters = (first,)
+        self.admin(f"{RAFT}/autopilot/configuration", {"server_stabilization_time": "1s"})
+        self.admin("sys/mounts/kv", {"type": "kv"})
+        self.token = self.token_with(POLICY)
+        self.control = self.raft(self.client(self.token))
+        self.join(*others)
+        self.voters = tuple(addresses)
+
+    def join(self, *addresses):
+        for address in addresses:
+            persist(self, lambda address=address: self.control.admit(address, self.voters))
+        self.wait_healthy(*self.voters, *addresses)
+
+    def wait_healthy(self, *addresses):
+        def healthy():
+            view = self.control.observe(addresses)
+            well = [at for at, one in view.reports.items() if one.term and not one.complaint]
+            whole = len(well) == len(addresses) and view.membership is Membership.CONFIRMED
+            return whole and leader(view) is not None
+
+        until(self, "healthy voters", healthy)
+
+    def save(self):
+        """Keep the voters' disks for :meth:`restore`."""
+        self.crash(*self._processes)
+        shutil.copytree(self._directory / "disks", self._directory / "saved")
+
+    def restore(self):
+        """Go back to the saved disks, if a process has been started or ended since."""
+        if self._untouched:
+            return
+        self.crash(*self._processes)
+        shutil.rmtree(self._directory / "disks")
+        shutil.copytree(self._directory / "saved", self._directory / "disks")
+        self.boot(*self.voters)
+        self.wait_healthy(*self.voters)
+        self._untouched = True
+
+    def credentials(self, token=""):
+        known = NodeCredentials(token=token)
+        if not self._authority:
+            return known
+        issued = self._authority.issue_cert("client.example")
+        return replace(
+            known,
+            ca=self._authority.cert_pem.bytes().decode(),
+            certificate=issued.cert_chain_pems[0].bytes().decode(),
+            key=issued.private_key_pem.bytes().decode(),
+        )
+
+    def client(self, token="", login=None):
+        known = self.credentials(token)
+        access = Access(lambda: known, tls=bool(self._authority), name=TLS_NAME)
+        access.refresh()
+        return VaultClient(8200, access, login)
+
+    def raft(self, client, *, managed=True):
+        return VaultRaft(client, KIND.full_capabilities, managed=managed)
+
+    def public(self, address, path, body=None):
+        return self.client().public(address, path, body, 30).body
+
+    def admin(self, path, body=None):
+        return self.root.data(next(filter(self.is_active, self.voters)), path, body, 30)
+
+    def token_with(self, policy, **more):
+        name = f"policy-{abs(hash(policy))}"
+        self.admin(f"sys/policies/acl/{name}", {"policy": policy})
+        token = f"token-{time.monotonic_ns()}"
+        self.admin("auth/token/create", {"id": token, "policies": [name], **more})
+        return token
+
+    def is_active(self, address):
+        try:
+            return self.public(address, "sys/leader")["is_self"]
+        except CallFailed:
+            return False
+
+    def spare(self, number):
+        return self._block.task(20 + number)
+
+    def boot(self, *addresses, version="", seal="awskms", **variables):
+        self._untouched = False
+        for address in addresses:
+            disk = self._directory / "disks" / address
+            disk.mkdir(parents=True, exist_ok=True)
+            (disk / "vault.hcl").write_text(self._configuration(address, disk, seal))
+            self._processes[address] = self._spawner.program(
+                [program(version or self._version), "server", "-config=vault.hcl"],
+                {**NO_ACCOUNT, **CREDENTIALS, "AWS_REGION": REGION, "HOME": str(disk), **variables},
+                self._directory / f"{address}.log",
+                disk,
+            )
+        asker = self.raft(self.client())
+        until(self, "their answers", lambda: not any(map(asker.why_unreachable, addresses)))
+
+    def _configuration(self, address, disk, seal):
+        scheme, tls = "http", "tls_disable = true"
+        if self._authority:
+            self._authority.cert_pem.write_to_path(disk / "ca.pem")
+            issued = self._authority.issue_cert(TLS_NAME)
+            issued.private_key_and_cert_chain_pem.write_to_path(disk / "pair.pem")
+            scheme = "https"
+            tls = """
+                tls_cert_file = "pair.pem"
+                tls_key_file = "pair.pem"
+                tls_client_ca_file = "ca.pem"
+                tls_require_and_verify_client_cert = true"""
+        kms = f'seal "awskms" {{\n kms_key_id = "{self._key}"\n endpoint = "{self._endpoint}"\n}}'
+        return f"""
+            api_addr = "{scheme}://{address}:8200"
+            cluster_addr = "https://{address}:8201"
+            disable_mlock = true
+            enable_response_header_raft_node_id = {str(self._header).lower()}
+            listener "tcp" {{
+                address = "{address}:8200"
+                {tls}
+            }}
+            storage "raft" {{
+                path = "{disk}"
+                performance_multiplier = 2
+                autopilot_reconcile_interval = "500ms"
+                autopilot_update_interval = "500ms"
+            }}
+            {kms if seal == "awskms" else ""}
+        """
+
+    def crash(self, *addresses):
+        self._untouched = False
+        for address in addresses:
+            self._processes[address].kill()
+            self._processes[address].wait()
+
+    def write(self, key, value, via):
+        try:
+            self.root.data(via, f"kv/{key}", {"value": value})
+        except CallFailed:
+            return False
+        return True
+
+    def read(self, key, via):
+        with contextlib.suppress(CallFailed):
+            return self.root.data(via, f"kv/{key}")["value"]
+
+    def restore_snapshot(self, address, saved):
+        upload, security = http.Upload(len(saved), [saved]), self.root.access.security
+        with http.request(address, 8200, f"/v1/{RAFT}/snapshot", upload, 30, security) as response:
+            assert response.status == 204
+
+    def pause(self):
+        time.sleep(0.1)
+
+    def close(self):
+        self._spawner.close(grace=0)
+        self._block.lock.close()

@@ -1,0 +1,216 @@
+"""What no real server here can be made to say, the traps of a container, and the configuration."""
+
+from __future__ import annotations
+
+import gzip
+import json
+import socket
+import threading
+from dataclasses import replace
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from quorumshift import starter
+from quorumshift.adapters.access import Access, NodeCredentials
+from quorumshift.config import load
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.errors import InvalidConfiguration, Transient
+from quorumshift.servers.vault import KIND
+from quorumshift.servers.vault.client import RAFT, VaultClient
+from quorumshift.servers.vault.control import VaultRaft
+from quorumshift.servers.vault.view import Peer, Status, Survey, view_of
+
+HERE, TOKEN = "127.0.0.1", "the-token"
+SEAL = {
+    "type": "awskms",
+    "initialized": True,
+    "sealed": False,
+    "version": "2.0.1",
+    "storage_type": "raft",
+}
+LEADER = {"is_self": True, "active_time": "then", "leader_cluster_address": "https://one:8201"}
+SERVER = {"node_id": "one", "address": f"{HERE}:8201", "voter": True}
+LISTED = f"{RAFT}/configuration"
+
+
+def listing(*servers):
+    return {"data": {"config": {"servers": servers}}}
+
+
+@pytest.fixture
+def node():
+    """``node(answers)``: a client of one active node. A list of answers is used up in order."""
+    rights = (LISTED, f"{RAFT}/autopilot/state", f"{RAFT}/remove-peer", "sys/step-down")
+    said = {
+        "sys/seal-status": SEAL | {"cluster_id": "ours"},
+        "sys/leader": LEADER,
+        "sys/capabilities-self": {"data": {path: ["root"] for path in rights}},
+        LISTED: listing(SERVER),
+    }
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.rfile.read(int(self.headers.get("Content-Length") or 0))
+            answer = said.get(self.path.removeprefix("/v1/"), {})
+            answer = answer.pop(0) if isinstance(answer, list) else answer
+            status, answer = answer if isinstance(answer, tuple) else (200, answer)
+            self.send_response(status)
+            self.end_headers()
+            self.wfile.write(answer if isinstance(answer, bytes) else json.dumps(answer).encode())
+
+        do_POST = do_GET  # the name that http.server calls
+
+        def log_message(self, *_):
+            pass
+
+    def client(answers):
+        said.update(answers)
+        return VaultClient(server.server_port, Access(lambda: NodeCredentials(token=TOKEN)))
+
+    with ThreadingHTTPServer((HERE, 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        yield client
+        server.shutdown()
+
+
+def observe(client):
+    return VaultRaft(client, KIND.full_capabilities).observe([HERE])
+
+
+@pytest.mark.parametrize(
+    ("answers", "why"),
+    [
+        ({"sys/seal-status": b"<html>"}, "no usable answer"),
+        ({"sys/seal-status": {"status": "ok"}}, "not understood; is it Vault?"),
+        ({"sys/leader": (404, b"<html>")}, "not an error of Vault's"),
+        ({LISTED: {"data": {"config": None}}}, "its answer is not understood"),
+        ({LISTED: listing(SERVER | {"address": 7})}, "its answer is not understood"),
+        ({LISTED: [listing(SERVER), listing()]}, "changed meanwhile"),
+        ({"sys/leader": [LEADER, LEADER | {"active_time": "now"}]}, "changed meanwhile"),
+        ({"cubbyhole/quorumshift": (500, {"errors": [f"lost {TOKEN}"]})}, "lost ***"),
+        (
+            {LISTED: (403, {"errors": []}), "sys/leader": [LEADER, LEADER | {"is_self": False}]},
+            "it stopped being active",
+        ),
+    ],
+)
+def test_what_is_not_understood_or_not_committed_confirms_nothing(node, answers, why):
+    view = observe(node(answers))
+    assert view.membership is not Membership.CONFIRMED
+    assert why in view.unknown[0]
+    assert view.unsupported == ()
+
+
+@pytest.mark.parametrize(
+    ("differs", "why"),
+    [
+        ({"version": "1.13.9"}, "runs Vault 1.13.9, and quorumshift supports 1.14 to 2.x"),
+        ({"version": "3.0.0"}, "runs Vault 3.0.0"),
+        ({"version": "unknown"}, "runs Vault unknown"),
+        ({"storage_type": "dynamodb"}, "keeps its data in 'dynamodb'"),
+        ({"type": "shamir"}, "has a Shamir seal"),
+    ],
+)
+def test_a_cluster_that_does_not_fit_is_refused_by_name(node, differs, why):
+    (refusal,) = observe(
+        node({"sys/seal-status": SEAL | differs | {"cluster_id": "a"}})
+    ).unsupported
+    assert why in refusal
+
+
+def test_a_node_that_does_not_tell_its_id_is_found_by_its_name(node, monkeypatch):
+    resolve = socket.getaddrinfo
+    monkeypatch.setattr(socket, "getaddrinfo", lambda _, *more: resolve(HERE, *more))
+    view = observe(node({LISTED: listing(SERVER | {"address": "one.internal:8201"})}))
+    assert (view.membership, view.unknown) == (Membership.CONFIRMED, ())
+    assert (view.members[0].address, view.reports[HERE].leader) == (HERE, "one")
+
+
+@pytest.mark.parametrize(
+    "archive", [gzip.compress(b"SHA256SUMS"), gzip.compress(b"SHA256SUMS.sealed")[:-4], b"text"]
+)
+def test_an_incomplete_snapshot_is_not_saved(node, archive):
+    with pytest.raises(Transient, match="no snapshot was saved"):
+        list(node({f"{RAFT}/snapshot": archive}).snapshot(HERE, 30))
+
+
+def survey(*versions):
+    """Voters of these versions; the first is active."""
+    nodes = tuple(
+        Status(f"10.0.0.{n}", str(n), version, "raft", "awskms", True, False, False, "ours", "0")
+        for n, version in enumerate(versions)
+    )
+    return Survey(nodes, (), nodes[0], tuple(Peer(n.node_id, n.address, True) for n in nodes))
+
+
+@pytest.mark.parametrize(
+    ("versions", "unhealthy"),
+    [
+        ("1.21.4 2.0.1 2.0.1", ""),
+        ("2.0.1 2.0.1 2.0.0", "2"),
+        ("2.0.1 1.21.4 1.21.4", ""),  # an election overtook the upgrade, which must go on
+        ("2.0.1 1.21.4 1.21.4 2.0.1 2.0.1", "12"),
+        ("2.0.1 3.0.0 2.0.1", "1"),
+    ],
+)
+def test_which_static_members_are_unhealthy_for_their_version(versions, unhealthy):
+    view = view_of(survey(*versions.split()), managed=False)
+    assert "".join(one.raft_id for one in view.reports.values() if one.complaint) == unhealthy
+    assert view.unsupported == ()
+
+
+def test_a_task_that_was_initialised_by_mistake_is_no_member():
+    seen = survey("2.0.1", "2.0.1")
+    own = replace(seen.statuses[0], address="10.0.0.9", node_id="9", cluster="its own")
+    view = view_of(replace(seen, statuses=(*seen.statuses, own)), managed=True)
+    assert (view.membership, [*view.other_cluster]) == (Membership.CONFIRMED, [own.address])
+
+
+def official(tag, **more):
+    return {"image": f"hashicorp/vault:{tag}", "command": ["server"], **more}
+
+
+def checked(command):
+    return official("1.21.4", healthCheck={"command": ["CMD-SHELL", command]})
+
+
+@pytest.mark.parametrize(
+    ("container", "seen", "refuses"),
+    [
+        (official("2.0.1@sha256:0"), "", False),
+        (official("1.21"), "", False),
+        (official("latest"), "", False),
+        ({"image": "1.dkr.ecr.us-east-1.amazonaws.com/vault:1.0"}, "", False),
+        (official("1.21.3"), "Vault 1.21.3 would replace 1.21.4", True),
+        (official("1.9.10"), "Vault 1.9.10", True),
+        (official("2.0.1", command=[]), "development server", True),
+        (
+            official("2.0.1", environment=[{"name": "VAULT_LOCAL_CONFIG", "value": "retry_join"}]),
+            "has it",
+            False,
+        ),
+        (checked("wget 0:8200/v1/sys/health"), "on a standby and while a node is sealed", False),
+        (checked("vault status || exit 1"), "while a node is sealed", False),
+        (checked("wget '0:8200/v1/sys/health?standbyok=true&sealedcode=204'"), "", False),
+    ],
+)
+def test_the_traps_of_a_container(container, seen, refuses):
+    found = list(KIND.judge_container(container, official("1.21.4")))
+    assert [(seen in one.seen, one.refuses) for one in found] == ([(True, refuses)] if seen else [])
+
+
+@pytest.mark.parametrize(
+    ("overrides", "why"),
+    [
+        ({"raft.vault.role": ""}, "only after a login"),
+        ({"raft.vault.mount": "/aws/"}, "without outer slashes"),
+        ({"deployment.engine": "ecs"}, "gives new nodes votes by itself"),
+    ],
+)
+def test_the_starter_loads_and_what_cannot_work_is_refused(tmp_path, overrides, why):
+    file = tmp_path / starter.CONFIGURATION
+    file.write_bytes(starter.files("vault", "secrets")[starter.CONFIGURATION])
+    assert load(file).raft.options.role == "quorumshift"
+    with pytest.raises(InvalidConfiguration, match=why):
+        load(file, overrides=overrides)

@@ -1,0 +1,124 @@
+"""Three real servers: the contract suite, and its cases for a Raft that promotes by itself."""
+
+from __future__ import annotations
+
+import contextlib
+
+import pytest
+
+from quorumshift.adapters.connection import CallFailed
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.servers.vault.client import RAFT
+from tests.servers.bench import ids, leader, persist, until
+from tests.servers.test_contract import (
+    NOBODY,
+    followers,
+    test_all_nodes_tell_one_story,  # noqa: F401 # pytest collects them here
+    test_another_voter_leads_after_the_leader_died,  # noqa: F401 # pytest collects them here
+    test_members_that_do_not_exist,  # noqa: F401 # pytest collects them here
+    test_the_first_address_need_not_answer_and_one_must,  # noqa: F401 # pytest collects them here
+)
+from tests.servers.vault.cluster import NEW, OLD, VaultBench
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def founded(world, tmp_path_factory):
+    with contextlib.closing(VaultBench(world, tmp_path_factory.mktemp("vault"), OLD)) as bench:
+        bench.found()
+        bench.save()
+        yield bench
+
+
+@pytest.fixture
+def bench(founded):
+    founded.restore()
+    return founded
+
+
+def test_a_node_joins_and_the_leader_steps_down_and_is_sealed_for_good(bench):
+    control, new = bench.control, bench.spare(0)
+    everybody = [*bench.voters, new]
+    assert bench.write("before", "1", bench.voters[0])
+    bench.boot(new)
+    control.admit(new, bench.voters)
+    control.admit(new, bench.voters)
+    view = control.observe(everybody)
+    assert view.reports[new].complaint in ("is sealed", "has no vote yet")
+    members, old = ids(view), leader(control.observe(bench.voters))
+    with pytest.raises(Transient, match="only 3 of 4 members are ready"):
+        control.transfer(members[new], everybody)
+    with pytest.raises(ChangeRefused, match="it leads"):
+        control.remove(members[old], everybody)
+    bench.wait_healthy(*everybody)
+
+    persist(bench, lambda: control.transfer(members[new], everybody))
+    assert not bench.is_active(old)
+    bench.wait_healthy(*everybody)
+    with pytest.raises(Transient, match="has just become active"):
+        control.transfer(members[old], everybody)
+    control.remove(members[old], everybody)
+    control.remove(members[old], everybody)
+
+    assert set(ids(control.observe(everybody))) == set(everybody) - {old}
+    until(bench, "its seal", lambda: bench.public(old, "sys/seal-status")["sealed"])
+    with pytest.raises(ChangeRefused, match="sealed for good"):
+        control.admit(old, everybody)
+    assert bench.read("before", new) == "1"
+
+
+def test_a_dead_follower_may_go_but_no_healthy_one(bench):
+    control, (dead, healthy) = bench.control, followers(bench)
+    members = ids(control.observe(bench.voters))
+    bench.crash(dead)
+    with pytest.raises(Transient, match="only 1 of the other 2 voters work"):
+        control.remove(members[healthy], bench.voters)
+    control.remove(members[dead], bench.voters)
+    assert set(ids(control.observe(bench.voters))) == set(bench.voters) - {dead}
+
+
+def test_a_list_that_was_never_committed_is_not_confirmed(bench):
+    control, (one, two) = bench.control, followers(bench)
+    before = control.observe(bench.voters)
+    last = leader(before)
+    bench.crash(one, two)
+    with pytest.raises(CallFailed):
+        bench.root.data(last, f"{RAFT}/remove-peer", {"server_id": ids(before)[one]}, 0.1)
+
+    view = control.observe(bench.voters)
+    assert set(ids(view)) == {last, two}, "Vault lists the removal"
+    assert view.membership is Membership.LOCAL
+    assert "No quorum confirmed" in view.unknown[0]
+
+    until(bench, "its step-down", lambda: not bench.is_active(last))
+    view = control.observe(bench.voters)
+    assert (view.membership, view.unsupported) == (Membership.UNKNOWN, ())
+    for change, whom in ((control.admit, bench.spare(0)), (control.remove, NOBODY)):
+        with pytest.raises(Transient, match="No node of Vault is active"):
+            change(whom, bench.voters)
+
+
+def test_no_older_version_is_put_in_charge(bench):
+    """Two standbys are upgraded in place, and one of them takes over."""
+    control, via = bench.control, bench.voters
+    static = bench.raft(bench.client(bench.token), managed=False)
+    members, old = ids(control.observe(via)), leader(control.observe(via))
+    for address in followers(bench):
+        bench.crash(address)
+        bench.boot(address, version=NEW)
+        bench.wait_healthy(*via)
+    assert not any(one.complaint for one in static.observe(via).reports.values())
+    persist(bench, lambda: control.transfer(members[followers(bench)[0]], via))
+    bench.wait_healthy(*via)
+
+    refusal = f"runs Vault {OLD}, and {NEW} is active"
+    assert refusal in static.observe(via).reports[old].complaint
+    newer = next(one for one in followers(bench) if one != old)
+    with pytest.raises(ChangeRefused, match=f"any voter may follow, and {old} {refusal}"):
+        control.transfer(members[newer], via)
+    bench.boot(bench.spare(0))
+    with pytest.raises(ChangeRefused, match=refusal):
+        control.admit(bench.spare(0), via)
+    assert ids(control.observe(via)) == members

@@ -1,0 +1,161 @@
+"""One real server: logins, rights, TLS, snapshots, and what is refused."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+
+import pytest
+
+from awsstage.core.world import REGION
+from quorumshift.adapters.access import Access
+from quorumshift.cli.main import main
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.errors import ChangeRefused, SnapshotFailed
+from quorumshift.servers.vault.client import RAFT, VaultClient
+from quorumshift.servers.vault.config import Login
+from tests.servers.bench import ids, leader, until
+from tests.servers.vault.cluster import POLICY, TLS_NAME, VaultBench
+
+slow = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def bench(world, tmp_path_factory):
+    folder = tmp_path_factory.mktemp("vault")
+    with contextlib.closing(VaultBench(world, folder, secured=True)) as bench:
+        bench.found(1)
+        yield bench
+
+
+@pytest.fixture
+def fresh(world, tmp_path):
+    with contextlib.closing(VaultBench(world, tmp_path, header=False)) as bench:
+        yield bench
+
+
+def without(text):
+    return "\n".join(line for line in POLICY.splitlines() if text not in line)
+
+
+@slow
+@pytest.mark.seam("vault")
+def test_the_least_rights_confirm_the_list_over_tls(bench):
+    view = bench.control.observe([*bench.voters, bench.spare(9)])
+    assert (view.membership, view.unknown, view.unsupported) == (Membership.CONFIRMED, (), ())
+    assert leader(view) == bench.voters[0]
+
+
+@slow
+def test_a_token_without_the_rights_is_refused_by_name(bench):
+    for token, refusal in (
+        ("", "needs a token"),
+        ("not-a-token", "refuses our token .*invalid token"),
+        (bench.token_with(without("remove-peer")), f"lacks update on {RAFT}/remove-peer\\."),
+        (bench.token_with(POLICY.replace(', "sudo"', "")), "lacks sudo on sys/step-down\\."),
+        (bench.token_with(POLICY, no_default_policy=True), "with the policy default"),
+    ):
+        control = bench.raft(bench.client(token))
+        view = control.observe(bench.voters)
+        assert view.membership is Membership.UNKNOWN
+        assert not token or token not in repr(view)
+        with pytest.raises(ChangeRefused, match=refusal):
+            control.remove("anybody", bench.voters)
+    reader = bench.client(bench.token_with(without("remove-peer")))
+    assert bench.raft(reader, managed=False).observe(bench.voters).unsupported == ()
+
+
+@slow
+def test_the_functions_log_in_with_their_role_and_again_when_the_token_ends(
+    bench, world, role, monkeypatch
+):
+    got = world.client("sts").assume_role(RoleArn=role, RoleSessionName="observe")["Credentials"]
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", got["AccessKeyId"])
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", got["SecretAccessKey"])
+    monkeypatch.setenv("AWS_SESSION_TOKEN", got["SessionToken"])
+    endpoints = dict.fromkeys(("endpoint", "iam_endpoint", "sts_endpoint"), world.endpoint)
+    bench.admin("sys/auth/iam", {"type": "aws"})
+    bench.admin(
+        "auth/iam/config/client",
+        {**endpoints, "sts_region": REGION, "iam_server_id_header_value": TLS_NAME},
+    )
+    bench.admin("sys/policies/acl/ours", {"policy": POLICY})
+    for name, bound in (("ours", role), ("theirs", f"{role}-other")):
+        settings = {"bound_iam_principal_arn": bound, "resolve_aws_unique_ids": False}
+        bench.admin(f"auth/iam/role/{name}", {**settings, "policies": "ours"})
+
+    control = bench.raft(bench.client(login=Login("ours", "iam", TLS_NAME)))
+    assert control.observe(bench.voters).membership is Membership.CONFIRMED
+    bench.admin("sys/leases/revoke-prefix/auth/iam", {})
+    assert control.observe(bench.voters).membership is Membership.CONFIRMED
+
+    for login, why in (
+        (Login("theirs", "iam", TLS_NAME, REGION), "does not belong to the role"),
+        (Login("ours", "iam"), "X-Vault-AWS-IAM-Server-ID"),
+        (Login("ours"), "auth/aws (permission denied)"),
+    ):
+        (refusal,) = bench.raft(bench.client(login=login)).observe(bench.voters).unsupported
+        assert "refuses the IAM login" in refusal
+        assert why in refusal
+
+    bench.admin("auth/iam/config/client", {"sts_endpoint": f"http://{bench.spare(9)}:8200"})
+    view = bench.raft(bench.client(login=Login("ours", "iam", TLS_NAME))).observe(bench.voters)
+    assert (view.membership, view.unsupported) == (Membership.UNKNOWN, ()), "STS may come back"
+
+
+@slow
+def test_tls_that_does_not_fit_is_named(bench):
+    for access, advice in ((Access(), "only speaks TLS"), (Access(tls=True), "not trusted")):
+        (refusal,) = bench.raft(VaultClient(8200, access)).observe(bench.voters).unsupported
+        assert advice in refusal
+
+
+@slow
+def test_only_an_empty_node_with_a_new_id_and_the_same_seal_is_admitted(bench):
+    twin, shamir, foreign = map(bench.spare, range(3))
+    members = ids(bench.control.observe(bench.voters))
+    bench.boot(twin, VAULT_RAFT_NODE_ID=members[bench.voters[0]])
+    bench.boot(shamir, seal="shamir")
+    bench.boot(foreign)
+    bench.public(foreign, "sys/init", {"recovery_shares": 1, "recovery_threshold": 1})
+    until(bench, "a second cluster", lambda: bench.is_active(foreign))
+    assert "different clusters" in bench.control.observe([*bench.voters, foreign]).unknown[0]
+    bench.crash(foreign)
+    for address, why in ((twin, "would vote at once"), (shamir, "has the seal shamir")):
+        with pytest.raises(ChangeRefused, match=why):
+            bench.control.admit(address, bench.voters)
+    bench.crash(twin, shamir)
+    assert ids(bench.control.observe(bench.voters)) == members
+
+
+@slow
+def test_raft_check_joins_and_removes_a_spare_over_tls(bench, tmp_path, capsys):
+    known, spare = bench.credentials(bench.token), bench.spare(4)
+    secret = {name: getattr(known, name) for name in ("ca", "certificate", "key", "token")}
+    (tmp_path / "secret.json").write_text(json.dumps(secret))
+    others = bench.spare(5), bench.spare(6)
+    bench.boot(spare, *others)
+    bench.join(*others)
+    bench.voters += others
+    words = ["raft", "check", *(f"https://{one}:8200" for one in bench.voters), "--dialect=vault"]
+    words += [f"--secret-file={tmp_path}/secret.json", f"--tls-name={TLS_NAME}"]
+    assert main([*words, "--change", f"--spare={spare}"]) == 0, capsys.readouterr().out
+    assert set(ids(bench.control.observe(bench.voters))) == set(bench.voters)
+
+
+@slow
+def test_a_snapshot_restores_and_a_sealed_vault_is_refused_by_name(fresh):
+    """Its node does not tell its id."""
+    fresh.found(1)
+    (at,) = fresh.voters
+    assert fresh.write("key", "saved", at)
+    saved = b"".join(fresh.client(fresh.token).snapshot(at, 30))
+    assert fresh.write("key", "later", at)
+    with pytest.raises(SnapshotFailed, match=f"refuses our token for {RAFT}/snapshot"):
+        list(fresh.client(fresh.token_with(without("raft/snapshot"))).snapshot(at, 30))
+    fresh.restore_snapshot(at, saved)
+    until(fresh, "the saved value", lambda: fresh.read("key", at) == "saved")
+
+    fresh.admin("sys/seal", {})
+    (refusal,) = fresh.control.observe([at]).unsupported
+    assert refusal.startswith(f"Vault is sealed on {at}.")
