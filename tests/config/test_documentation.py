@@ -65,6 +65,7 @@ EXAMPLES = {
     r".*listener": ([LISTENER], [BALANCER]),
     r".*target_group": ([GROUP], [BALANCER]),
     r".*roles?": ([arn("iam", "role/team/orders", "")], [arn("iam", "user/ada", "")]),
+    r"service\.kms_key_variable": (["SEAL_KEY"], ["A=b"]),
     r"adopt\.secrets": (["db", "db#password", f"{SECRET}#password"], ["db#"]),
     r"names\.(?!repository).*": (["Shop_Orders-2"], ["shop/orders", "a" * 101]),
     r"names\.repository": (["shop/orders"], ["Orders", "orders:v1"]),

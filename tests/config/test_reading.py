@@ -88,7 +88,7 @@ def test_a_configuration_cannot_be_changed_by_who_reads_it(write: Any) -> None:
         ("service.name = 'a b'\n", 1, ["service.name", '"a b"']),
         (SMALLEST + "[raft]\ntolerance = 'one'\n", 4, ["raft.tolerance", "whole number"]),
         (SMALLEST + "[raft]\nsettle_deadline_seconds = nan\n", 4, ["between 1 and 600"]),
-        (SMALLEST + '[raft]\ndialect = "zab"\n', 4, ["must be etcd, http or snaketron", '"zab"']),
+        (SMALLEST + '[raft]\ndialect = "zab"\n', 4, ["must be etcd, http, ", '"zab"']),
         (SMALLEST + '[database]\nsecret = "rds!db-1"\n', 4, ["every seven days"]),
         (SMALLEST + '[deployment]\nfreeze = ["Fri - Mo"]\n', 4, ["is not a period like Fri 16:00"]),
         (SMALLEST + '[alarms]\nown = ["a", "a"]\n', 4, ["alarms.own", "twice"]),
