@@ -202,11 +202,13 @@ class Watch:
         return next(iter(found), None) or next(last, "")
 
     def _best_informed(self) -> str | None:
-        """The leader in the highest term, else who has applied most."""
+        """The leader in the highest term, else who has applied most. The last answer of a node
+        that is no longer asked may be of any age."""
+        asked = self._addresses()
         said = [
             ((status.leads, status.term, status.applied), address)
             for address, poller in self._pollers.items()
-            if poller.up and (status := poller.status) is not None
+            if address in asked and poller.up and (status := poller.status) is not None
         ]
         return max(said)[1] if said else None
 

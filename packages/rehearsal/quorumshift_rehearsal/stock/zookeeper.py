@@ -139,7 +139,7 @@ class ZooKeeper(StockServer):
 
     async def connect(self, folder: Path, addresses: Callable[[], list[str]]) -> Znodes:
         """See ``StockServer``."""
-        return Znodes(addresses)
+        return await asyncio.to_thread(Znodes, addresses)
 
     def _script(self) -> Path:
         debian = shutil.which("java") and shutil.which("zkServer.sh", path=_DEBIAN)
@@ -167,7 +167,7 @@ class Znodes:
         self._addresses = addresses
         retry = {"max_tries": -1, "delay": 0.05, "max_delay": 0.2}
         self._client = KazooClient(self._hosts(), connection_retry=retry)
-        self._client.start_async()
+        self._client.start()
 
     async def put(self, key: str, value: str) -> None:
         """See ``Store``. The load writes each key once."""

@@ -1,0 +1,44 @@
+"""Whose member list the observer believes."""
+
+import asyncio
+
+from quorumshift_rehearsal.observer.stock import StockGateway
+from quorumshift_rehearsal.observer.watch import Watch
+from quorumshift_rehearsal.stock.base import ListedMember, NodeView, StockServer
+
+
+class Scripted(StockServer):
+    def serve(self, leader, *numbers):
+        members = [ListedMember(str(one), f"10.0.0.{one}") for one in numbers]
+        self.views = {
+            one.address: NodeView(one.raft_id, 0, leader, members if leader else ())
+            for one in members
+        }
+
+    def look(self, folder, address, seconds):
+        if address not in self.views:
+            raise ConnectionRefusedError
+        return self.views[address]
+
+
+def test_the_last_answer_of_a_removed_node_does_not_count_during_an_election(tmp_path):
+    listed = '{"instances": [{"address": "10.0.0.1"}]}'
+    (tmp_path / "instances.json").write_text(listed)
+    server = Scripted()
+
+    async def watched():
+        watch = Watch(StockGateway(server, tmp_path), tmp_path)
+        server.serve("1", 1, 2, 3)
+        await watch._sample(30)
+        await watch._sample(30)
+        gone = server.views["10.0.0.3"]
+        server.serve("1", 1, 2, 4)
+        server.views["10.0.0.3"] = gone
+        watch._listed_at = 0
+        await watch._sample(30)
+        await watch._sample(30)
+        server.serve(None, 1, 2, 4)
+        await watch._sample(30)
+        return [one.raft_id for one in watch.members]
+
+    assert asyncio.run(watched()) == ["1", "2", "4"]
