@@ -12,6 +12,7 @@ from constructs import Construct
 from infra import resources as imported_resources
 from infra.permissions.roles import accept, narrow
 from infra.resources import NetworkResources, stack_properties
+from quorumshift import registry
 from quorumshift.config import Configuration
 
 # With three zones, the loss of one never costs the quorum of three evenly spread voters.
@@ -134,6 +135,10 @@ class SecurityGroups(Construct):
                 self._allow(self.functions, self.tasks, port, "checks of a new node")
         for port in (raft.port, *configuration.peer_ports):
             self._allow(self.tasks, self.tasks, port, "Raft between tasks")
+        kind = registry.server_kind(raft.dialect)
+        if kind.gossips and self._is_made(self.tasks):
+            for port in kind.more_peer_ports(configuration):
+                self.tasks.connections.allow_internally(ec2.Port.udp(port), "gossip between tasks")
         self._allow(self.functions, self.tasks, raft.port, "Raft observation and handover")
         for port in raft.recovery_ports:
             self._allow(self.functions, self.tasks, port, "recovery of a lost quorum")

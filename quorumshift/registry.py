@@ -23,6 +23,8 @@ SERVERS = {
     "snaketron": "quorumshift.servers.snaketron",
     "zookeeper": "quorumshift.servers.zookeeper",
     "vault": "quorumshift.servers.vault",
+    "consul": "quorumshift.servers.consul",
+    "nomad": "quorumshift.servers.nomad",
 }
 """``raft.dialect`` → the package that defines ``KIND``. The first is the default."""
 OWN_RAFT = "http"

@@ -55,5 +55,5 @@ if [ ! -e /usr/share/zookeeper/bin/zkServer.sh ]; then
 fi
 from_debian nats-server bookworm trixie sid
 from_conda consul 1.7.3
-from_conda nomad 1.11.3
+from_conda nomad 1.7.7 1.9.7 1.11.3
 from_conda vault 1.21.4 2.0.1

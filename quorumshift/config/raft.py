@@ -57,7 +57,7 @@ class Raft:
         pattern="|".join(OPTIONAL),
         allowed="learners or transfer (without removal the old votes would stay for ever)",
     )
-    """What a Raft of your own lacks."""
+    """What a Raft of your own lacks. With ``consul`` the default is ``["transfer"]``."""
     port: int = key(2379, **PORT)
     """Where a node reports its Raft status. It may equal ``service.port``; then whoever reaches the
     load balancer reaches the membership API too."""

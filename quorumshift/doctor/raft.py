@@ -184,6 +184,8 @@ def check_nodes(
         "if no quorum answers, read docs/recovery.md; if nodes do not tell the list, read "
         f"{manual}",
     )
+    for seen, fix in cluster.warnings.items():
+        checks.warn("server settings", seen, fix)
 
 
 def check_healthy(

@@ -102,6 +102,9 @@ class ServerKind:
     main process; empty: there is none. It is in the kind's package ``launcher``. The kind's folder
     ``starter`` holds the other files that ``init --server`` writes."""
 
+    gossips = False
+    """Whether the tasks also use :meth:`more_peer_ports` with UDP."""
+
     def more_peer_ports(self, configuration: Configuration) -> tuple[int, ...]:
         """Return the TCP ports beside ``raft.peer_port`` on which the tasks call each other."""
         return ()

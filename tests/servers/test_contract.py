@@ -96,7 +96,8 @@ def test_a_node_goes_from_outside_to_leader_and_its_forerunner_goes_out(bench: R
 def test_the_leader_is_not_removed(bench: RaftBench) -> None:
     """It may have been elected since its removal was planned. etcd itself would remove it."""
     control, via = bench.control, bench.voters
-    persist(bench, lambda: control.admit(bench.spare(0), via))  # the connections are old enough
+    if control.dialect.learners_at_a_time:  # until the connections are old enough
+        persist(bench, lambda: control.admit(bench.spare(0), via))
     before = control.observe(via)
     at = leader(before)
     assert at is not None

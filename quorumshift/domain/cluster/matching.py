@@ -101,6 +101,7 @@ def combine(
         replacement=replacement,
         read_replicas=tuple(replicas),
         incomplete=view.incomplete,
+        warnings=view.warnings,
     )
 
 

@@ -140,6 +140,9 @@ class RaftView:
     address."""
     incomplete: tuple[str, ...] = ()
     """Why no healthy node can be spared yet, a sentence each: further Raft groups lack replicas."""
+    warnings: Mapping[str, str] = field(default_factory=dict)
+    """Risky settings of the running servers → what to do. ``doctor`` and ``raft check`` show them,
+    and they stop nothing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -252,6 +255,8 @@ class ClusterObservation:
     """The tags of quorumshift whose values cannot be read, each with its place."""
     incomplete: tuple[str, ...] = ()
     """See ``RaftView.incomplete``."""
+    warnings: Mapping[str, str] = field(default_factory=dict)
+    """See ``RaftView.warnings``."""
 
     @property
     def membership_unknown(self) -> bool:

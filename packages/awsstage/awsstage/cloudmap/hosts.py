@@ -36,11 +36,13 @@ def read_hosts(hosts: Path, names: Collection[str]) -> list[str]:
 
 def write_etc(folder: Path, records: Mapping[str, Iterable[str]]) -> None:
     """Write what a program gets in place of the machine's files in /etc: ``hosts`` with these
-    records added, and an ``nsswitch.conf`` that keeps lookups away from the machine's DNS."""
+    records added, and an ``nsswitch.conf`` and a ``resolv.conf`` that keep lookups away from the
+    machine's DNS. Some programs, such as Consul, read only the latter."""
     if not folder.exists():
         folder.mkdir()
         kept = [line for line in _system_lines("nsswitch.conf") if not line.startswith("hosts:")]
         (folder / "nsswitch.conf").write_text("".join([*kept, "hosts: files\n"]), encoding="utf-8")
+        (folder / "resolv.conf").touch()
     text = "".join([*_system_lines("hosts"), *_lines(records)]).encode()
     # A mount stays with the file, so it cannot be replaced. One write, which also covers the rest
     # of the old text, never shows a reader an empty file.

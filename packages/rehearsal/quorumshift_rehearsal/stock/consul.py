@@ -1,0 +1,16 @@
+"""Consul's servers, with load on the key-value store."""
+
+from __future__ import annotations
+
+from quorumshift_rehearsal.stock.autopilot import AutopilotServer
+
+
+class Consul(AutopilotServer):
+    name = "consul"
+    install = "micromamba install -c conda-forge consul"
+    ports = (8500, 8300, 8301, 8600)
+    path = "kv/{}"
+    read_query = "?raw&consistent"
+
+
+SERVER = Consul()

@@ -1,0 +1,110 @@
+"""What the servers of Consul and Nomad have in common: hashicorp/raft under one autopilot.
+
+A server joins the gossip pool, the leader lists it as a non-voter, and autopilot promotes it, even
+if it has died meanwhile. No setting of autopilot is changed here. The packages ``consul`` and
+``nomad`` say where the two differ.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.config.keys import LEARNERS, STATIC, TRANSFER, OwnKeys
+from quorumshift.domain.cluster.policy import Capabilities, Finding
+from quorumshift.servers.base import NodeApi, ServerKind
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+
+    from quorumshift.adapters.access import Access
+    from quorumshift.config.configuration import Configuration
+    from quorumshift.config.schema import Origin
+    from quorumshift.config.settings import Settings
+    from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
+    from quorumshift.probe.nodes import Nodes
+    from quorumshift.servers.base import AwsClients
+
+
+class AutopilotKind(ServerKind):
+    """The base of both kinds. Paths follow ``/v1/``; ``{gossip}`` is a server's host and port."""
+
+    title: str
+    """The product's name in a sentence."""
+    defaults: Mapping[str, Any]
+    """See ``OwnKeys.defaults``."""
+    oldest: tuple[int, int]
+    """The oldest supported release."""
+    transfers_from: tuple[int, int]
+    """The first release that can transfer leadership."""
+    transfer: tuple[str, str]
+    """The method and path of that call."""
+    join: str
+    """The path that makes a member join another server."""
+    leave = ""
+    """The path that makes a server leave the gossip pool and exit; empty: there is none."""
+    snapshot: str
+    """The path of a snapshot."""
+    rights: str
+    """The token that the functions need, for a sentence."""
+    rights_test: tuple[str, str]
+    """The method and path of a call that changes nothing, and needs the rights that reads and the
+    confirming write do not."""
+
+    manual = "docs/consul-nomad.md"
+    rejoins_on_empty_disk = False  # at its old address it votes at once, without its log
+    has_raft_check = True
+    gossips = True
+
+    def __init__(self) -> None:
+        self.full_capabilities = Capabilities(
+            self.name, 0, leadership_transfer=True, removal=True, automatic_promotion=True
+        )
+
+    @property
+    def own_keys(self) -> OwnKeys:
+        exclusive = {
+            "raft.without": "the capabilities of the other server kinds are known",
+            "raft.snapshot_days": "this server kind has no call for a snapshot",
+            "raft.tls": "this server kind connects without TLS",
+            "raft.secret": "this server kind takes no credentials",
+        }
+        return OwnKeys(exclusive=exclusive, defaults=self.defaults, check=self._check)
+
+    def _check(self, configuration: Configuration, origin: Origin) -> None:
+        raft = configuration.raft
+        if raft.voters != "all":
+            origin.refuse("raft.voters", f'must be "all": every server of {self.title} gets a vote')
+        if LEARNERS in raft.without:
+            origin.refuse("raft.without", f'can only have "{TRANSFER}" with {self.title}')
+
+    def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
+        from quorumshift.servers.autopilot.control import AutopilotRaft
+
+        capabilities = self.capabilities(settings.raft_without)
+        managed = settings.membership != STATIC
+        return AutopilotRaft(self, settings.raft_port, access, capabilities, managed=managed)
+
+    def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
+        from quorumshift.servers.autopilot.control import AutopilotSnapshots
+
+        return AutopilotSnapshots(self, settings.raft_port, access)
+
+    def more_peer_ports(self, configuration: Configuration) -> tuple[int, ...]:
+        return (configuration.raft.peer_port + 1,)  # gossip, as in the defaults of both
+
+    def raft_check(
+        self, options: Namespace, nodes: Nodes, access: Access
+    ) -> tuple[CheckedRaft, NodeApi]:
+        from quorumshift.servers.autopilot.control import AutopilotRaft
+
+        capabilities = self.capabilities(options.without or self.defaults.get("raft.without", ()))
+        client = AutopilotRaft(self, nodes.port, access, capabilities)
+        return client, NodeApi(self.manual, self.manual, blue_green=False)
+
+    def judge_container(
+        self, container: Mapping[str, Any], serving: Mapping[str, Any]
+    ) -> Iterable[Finding]:
+        from quorumshift.servers.autopilot.traps import judge_container
+
+        return judge_container(self, container, serving)

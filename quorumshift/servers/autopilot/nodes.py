@@ -1,0 +1,332 @@
+"""Observes Consul or Nomad servers: each one's ``agent/self``, and a confirmed member list.
+
+A leader lists a change of members as soon as it is in its own log, and neither ``?consistent`` nor
+autopilot's health waits for the commit. So the list is read at the leader before and after a write.
+If term and list are the same, the write lies behind the list's entry in one leader's log. Its
+success then proves that the list is committed, and that this leader was current.
+
+The write is one of autopilot's configuration, with a ``cas`` that never matches: it goes through
+the log, and changes nothing.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing
+from dataclasses import dataclass, replace
+from http import HTTPStatus
+from typing import Any, NamedTuple
+
+from quorumshift.adapters import http
+from quorumshift.adapters.access import Access
+from quorumshift.adapters.connection import CallFailed, Untrusted, endpoint, in_parallel, url_host
+from quorumshift.adapters.http import ConnectionPool, JsonResponse
+from quorumshift.domain.cluster.observation import (
+    Membership,
+    RaftMember,
+    RaftRole,
+    RaftView,
+    Report,
+)
+from quorumshift.servers.autopilot import AutopilotKind
+from quorumshift.servers.autopilot.traps import Version, dotted, read_version, skips, warnings
+from quorumshift.servers.statuses import (
+    NodeStatus,
+    NoStatus,
+    ip_address,
+    reports,
+    self_bootstrapped,
+    several_clusters,
+    tls_troubles,
+    unasked,
+    unconfirmed,
+    voters_of,
+    with_addresses,
+)
+
+NO_VOTE = "has no vote yet: autopilot gives it one when it has been stable for some seconds"
+_SELF = "agent/self"
+_NO_OP = f"operator/autopilot/configuration?cas={2**63 - 1}"
+_SERVER = re.compile(r"\{Suffrage:(\w+) ID:(\S+) Address:(\S+?)\}")
+"""One server of ``latest_configuration``, as Go prints it."""
+_PLAIN_AT_TLS = "HTTP request to an HTTPS server"
+_JOIN_HINT = "; correct bootstrap_expect and retry_join"
+_RAFT_PROTOCOL = 3
+"""Before it, a server's id is its address."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Agent(NodeStatus):
+    """One server's own status. Its ``members`` are empty until it has joined."""
+
+    non_voters: frozenset[str]
+    """The ids of the members without a vote."""
+    version: Version
+    raft_protocol: int
+    gossip: str
+    """Host and port at which others join it."""
+    expects: int
+    """Its ``bootstrap_expect``; 1 also stands for ``bootstrap``."""
+    leaves: bool
+    """Its ``leave_on_terminate``."""
+
+    @property
+    def leads(self) -> bool:
+        """Whether it claims to lead."""
+        return self.report.leader == self.report.raft_id
+
+    @property
+    def ids(self) -> frozenset[str]:
+        """The ids of the members that it knows, with or without a vote."""
+        return voters_of(self.members or ())
+
+
+@dataclass(frozen=True, slots=True)
+class Stranger(NoStatus):
+    """A response that is not this server's."""
+
+
+class Poll(NamedTuple):
+    """One observation. ``leader``: the server whose list is confirmed; ``None``: none is."""
+
+    view: RaftView
+    agents: Sequence[Agent] = ()
+    leader: Agent | None = None
+
+
+def read_agent(address: str, body: Mapping[str, Any], role: str) -> Agent:
+    """Parse ``agent/self``. Raises ``LookupError``, ``TypeError`` or ``ValueError``."""
+    top = {name.lower(): value for name, value in body.items()}  # Consul capitalises these
+    member, raft, own = top["member"], top["stats"]["raft"], top["stats"][role]
+    tags, listed = member["Tags"], raft["latest_configuration"]
+    servers = _SERVER.findall(listed)
+    if len(servers) != listed.count("{") or not listed.startswith("["):
+        raise ValueError("latest_configuration")
+    version = read_version(tags["build"])
+    if version is None:
+        raise ValueError("build")
+    members = tuple(
+        RaftMember(raft_id, ip_address(host) or host, RaftRole.VOTER)
+        for _, raft_id, at in servers
+        for host in endpoint(at)[:1]
+    )
+    others = {at: raft_id for _, raft_id, at in servers if raft_id != tags["id"]}
+    last = int(raft["last_log_index"])
+    report = Report(
+        raft_id=tags["id"],
+        term=int(raft["term"]),
+        leader=tags["id"] if raft["state"] == "Leader" else others.get(own["leader_addr"]),
+        last_index=last,
+        applied_index=min(last, int(raft["applied_index"])),  # it is read a moment later
+        voters=voters_of(members),
+    )
+    return Agent(
+        address,
+        "",
+        report,
+        members,
+        non_voters=frozenset(raft_id for suffrage, raft_id, _ in servers if suffrage != "Voter"),
+        version=version,
+        raft_protocol=int(raft["protocol_version"]),
+        gossip=f"{url_host(member['Addr'])}:{int(member['Port'])}",
+        expects=int(tags.get("bootstrap") or tags.get("expect") or 0),
+        leaves=bool((top.get("debugconfig") or top["config"])["LeaveOnTerm"]),
+    )
+
+
+class Agents:
+    """Queries a service's servers.
+
+    ``managed``: members will be changed, so the token must allow that. ``transfers``: leadership
+    will be moved. ``timeout``: seconds for one read.
+    """
+
+    def __init__(
+        self,
+        kind: AutopilotKind,
+        port: int,
+        access: Access,
+        *,
+        managed: bool,
+        transfers: bool,
+        timeout: float = 1.0,
+    ) -> None:
+        self._kind, self._port, self._access = kind, port, access
+        self._managed, self._transfers, self._timeout = managed, transfers, timeout
+        self._tested_token: str | None = None
+
+    def call(
+        self,
+        address: str,
+        method: str,
+        path: str,
+        seconds: float,
+        body: Mapping[str, object] | None = None,
+        pool: ConnectionPool | None = None,
+    ) -> JsonResponse:
+        """Send one request. Raises ``NotSent`` and ``NoReply``."""
+        request = (f"/v1/{path}", body or {}, seconds, self._access.security, method)
+        return http.post(address, self._port, *request, strict=False, pool=pool)
+
+    def ask(self, address: str, pool: ConnectionPool | None = None) -> Agent | NoStatus:
+        """Return the server's own status, or why it counts as unreachable."""
+        try:
+            response = self.call(address, "GET", _SELF, self._timeout, pool=pool)
+        except CallFailed as error:
+            untrusted = address if isinstance(error, Untrusted) else ""
+            return NoStatus(f"{address}: {error}", untrusted=untrusted)
+        seen = f"{address} answered {response}"
+        if response.status == HTTPStatus.FORBIDDEN:
+            return NoStatus(seen, denied=(address, response.message))
+        if _PLAIN_AT_TLS in response.message:
+            return NoStatus(seen, tls_at=address)
+        if response.status >= HTTPStatus.TOO_MANY_REQUESTS:
+            return NoStatus(seen)
+        try:
+            return read_agent(address, response.body, self._kind.name)
+        except (LookupError, TypeError, ValueError, AttributeError):
+            return Stranger(
+                f"{address} answered /v1/{_SELF} with HTTP {response.status}, and not as a "
+                f"{self._kind.title} server does"
+            )
+
+    def poll(self, addresses: Sequence[str]) -> Poll:
+        """Ask all addresses at once, then confirm the leader's list. Never raises."""
+        asked = tuple(dict.fromkeys(addresses))
+        if (view := unasked(asked, self._access.refresh)) is not None:
+            return Poll(view)
+        with closing(ConnectionPool()) as pool:
+            answers = in_parallel(lambda address: self.ask(address, pool), asked)
+            unreachable = [one for one in answers if isinstance(one, NoStatus)]
+            agents = _with_clusters([one for one in answers if isinstance(one, Agent)])
+            apart = self_bootstrapped([one for one in agents if one.members], _JOIN_HINT)
+            agents = [one for one in agents if one.address not in apart]
+            joined = [one for one in agents if one.members]
+            if len({one.cluster for one in joined}) > 1:
+                warning = several_clusters(joined, _JOIN_HINT)
+                return Poll(RaftView((), Membership.UNKNOWN, reports(agents), (warning,)))
+            limits = tuple(self._unsupported(agents, unreachable))
+            leader = self._leader(joined, asked, pool)
+            if leader is None:
+                failure = NoStatus("no server leads")
+            elif len(leader.ids) == 1 and unreachable:
+                failure = NoStatus(f"{leader.address} leads alone, and may be a cluster of its own")
+            else:
+                failure = self._confirm(leader, pool)
+        if leader is None or failure:
+            why = [one.why for one in (failure, *unreachable) if one]
+            if failure and any(failure.denied):
+                limits += (self._refusal([failure]),)
+            return Poll(replace(unconfirmed(agents, why, limits), other_cluster=apart), agents)
+        members, unknown = with_addresses(leader.members or (), agents)
+        found = {
+            one.address: replace(one.report, complaint=self._complaint(one, leader, agents))
+            for one in agents
+        }
+        risks = warnings([a for a in agents if a.report.raft_id in leader.ids], self._managed)
+        view = RaftView(
+            members, Membership.CONFIRMED, found, unknown, limits, apart, warnings=risks
+        )
+        return Poll(view, agents, leader)
+
+    def _leader(
+        self, agents: Sequence[Agent], asked: Sequence[str], pool: ConnectionPool
+    ) -> Agent | None:
+        """The server that leads in the highest term. If it was not asked, it is asked now."""
+        knowing = [one for one in agents if one.report.leader]
+        newest = max(knowing, key=lambda one: (one.report.term, one.leads), default=None)
+        if newest is None or newest.leads:
+            return newest
+        at = next(m.address for m in newest.members or () if m.raft_id == newest.report.leader)
+        found = None if at in asked else self.ask(at, pool)
+        leads = isinstance(found, Agent) and found.leads and newest.report.raft_id in found.ids
+        return found if leads else None
+
+    def _confirm(self, leader: Agent, pool: ConnectionPool) -> NoStatus | None:
+        """Return why the leader's list is not confirmed; ``None``: it is."""
+        address, token = leader.address, self._access.security.token
+        calls = [("PUT", _NO_OP, {"CleanupDeadServers": True})]
+        if (self._managed or self._transfers) and token != self._tested_token:
+            method, path = self._kind.rights_test
+            calls.append((method, path.format(gossip=leader.gossip), {}))
+        for method, path, body in calls:
+            try:
+                response = self.call(address, method, path, 2 * self._timeout, body, pool)
+            except CallFailed as error:
+                return NoStatus(f"a write at {address} failed: {error}")
+            seen = f"{address} answered {response} to {method} /v1/{path.partition('?')[0]}"
+            if response.status == HTTPStatus.FORBIDDEN:
+                return NoStatus(seen, denied=(address, response.message))
+            if not response.ok or (path == _NO_OP and response.message != "false"):
+                return NoStatus(seen)
+        self._tested_token = token
+        again = self.ask(address, pool)
+        if isinstance(again, NoStatus):
+            return again
+        if _claim(again) != _claim(leader):
+            return NoStatus(f"the term or the members changed during a write at {address}")
+        return None
+
+    def _complaint(self, agent: Agent, leader: Agent, agents: Sequence[Agent]) -> str:
+        """A version counts as wrong only against a majority, so that no new server can make the old
+        ones look unhealthy."""
+        far = [
+            one.version
+            for one in agents
+            if one.report.raft_id in leader.ids and skips(one.version, agent.version)
+        ]
+        if 2 * len(far) > len(leader.ids):
+            return (
+                f"runs {self._kind.title} {dotted(agent.version)}, more than two releases from "
+                f"{dotted(far[0])} of the others"
+            )
+        return NO_VOTE if agent.report.raft_id in leader.non_voters else ""
+
+    def _unsupported(
+        self, agents: Sequence[Agent], unreachable: Sequence[NoStatus]
+    ) -> Iterator[str]:
+        """Yield a sentence, with its remedy, for each trait that waiting does not change. A server
+        that is still joining refuses every token, so refusals count only if nobody accepts us."""
+        kind = self._kind
+        if not agents:
+            yield from tls_troubles(unreachable)
+            if denied := [one for one in unreachable if any(one.denied)]:
+                yield self._refusal(denied)
+            if stranger := next((one for one in unreachable if isinstance(one, Stranger)), None):
+                yield f"{stranger.why}. Correct raft.dialect or raft.port."
+            return
+        newest = max(agents, key=lambda one: one.version)  # one older task is a bad version
+        runs = f"{newest.address} runs {kind.title} {dotted(newest.version)}"
+        if newest.version < kind.oldest:
+            yield f"{runs}, and {dotted(kind.oldest)} is the oldest supported. Upgrade it first."
+        elif self._transfers and any(o.leads and o.version < kind.transfers_from for o in agents):
+            yield (
+                f"The leader's {kind.title} is older than {dotted(kind.transfers_from)}, so it "
+                'cannot transfer leadership. Set raft.without = ["transfer"].'
+            )
+        if all(one.raft_protocol < _RAFT_PROTOCOL for one in agents):
+            yield f"{runs} with an old Raft protocol. Set raft_protocol = {_RAFT_PROTOCOL} first."
+
+    def _refusal(self, denied: Sequence[NoStatus]) -> str:
+        lacks = "was refused" if self._access.known.token else "is missing"
+        return (
+            f"The ACL token {lacks}: {denied[0].why}. Put {self._kind.rights} into the key token "
+            f"of the nodes' secret (raft.secret); see {self._kind.manual}."
+        )
+
+
+def _claim(agent: Agent) -> tuple[object, ...]:
+    return agent.report.leader, agent.report.term, agent.members, agent.non_voters
+
+
+def _with_clusters(agents: Sequence[Agent]) -> list[Agent]:
+    """Name each server's cluster. None has an id, so lists that share a member are one cluster."""
+    clusters: list[frozenset[str]] = []
+    for agent in agents:
+        apart = [one for one in clusters if not one & agent.ids]
+        clusters = [*apart, agent.ids.union(*(one for one in clusters if one not in apart))]
+    return [
+        replace(agent, cluster=next((min(one) for one in clusters if one & agent.ids), ""))
+        for agent in agents
+    ]

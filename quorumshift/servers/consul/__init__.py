@@ -1,0 +1,29 @@
+"""The servers of Consul 1.7 and later, unmodified."""
+
+from __future__ import annotations
+
+from types import MappingProxyType
+
+from quorumshift.config.keys import TRANSFER
+from quorumshift.servers.autopilot import AutopilotKind
+
+
+class Consul(AutopilotKind):
+    name = "consul"
+    title = "Consul"
+    images = (name,)
+    # The tests have no Consul that can transfer leadership, so a team has to ask for it.
+    defaults = MappingProxyType(
+        {"raft.port": 8500, "raft.peer_port": 8300, "raft.without": [TRANSFER]}
+    )
+    oldest = (1, 7)
+    transfers_from = (1, 15)
+    transfer = ("POST", "operator/raft/transfer-leader")
+    join = "agent/join/{gossip}"
+    leave = "agent/leave"
+    snapshot = "snapshot"
+    rights = 'a token with operator = "write", and policy = "write" for agent_prefix ""'
+    rights_test = ("PUT", join)  # the leader joins itself
+
+
+KIND = Consul()

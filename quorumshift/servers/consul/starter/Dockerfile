@@ -1,0 +1,8 @@
+# The unmodified Consul. To upgrade, raise this version by at most two releases at a time.
+FROM hashicorp/consul:1.21.5
+COPY --chmod=755 start-server /usr/local/bin/
+
+# The server keeps its configuration and its data in the working directory.
+USER consul
+WORKDIR /consul
+ENTRYPOINT ["start-server"]

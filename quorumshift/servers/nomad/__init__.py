@@ -1,0 +1,24 @@
+"""The servers of Nomad 1.4 and later, unmodified."""
+
+from __future__ import annotations
+
+from types import MappingProxyType
+
+from quorumshift.servers.autopilot import AutopilotKind
+
+
+class Nomad(AutopilotKind):
+    name = "nomad"
+    title = "Nomad"
+    images = (name,)
+    defaults = MappingProxyType({"raft.port": 4646, "raft.peer_port": 4647})
+    oldest = (1, 4)
+    transfers_from = (1, 7)
+    transfer = ("PUT", "operator/raft/transfer-leadership")
+    join = "agent/join?address={gossip}"
+    snapshot = "operator/snapshot"
+    rights = "a management token"
+    rights_test = ("GET", "operator/raft/configuration")
+
+
+KIND = Nomad()

@@ -1,0 +1,214 @@
+"""Real Consul or Nomad servers on a loopback block of their own. No client agent ever runs."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import signal
+import time
+import uuid
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+import trustme
+
+from awsstage.core.block import take_block
+from awsstage.core.processes import Spawner
+from quorumshift import registry
+from quorumshift.adapters import http
+from quorumshift.adapters.access import Access, NodeCredentials
+from quorumshift.adapters.connection import CallFailed
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.servers.autopilot.control import AutopilotRaft
+from tests.servers.bench import leader, until
+
+ROOT = Path(__file__).parents[3]
+MANAGEMENT = "2b778dd9-f5f1-6f29-b4b4-9a5fa948757a"
+"""The tests' own token."""
+
+
+def program(name, version=""):
+    """The server's binary. Skips the test if it is missing."""
+    folder = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", ""), f"{name}-{version}", "bin")
+    found = shutil.which(name, path=folder if version else None)
+    return found or pytest.skip(f"{name} {version} is missing: run scripts/servers.sh")
+
+
+def consul(address, peers, slowness):
+    return {
+        "server": True,
+        "node_name": address.replace(".", "-"),
+        "client_addr": address,
+        "bootstrap_expect": len(peers),
+        "retry_join": peers,
+        "retry_interval": "200ms",
+        "ports": {"dns": -1, "serf_wan": -1},
+        "performance": {"raft_multiplier": slowness, "leave_drain_time": "100ms"},
+    }
+
+
+def nomad(address, peers, slowness):
+    return {
+        "name": address.replace(".", "-"),
+        "advertise": dict.fromkeys(("http", "rpc", "serf"), address),
+        "server": {
+            "enabled": True,
+            "raft_multiplier": slowness,
+            "bootstrap_expect": len(peers),
+            "server_join": {"retry_join": peers, "retry_interval": "200ms"},
+        },
+        "consul": {
+            "address": f"{address}:8500",
+            **dict.fromkeys(("auto_advertise", "server_auto_join", "client_auto_join"), False),
+        },
+    }
+
+
+class AutopilotBench:
+    """A ``RaftBench`` of real servers. Autopilot removes no dead one, so that the tests can."""
+
+    def __init__(self, name, directory, *, secured=False, version="", size=3, slowness=1):
+        """``secured``: with ACLs, and TLS with client certificates. ``slowness``: multiplies Raft's
+        timeouts."""
+        self._slowness = slowness
+        self.name, self.kind = name, registry.server_kind(name)
+        self.port = self.kind.defaults["raft.port"]
+        self._program, self._directory = program(name, version), directory
+        self._block, self._spawner, self.processes = take_block(), Spawner(), {}
+        self._authority = trustme.CA() if secured else None
+        self._access = self.access(MANAGEMENT if secured else "")
+        self.control = self.client(self._access)
+        self.voters = tuple(self._block.task(number) for number in range(size))
+        for address in self.voters:
+            self.boot(address, self.voters)
+
+    def access(self, token):
+        known = NodeCredentials(token=token)
+        if self._authority:
+            issued = self._authority.issue_cert("client.example")
+            known = replace(
+                known,
+                ca=self._authority.cert_pem.bytes().decode(),
+                certificate=issued.cert_chain_pems[0].bytes().decode(),
+                key=issued.private_key_pem.bytes().decode(),
+            )
+        access = Access(lambda: known, tls=bool(self._authority))
+        access.refresh()
+        return access
+
+    def client(self, access, **options):
+        capabilities = self.kind.capabilities(self.kind.defaults.get("raft.without", ()))
+        return AutopilotRaft(self.kind, self.port, access, capabilities, **options)
+
+    def wait_ready(self):
+        if self._authority and self.name == "nomad":
+            body = {"BootstrapSecret": MANAGEMENT}
+            until(self, "ACLs", lambda: self.call(self.voters[0], "POST", "acl/bootstrap", body))
+        self.wait_whole(self.voters)
+
+    def wait_whole(self, addresses):
+        """Wait until exactly these vote, and all know it."""
+
+        def whole():
+            view = self.control.observe(addresses)
+            ids = {member.raft_id for member in view.members}
+            well = [one for one in view.reports.values() if one.voters == ids and not one.complaint]
+            confirmed = view.membership is Membership.CONFIRMED
+            return confirmed and leader(view) and len(well) == len(ids) == len(addresses)
+
+        until(self, "a whole cluster", whole)
+
+    def boot(self, address, peers=(), version=""):
+        """Start a server. Without ``peers`` it waits until somebody joins it."""
+        settings = {
+            "data_dir": str(self._directory / address),
+            "bind_addr": address,
+            "disable_update_check": True,
+            "autopilot": {"cleanup_dead_servers": False, "server_stabilization_time": "1s"},
+            **{"consul": consul, "nomad": nomad}[self.name](address, list(peers), self._slowness),
+        }
+        file = self._directory / f"{address}.json"
+        file.write_text(json.dumps(settings | (self._secured(address) if self._authority else {})))
+        self.processes[address] = self._spawner.python(
+            "tests.servers.etcd.process",
+            program(self.name, version) if version else self._program,
+            "agent",
+            f"-config{'-file' if self.name == 'consul' else ''}={file}",
+            env={**os.environ, "CHECKPOINT_DISABLE": "1"},
+            log=self._directory / f"{address}.log",
+            cwd=ROOT,
+        )
+
+    def _secured(self, address):
+        authority, pair = self._directory / "ca.pem", self._directory / f"{address}.pem"
+        self._authority.cert_pem.write_to_path(authority)
+        issued = self._authority.issue_cert(address)
+        pair.write_bytes(issued.cert_chain_pems[0].bytes() + issued.private_key_pem.bytes())
+        files = {"ca_file": str(authority), "cert_file": str(pair), "key_file": str(pair)}
+        if self.name == "nomad":
+            tls = {"http": True, "verify_https_client": True, **files}
+            return {"acl": {"enabled": True}, "tls": tls}
+        tokens = {"master": MANAGEMENT, "agent": MANAGEMENT}
+        return {
+            "primary_datacenter": "dc1",
+            "acl": {"enabled": True, "default_policy": "deny", "tokens": tokens},
+            "ports": {"dns": -1, "serf_wan": -1, "http": -1, "https": self.port},
+            "verify_incoming_https": True,
+            **files,
+        }
+
+    def token(self, rules):
+        """A new token with these rules."""
+        at, name = self.voters[0], uuid.uuid4().hex
+        policy = {"Name": name, "Rules": rules}
+        if self.name == "nomad":
+            assert self.call(at, "PUT", f"acl/policy/{name}", policy)
+            token = {"Type": "client", "Policies": [name]}
+        else:
+            # It begins with the ACL system of older versions, which has no policies.
+            until(self, "policies", lambda: self.call(at, "PUT", "acl/policy", policy))
+            token = {"Policies": [{"Name": name}]}
+        secret = self.call(at, "PUT", "acl/token", token).body["SecretID"]
+        self.wait_whole(self.voters)
+        return secret
+
+    def call(self, address, method, path, body=None, seconds=2.0):
+        """The response if it is 200; otherwise ``None``."""
+        request = (f"/v1/{path}", body or {}, seconds, self._access.security, method)
+        try:
+            response = http.post(address, self.port, *request, strict=False)
+        except CallFailed:
+            return None
+        return response if response.ok else None
+
+    def write(self, key, value, via):
+        path = f"kv/{key}" if self.name == "consul" else f"var/{key}"
+        return bool(self.call(via, "PUT", path, {"Items": {"value": value}}))
+
+    def read(self, key, via):
+        found = self.call(via, "GET", f"kv/{key}?raw" if self.name == "consul" else f"var/{key}")
+        return found and found.body["Items"]["value"]
+
+    def spare(self, number):
+        return self._block.task(len(self.voters) + number)
+
+    def crash(self, address):
+        self.processes[address].kill()
+        self.processes[address].wait()
+
+    def freeze(self, address):
+        process = self.processes[address]
+        process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED)
+
+    def pause(self):
+        time.sleep(0.1)
+
+    def close(self):
+        for address in self.processes:
+            self.crash(address)
+            shutil.rmtree(self._directory / address, ignore_errors=True)
+        self._spawner.close()
+        self._block.lock.close()

@@ -1,0 +1,204 @@
+"""The client against real Consul and Nomad servers."""
+
+import gzip
+import subprocess
+
+import pytest
+
+from quorumshift import registry
+from quorumshift.adapters.access import Access
+from quorumshift.cli.main import main
+from quorumshift.domain.cluster.observation import Membership, RaftRole
+from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
+from quorumshift.servers.autopilot.control import AutopilotRaft, AutopilotSnapshots
+from quorumshift.servers.autopilot.nodes import NO_VOTE
+from tests.servers import test_contract as contract
+from tests.servers.autopilot.cluster import MANAGEMENT, program
+from tests.servers.bench import ids, leader, persist, standings, until
+
+AUTOPILOT = "operator/autopilot/configuration"
+
+
+@pytest.mark.parametrize(
+    "server", [pytest.param(one, marks=pytest.mark.seam(one)) for one in ("consul", "nomad")]
+)
+def test_the_list_is_confirmed_by_a_write_that_changes_no_setting(start, server):
+    bench = start(server, size=1)
+    (at,) = bench.voters
+    settings, before = bench.call(at, "GET", AUTOPILOT).body, bench.control.observe([at])
+
+    view = bench.control.observe([at])
+
+    assert (view.membership, view.unsupported) == (Membership.CONFIRMED, ())
+    assert view.reports[at].last_index > before.reports[at].last_index
+    assert bench.call(at, "GET", AUTOPILOT).body == settings
+    assert "bootstrap_expect" in " ".join(view.warnings)
+    # The others may be the real cluster.
+    assert bench.control.observe([at, bench.spare(0)]).membership is Membership.LOCAL
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "case",
+    [
+        contract.test_all_nodes_tell_one_story,
+        contract.test_members_that_do_not_exist,
+        contract.test_the_first_address_need_not_answer_and_one_must,
+        contract.test_the_leader_is_not_removed,
+    ],
+)
+def test_the_contract_without_changes(shared, case):
+    case(shared)
+
+
+@pytest.mark.slow
+def test_another_product_is_refused_by_name(shared):
+    other = {"consul": "nomad", "nomad": "consul"}[shared.name]
+    kind = registry.server_kind(other)
+    view = AutopilotRaft(kind, shared.port, Access(), kind.full_capabilities).observe(shared.voters)
+    assert view.membership is Membership.UNKNOWN
+    assert f"not as a {kind.title} server does. Correct raft.dialect" in view.unsupported[0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "case",
+    [
+        contract.test_a_dead_follower_is_seen_and_may_go_but_costs_no_healthy_one,
+        contract.test_another_voter_leads_after_the_leader_died,
+        contract.test_without_quorum_nothing_is_confirmed_and_nothing_changes,
+    ],
+)
+def test_the_contract_with_crashes(start, name, case):
+    case(start(name))
+
+
+@pytest.mark.slow
+def test_a_removal_that_is_not_committed_is_not_confirmed(start, name):
+    """The leader's lease lasts two seconds, in which it lists the removal and claims to lead."""
+    bench = start(name, slowness=4)
+    before = bench.control.observe(bench.voters)
+    at, gone = leader(before), contract.followers(bench)
+    for address in gone:
+        bench.crash(address)
+    bench.call(at, "DELETE", f"operator/raft/peer?id={ids(before)[gone[0]]}", seconds=0.3)
+
+    view = bench.control.observe([at])
+
+    assert view.reports[at].leader == ids(before)[at]
+    assert set(ids(view)) == {at, gone[1]}
+    assert view.membership is Membership.LOCAL
+    with pytest.raises(Transient):
+        bench.control.remove(ids(before)[gone[0]], [at])
+
+
+LEAST = {"consul": 'operator = "write"\nagent_prefix "" { policy = "write" }'}
+READ_ONLY = {
+    "consul": 'operator = "read"\nagent_prefix "" { policy = "read" }',
+    "nomad": 'operator { policy = "read" }\nagent { policy = "read" }',
+}
+
+
+@pytest.mark.slow
+def test_a_server_is_replaced_with_tls_and_the_least_rights(start, name, tmp_path):
+    bench = start(name, secured=True)
+    via, new = bench.voters, bench.spare(0)
+    no_changes = READ_ONLY[name].replace('"read"', '"write"', 1)
+    weak = [bench.token(READ_ONLY[name]), bench.token(no_changes), MANAGEMENT[:-1] + "b", ""]
+    for token in weak:
+        (refusal,) = bench.client(bench.access(token)).observe(via).unsupported
+        assert bench.kind.rights in refusal
+        assert token not in refusal if token else "is missing" in refusal
+    assert "only speaks TLS" in bench.client(Access()).observe(via).unsupported[0]
+    assert "not trusted" in bench.client(Access(tls=True)).observe(via).unsupported[0]
+    leads = leader(bench.control.observe(via))
+    with pytest.raises(SnapshotFailed, match="management token"):
+        list(AutopilotSnapshots(bench.kind, bench.port, bench.access(weak[0])).snapshot(leads, 9))
+
+    control = bench.client(bench.access(bench.token(LEAST[name]) if name in LEAST else MANAGEMENT))
+    assert bench.write("before", "1", via[0])
+    bench.boot(new)
+    persist(bench, lambda: control.admit(new, via))
+    control.admit(new, via)
+    view = control.observe([*via, new])
+    assert standings(view)[new] is RaftRole.VOTER
+    bench.wait_whole([*via, new])
+    old = leader(view)
+    if control.dialect.leadership_transfer:
+        persist(bench, lambda: control.transfer(ids(view)[new], via))
+        until(bench, "its lead", lambda: leader(control.observe([*via, new])) == new)
+    else:
+        with pytest.raises(ChangeRefused, match=r"raft\.without"):
+            control.transfer(ids(view)[new], via)
+        old = next(one for one in via if one != old)
+    persist(bench, lambda: control.remove(ids(view)[old], via))
+    control.remove(ids(view)[old], via)
+    assert set(ids(control.observe([*via, new]))) == {*via, new} - {old}
+    assert bench.read("before", new) == "1"
+    if bench.kind.leave:
+        assert bench.processes[old].wait(30) == 0
+
+    saved = tmp_path / "saved"
+    source = AutopilotSnapshots(bench.kind, bench.port, bench.access(MANAGEMENT))
+    leads = leader(control.observe([one for one in (*via, new) if one != old]))
+    saved.write_bytes(b"".join(source.snapshot(leads, 9)))
+    assert b"before" in gzip.decompress(saved.read_bytes())
+    inspect = ["operator"] * (name == "nomad") + ["snapshot", "inspect", saved]
+    subprocess.run([program(name), *inspect], check=True, capture_output=True)
+
+
+@pytest.mark.slow
+def test_a_non_voter_is_a_voter_with_a_complaint_and_a_lone_leader_is_left_out(start, name):
+    bench = start(name)
+    via, new, lone = bench.voters, bench.spare(0), bench.spare(1)
+    settings = {**bench.call(via[0], "GET", AUTOPILOT).body, "LastContactThreshold": "1ns"}
+    assert bench.call(via[0], "PUT", AUTOPILOT, settings)  # no server is healthy enough for a vote
+    bench.boot(new)
+    bench.boot(lone, [lone])
+    persist(bench, lambda: bench.control.admit(new, via))
+    until(bench, "its own cluster", lambda: bench.control.observe([*via, lone]).other_cluster)
+
+    view = bench.control.observe([*via, new, lone])
+
+    assert view.membership is Membership.CONFIRMED
+    assert standings(view) == dict.fromkeys([*via, new], RaftRole.VOTER)
+    assert {at: one.complaint for at, one in view.reports.items() if one.complaint} == {
+        new: NO_VOTE
+    }
+    with pytest.raises(Transient, match="no vote yet"):
+        bench.control.transfer(ids(view)[new], via)
+    with pytest.raises(ChangeRefused, match="cluster of its own"):
+        bench.control.admit(lone, via)
+    assert "different Raft clusters" in bench.control.observe([via[0], lone]).unknown[0]
+
+
+@pytest.mark.slow
+def test_raft_check_changes_members_and_names_the_traps(start, name, capsys):
+    bench = start(name)
+    bench.boot(bench.spare(0))
+    urls = [f"{address}:{bench.port}" for address in bench.voters]
+
+    code = main(["raft", "check", *urls, "--dialect", name, "--change", "--spare", bench.spare(0)])
+
+    page = " ".join(capsys.readouterr().out.split())
+    assert code == 0, page
+    assert "leave_on_terminate is off" in page
+    assert f"{bench.spare(0)} is no member any more" in page
+    assert ("and back" in page) == (name == "nomad")
+
+
+@pytest.mark.slow
+def test_a_nomad_that_skips_releases_is_unhealthy_and_the_others_are_not(start):
+    bench = start("nomad", version="1.7.7")
+    near, far = bench.spare(0), bench.spare(1)
+    bench.boot(near, version="1.9.7")
+    persist(bench, lambda: bench.control.admit(near, bench.voters))
+    bench.wait_whole([*bench.voters, near])
+    bench.boot(far, version="1.11.3")
+    persist(bench, lambda: bench.control.admit(far, bench.voters))
+
+    view = bench.control.observe([*bench.voters, near, far])
+
+    complaints = {at: one.complaint for at, one in view.reports.items() if one.complaint}
+    assert complaints == {far: "runs Nomad 1.11.3, more than two releases from 1.7.7 of the others"}
+    persist(bench, lambda: bench.control.transfer(ids(view)[near], bench.voters))
