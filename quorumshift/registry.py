@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 SERVERS = {
     "etcd": "quorumshift.servers.etcd",
     "http": "quorumshift.servers.http",
+    "nats": "quorumshift.servers.nats",
     "snaketron": "quorumshift.servers.snaketron",
     "zookeeper": "quorumshift.servers.zookeeper",
     "vault": "quorumshift.servers.vault",

@@ -1,0 +1,96 @@
+"""NATS JetStream 2.9.10 and later, unmodified."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from types import ModuleType
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.config.keys import OwnKeys
+from quorumshift.domain.cluster.policy import Capabilities, Finding, Policy
+from quorumshift.domain.errors import InvalidRequest
+from quorumshift.servers.base import NodeApi, ServerKind
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+
+    from quorumshift.adapters.access import Access
+    from quorumshift.config.configuration import Configuration
+    from quorumshift.config.settings import Settings
+    from quorumshift.ports.raft import CheckedRaft, RaftControl
+    from quorumshift.probe.nodes import Nodes
+    from quorumshift.servers.base import AwsClients
+
+
+class Nats(ServerKind):
+    name = "nats"
+
+    # Configuration
+
+    @property
+    def own_keys(self) -> OwnKeys:
+        from quorumshift.servers.nats.config import KEYS
+
+        return KEYS
+
+    # Running
+
+    full_capabilities = Capabilities(
+        name=name,
+        learners_at_a_time=0,
+        leadership_transfer=True,
+        removal=True,
+        automatic_promotion=True,
+    )
+
+    def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
+        from quorumshift.servers.nats.client import NatsClient
+        from quorumshift.servers.nats.control import NatsRaft
+
+        client = NatsClient(settings.raft_port, access)
+        return NatsRaft(client, settings.policy.trailing_entries, managed=settings.manages_members)
+
+    # Provisioning
+
+    def needs_libraries(self, configuration: Configuration) -> bool:
+        return True
+
+    # Doctor, probe and adoption
+
+    manual = "docs/nats.md"
+    rejoins_on_empty_disk = False  # its streams with one replica would come back empty
+    images = ("nats",)
+    has_raft_check = True
+
+    def raft_check(
+        self, options: Namespace, nodes: Nodes, access: Access
+    ) -> tuple[CheckedRaft, NodeApi]:
+        if nodes.spare:
+            raise InvalidRequest(
+                "--spare does not work with NATS: a server joins as soon as it runs, and cannot "
+                "join again after its removal"
+            )
+        try:
+            from quorumshift.servers.nats.client import NatsClient
+        except ImportError:
+            raise InvalidRequest("--dialect nats needs a library: pip install nats-py") from None
+        from quorumshift.servers.nats.control import NatsRaft
+
+        client, trailing = NatsClient(nodes.port, access), Policy().trailing_entries
+        raft = NatsRaft(client, trailing, managed=True, known=nodes.addresses)
+        return raft, NodeApi(self.manual, self.manual, blue_green=False)
+
+    def judge_container(
+        self, container: Mapping[str, Any], serving: Mapping[str, Any]
+    ) -> Iterable[Finding]:
+        from quorumshift.servers.nats.versions import judge_images
+
+        return judge_images(container, serving)
+
+    def checks(self) -> ModuleType:
+        from quorumshift.servers.nats import doctor
+
+        return doctor
+
+
+KIND = Nats()

@@ -1,0 +1,161 @@
+"""Sends requests to NATS servers as a user of the system account, with nats-py.
+
+Each call has its own connections: a function is frozen between invocations, and a server drops a
+client that misses its pings.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import ssl
+from collections.abc import AsyncIterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from nats import errors
+from nats.aio.client import Client
+
+from quorumshift.adapters.access import Access
+from quorumshift.adapters.connection import LONGEST_TEXT, endpoint, url_host
+from quorumshift.servers.nats.config import META_GROUP
+from quorumshift.servers.nats.replies import Json, Server, read_server
+from quorumshift.servers.statuses import NoStatus
+
+STEP_DOWN, REMOVE = "$JS.API.META.LEADER.STEPDOWN", "$JS.API.SERVER.REMOVE"
+MOVE = "$JS.API.ACCOUNT.STREAM.MOVE"
+"""Followed by the account and the stream."""
+_SERVER = "$SYS.REQ.SERVER"
+_QUERIES: Mapping[str, Json] = {
+    "JSZ": {"accounts": True, "streams": True, "consumer": True, "config": True, "limit": 1 << 30},
+    "HEALTHZ": {},
+    "ROUTEZ": {},
+}
+_MALFORMED = b"{"
+"""A request that every version rejects as invalid JSON. An empty one would move leadership."""
+_FAILURES = (OSError, errors.Error, ValueError, LookupError, TypeError, AttributeError)
+_DENIED = ("authorization violation", "permissions violation", "authentication expired")
+
+
+class NoAnswerError(Exception):
+    """A request that got no usable reply. It may have been carried out."""
+
+    def __init__(self, status: NoStatus) -> None:
+        super().__init__(status.why)
+        self.status = status
+
+
+@dataclass(frozen=True, slots=True)
+class NatsClient:
+    """Calls the servers on their client port. ``timeout``: seconds for one call to one server."""
+
+    port: int
+    access: Access
+    timeout: float = 2.0
+
+    def servers(
+        self, addresses: Sequence[str], rights: Sequence[str] = ()
+    ) -> list[Server | NoStatus]:
+        """Ask all addresses at once about themselves. ``rights``: subjects to which the user must
+        be allowed to publish; a server that denies one counts as unreachable."""
+
+        async def ask_all() -> list[Server | NoStatus]:
+            return await asyncio.gather(*(self._server(one, rights) for one in addresses))
+
+        return asyncio.run(ask_all())
+
+    def request(self, address: str, requests: Mapping[str, Json]) -> list[Json]:
+        """Send each body to its subject, and return the replies. Raises ``NoAnswerError``."""
+
+        async def send() -> list[Json]:
+            async with self._connected(address) as connection:
+                return await self._replies(connection, requests)
+
+        return asyncio.run(send())
+
+    def names(self, address: str, processes: Sequence[str]) -> list[str]:
+        """Ask these server processes for their names, through the server at ``address``. Raises
+        ``NoAnswerError``."""
+        replies = self.request(address, {f"{_SERVER}.{one}.ROUTEZ": {} for one in processes})
+        return [str(reply.get("server", {}).get("name")) for reply in replies]
+
+    async def _server(self, address: str, rights: Sequence[str]) -> Server | NoStatus:
+        try:
+            async with self._connected(address) as connection:
+                for subject in rights:
+                    await connection.publish(subject, _MALFORMED)
+                info = connection._server_info  # nats-py has no public way to the server's id
+                queries, version = dict(_QUERIES), connection.connected_server_version
+                if (version.major, version.minor, version.patch) >= (2, 10, 27):
+                    queries["RAFTZ"] = {"group": META_GROUP}
+                prefix = f"{_SERVER}.{info['server_id']}"
+                asked = {f"{prefix}.{name}": body for name, body in queries.items()}
+                return read_server(address, *await self._replies(connection, asked))
+        except NoAnswerError as error:
+            return error.status
+
+    async def _replies(self, connection: Client, requests: Mapping[str, Json]) -> list[Json]:
+        replies = []
+        for subject, body in requests.items():
+            payload = json.dumps(body).encode() if body else b""
+            reply = await connection.request(subject, payload, self.timeout)
+            replies.append(dict(json.loads(reply.data)))
+        return replies
+
+    @contextlib.asynccontextmanager
+    async def _connected(self, address: str) -> AsyncIterator[Client]:
+        """Connect to this server and no other. Raises ``NoAnswerError`` for every failure."""
+        host, port = endpoint(address, self.port)
+        known, security, connection = self.access.known, self.access.security, Client()
+        reported: list[Exception] = []
+
+        async def note(error: Exception) -> None:
+            reported.append(error)
+            if _is_denial(error):  # the server sends no reply after it
+                limit.reschedule(0)
+
+        try:
+            async with asyncio.timeout(self.timeout) as limit:
+                await connection.connect(
+                    f"nats://{url_host(host)}:{port}",
+                    name="quorumshift",
+                    error_cb=note,
+                    allow_reconnect=False,
+                    max_reconnect_attempts=1,
+                    reconnect_time_wait=0,
+                    tls=security.tls,
+                    tls_hostname=security.name or None,
+                    user=known.username or None,
+                    password=known.password or None,
+                    token=known.token or None,
+                )
+                yield connection
+                if reported:
+                    raise reported[0]
+        except _FAILURES as error:
+            raise NoAnswerError(self._why(address, (*reported, error)[0])) from None
+        finally:
+            with contextlib.suppress(*_FAILURES):
+                await asyncio.wait_for(connection.close(), 0.2)
+
+    def _why(self, address: str, error: Exception) -> NoStatus:
+        text = str(error).removeprefix("nats: ")[:LONGEST_TEXT]
+        if _is_denial(error):
+            return NoStatus(f"{address}: {text}", denied=(address, text))
+        if isinstance(error, errors.NoRespondersError):
+            text = "nobody answers the request"
+            return NoStatus(f"{address}: {text}", denied=(address, "not of the system account"))
+        if isinstance(error, ssl.SSLError) and not self.access.speaks_tls:
+            return NoStatus(f"{address}: it requires TLS", tls_at=address)
+        if isinstance(error, ssl.SSLCertVerificationError):
+            why = f"{address}: its certificate is not trusted ({error.verify_message})"
+            return NoStatus(why, untrusted=address)
+        if isinstance(error, TimeoutError):
+            return NoStatus(f"{address}: no answer in {self.timeout:g} s")
+        if isinstance(error, OSError | errors.Error):
+            return NoStatus(f"{address}: {text}")
+        return NoStatus(f"{address}: its answer is not understood ({error!r:.{LONGEST_TEXT}})")
+
+
+def _is_denial(error: Exception) -> bool:
+    return any(text in str(error).lower() for text in _DENIED)

@@ -1,0 +1,200 @@
+"""A NATS JetStream cluster, observed and changed as a user of the system account.
+
+How nats-server changes members (``server/jetstream_cluster.go``, and seen on 2.9.10 to 2.15.1):
+
+- A server that connects to the others gets a vote in the meta group by itself.
+- It removes any member on request, and gives its streams to others *without their data*. Replicas
+  catch up from their leader, but a stream with one replica comes back empty, and looks healthy. So
+  every stream is moved first. Only 2.15 can evacuate a server in one call; all can move a stream.
+- An unreachable server may come back with the only copy of a stream. So it is not removed while its
+  routes are open. They close as soon as its process ends; ``offline`` comes minutes later.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from quorumshift.domain.cluster.observation import Membership, RaftView, quorum
+from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.domain.text import comma_list
+from quorumshift.servers.changes import LOOK_AGAIN, READ_THE_LOG, refuse_if_leader
+from quorumshift.servers.nats import KIND
+from quorumshift.servers.nats.client import MOVE, REMOVE, STEP_DOWN, NatsClient, NoAnswerError
+from quorumshift.servers.nats.replies import Json, Replica, Server, raft_id_of
+from quorumshift.servers.nats.view import meta_leader, sole_copies, view_of
+from quorumshift.servers.statuses import NoStatus, unasked
+
+_RIGHTS_SECONDS = 300.0
+"""How long the user's rights count as tested."""
+_AT_ONCE = 10
+"""How many streams are copied at a time."""
+_NO_PEERS = 10005
+_NOT_YET = {10008, 10009, 10040, 10044, 10059, 10124, 10202, 10226}
+"""Error codes (``server/errors.json``): an election, a server or stream that is gone meanwhile, and
+a move or removal that is under way."""
+
+
+class _Cluster(NamedTuple):
+    """One observation with a confirmed member list. ``members``: those that answered, by id."""
+
+    view: RaftView
+    leader: Server
+    members: Mapping[str, Server]
+
+    def lists(self, raft_id: str) -> bool:
+        return any(one.raft_id == raft_id for one in self.view.members)
+
+
+class NatsRaft:
+    """Implements :class:`~quorumshift.ports.RaftControl`.
+
+    ``trailing``: how many entries a replica may be behind. ``managed``: whether servers are
+    removed, not restarted on their volumes. ``known``: addresses that every change asks too,
+    because one server alone confirms no member list.
+    """
+
+    dialect = KIND.full_capabilities
+
+    def __init__(
+        self, client: NatsClient, trailing: int, *, managed: bool, known: Sequence[str] = ()
+    ) -> None:
+        self._client, self._trailing, self._known = client, trailing, known
+        self._rights = (STEP_DOWN, f"{MOVE}.quorumshift.probe", *([REMOVE] if managed else ()))
+        self._managed, self._allowed_until = managed, 0.0
+
+    def observe(self, addresses: Sequence[str]) -> RaftView:
+        """Ask all addresses at once. Never raises."""
+        return self._observe(addresses)[0]
+
+    def why_unreachable(self, address: str) -> str:
+        """See ``ports.CheckedRaft``."""
+        (found,) = self._client.servers([address])
+        if isinstance(found, NoStatus):
+            return found.why
+        return "" if found.size else f"{address} runs no JetStream in a cluster, or was removed"
+
+    def admit(self, address: str, via: Sequence[str]) -> None:
+        """Do nothing, because a server joins by itself. Refuses one that cannot."""
+        _, servers = self._observe([address])
+        if any(not one.enabled for one in servers):
+            raise ChangeRefused(
+                f"Cannot admit {address}: its JetStream is off, as it is after a removal. Stop its "
+                "task; a new one needs a new server_name"
+            )
+
+    def promote(self, raft_id: str, via: Sequence[str]) -> None:
+        """Refuse: NATS has no learners."""
+        raise ChangeRefused(f"Cannot promote member {raft_id}: every member of NATS votes")
+
+    def transfer(self, raft_id: str, via: Sequence[str]) -> None:
+        """Have the meta leader step down, unless it is this member. NATS picks the successor."""
+        what = f"move leadership to member {raft_id}"
+        cluster = self._confirmed(what, via)
+        if not cluster.lists(raft_id):
+            raise ChangeRefused(f"Cannot {what}: it is no member. Look again, then plan anew")
+        if raft_id not in cluster.members:
+            raise Transient(f"Cannot {what}: it does not answer. {LOOK_AGAIN}")
+        if cluster.leader.raft_id != raft_id:
+            self._request(what, cluster.leader, {STEP_DOWN: {}})
+
+    def drain(self, raft_id: str, via: Sequence[str]) -> None:
+        """Begin to move the streams that only this member has to other servers."""
+        what = f"move the streams off member {raft_id}"
+        cluster = self._confirmed(what, via)
+        if raft_id not in cluster.members:
+            raise Transient(f"Cannot {what}: it does not answer. {LOOK_AGAIN}")
+        server = cluster.members[raft_id]
+        streams = sole_copies(server, cluster.members.values(), managed=self._managed)
+        self._move(what, cluster, server, streams)
+
+    def remove(self, raft_id: str, via: Sequence[str]) -> None:
+        """Move every stream off a member, and remove it. ``Transient`` until they have moved."""
+        what = f"remove member {raft_id}"
+        cluster = self._confirmed(what, via)
+        if not cluster.lists(raft_id):
+            return
+        refuse_if_leader(what, raft_id, cluster.view)
+        staying = cluster.members.keys() - {raft_id}
+        if len(staying) < quorum(len(cluster.view.members) - 1):
+            raise Transient(f"Cannot {what}: too few of the others answer. {LOOK_AGAIN}")
+        if server := cluster.members.get(raft_id):
+            self._evacuate(what, cluster, server)
+        elif self._may_be_connected(raft_id, cluster):
+            raise Transient(
+                f"Cannot {what}: it does not answer, but may still be connected, and may have "
+                f"the only copy of a stream. {LOOK_AGAIN}; if it stays so, stop its task"
+            )
+        self._request(what, cluster.leader, {REMOVE: {"peer_id": raft_id}})
+
+    def _may_be_connected(self, raft_id: str, cluster: _Cluster) -> bool:
+        """Whether a route of the leader may lead to this member. Version 2.9 does not name a
+        route's server, so each unknown one is asked through the leader."""
+        leader = cluster.leader
+        unknown = leader.routes - {one.process for one in cluster.members.values()}
+        try:
+            return raft_id in map(raft_id_of, self._client.names(leader.address, sorted(unknown)))
+        except NoAnswerError:
+            return True
+
+    def _evacuate(self, what: str, cluster: _Cluster, server: Server) -> None:
+        """Return if this server has no stream, and the others are whole without it."""
+        if streams := [one for one in server.replicas if not one.consumer]:
+            self._move(what, cluster, server, streams)
+            names = comma_list(one.title for one in streams[:_AT_ONCE])
+            raise Transient(f"Cannot {what} yet: it still has the {names}. {LOOK_AGAIN}")
+        if cluster.view.incomplete:
+            raise Transient(f"Cannot {what} yet: {cluster.view.incomplete[0]} {LOOK_AGAIN}")
+
+    def _move(
+        self, what: str, cluster: _Cluster, server: Server, streams: Sequence[Replica]
+    ) -> None:
+        """Start the next moves. NATS adds a replica, waits until it has caught up, and only then
+        drops this server's. The stream's consumers move with it."""
+        waiting = [one for one in streams if len(one.peers) < one.wanted]
+        waiting.sort(key=lambda one: one.wanted)  # the others may have no server to go to
+        room = max(0, _AT_ONCE - (len(streams) - len(waiting)))
+        source = {"server": server.name}
+        if moves := {f"{MOVE}.{one.account}.{one.stream}": source for one in waiting[:room]}:
+            self._request(what, cluster.leader, moves)
+
+    def _observe(self, addresses: Sequence[str]) -> tuple[RaftView, list[Server]]:
+        if view := unasked(addresses, self._client.access.refresh):
+            return view, []
+        addresses, now = list(dict.fromkeys(addresses)), time.monotonic()
+        rights = self._rights if now >= self._allowed_until else ()
+        answers = dict(zip(addresses, self._client.servers(addresses, rights), strict=True))
+        view = view_of(answers, self._trailing, managed=self._managed)
+        if rights and view.membership is Membership.CONFIRMED:
+            self._allowed_until = now + _RIGHTS_SECONDS
+        return view, [one for one in answers.values() if isinstance(one, Server)]
+
+    def _confirmed(self, what: str, via: Sequence[str]) -> _Cluster:
+        view, servers = self._observe([*via, *self._known])
+        leader = meta_leader(servers)
+        if view.unsupported:
+            raise ChangeRefused(f"Cannot {what}: {' '.join(view.unsupported)}")
+        if leader is None or view.membership is not Membership.CONFIRMED:
+            raise Transient(f"Cannot {what}: {' '.join(view.unknown)} {LOOK_AGAIN}")
+        listed = {one.raft_id for one in view.members}
+        members = {one.raft_id: one for one in servers if one.size and one.raft_id in listed}
+        return _Cluster(view, leader, members)
+
+    def _request(self, what: str, leader: Server, requests: Mapping[str, Json]) -> None:
+        try:
+            replies = self._client.request(leader.address, requests)
+        except NoAnswerError as error:
+            raise Transient(f"Cannot {what}: {error}. {LOOK_AGAIN}") from None
+        for subject, reply in zip(requests, replies, strict=True):
+            if not isinstance(error := reply.get("error"), dict):
+                continue
+            seen = f"Cannot {what}: NATS answered {subject} with {error.get('description')!r}"
+            if error.get("err_code") in _NOT_YET:
+                raise Transient(f"{seen}. {LOOK_AGAIN}")
+            if error.get("err_code") == _NO_PEERS:
+                raise ChangeRefused(
+                    f"{seen}. Another server needs the stream's placement tags and room for it, "
+                    "or the stream needs fewer replicas"
+                )
+            raise ChangeRefused(f"{seen}. {READ_THE_LOG}")

@@ -1,0 +1,42 @@
+"""Checks the settings with which ECS or a removal would cost a NATS cluster its servers."""
+
+from __future__ import annotations
+
+import re
+
+from quorumshift.config.keys import STATIC
+from quorumshift.doctor.checks import Checklist, PendingStacks, check
+from quorumshift.doctor.expected import Expected
+from quorumshift.doctor.queries import Facts
+from quorumshift.doctor.service import read_definition
+
+_NEEDS_QUORUM = re.compile(r"/healthz(?!\S*js-enabled)")
+"""``js-server-only`` too needs a meta leader in 2.9 and 2.10."""
+_FIXED_NAME = re.compile(r"(?:^| )--?(?:n|name|server_name)[ =]+[\w.-]+(?: |$)")
+
+
+@check("voters")
+def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
+    """Check the health check and the server's name in the revision that serves."""
+    definition = facts[read_definition].value
+    if definition is None:
+        return
+    for one in definition.containers:
+        if _NEEDS_QUORUM.search(one.health_command) and expected.raft.port in one.ports:
+            checks.fail(
+                f"health check of {one.name}",
+                "it fails while a stream catches up, and on every node when the quorum is lost; "
+                "ECS then stops the tasks, locked or not",
+                "deploy a revision that requests /healthz?js-enabled-only=true",
+            )
+    for one in definition.described.get("containerDefinitions") or ():
+        words = " ".join((*one.get("entryPoint", ()), *one.get("command", ())))
+        ports = {each.get("containerPort") for each in one.get("portMappings") or ()}
+        managed = expected.configuration.membership != STATIC
+        if managed and expected.raft.port in ports and _FIXED_NAME.search(words):
+            checks.fail(
+                "server name",
+                "the command gives every task the same one, and a removed name cannot join again",
+                "give each task a new name with its IP address in it, or keep the data on a volume "
+                'and set cluster.membership = "static"',
+            )

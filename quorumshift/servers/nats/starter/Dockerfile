@@ -1,0 +1,11 @@
+# The unmodified nats-server. To upgrade, raise this version by one minor release at a time.
+FROM public.ecr.aws/docker/library/nats:2.15.1-alpine
+COPY --chmod=755 start-server /usr/local/bin/
+
+# The server keeps its data in the working directory.
+RUN install -d -o 65532 -g 65532 -m 700 /var/lib/nats
+USER 65532:65532
+WORKDIR /var/lib/nats
+COPY nats.conf /etc/nats/nats.conf
+ENV NATS_CONFIG=/etc/nats/nats.conf
+ENTRYPOINT ["start-server"]

@@ -1,0 +1,222 @@
+"""Real NATS servers on a loopback block of their own."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import shutil
+import signal
+import threading
+import time
+from pathlib import Path
+
+import nats
+import pytest
+
+from awsstage.core.block import take_block
+from awsstage.core.processes import Spawner
+from quorumshift.adapters.access import Access, NodeCredentials, context
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.servers.nats.client import MOVE, REMOVE, STEP_DOWN, NatsClient
+from quorumshift.servers.nats.control import NatsRaft
+from tests.servers.bench import leader, until
+from tests.servers.etcd.cluster import ROOT, Authority
+
+PORT = 4222
+PASSWORD = "not-a-secret"
+RIGHTS = [
+    *(f"$SYS.REQ.SERVER.*.{query}" for query in ("JSZ", "HEALTHZ", "ROUTEZ", "RAFTZ")),
+    STEP_DOWN,
+    f"{MOVE}.*.*",
+    REMOVE,
+]
+"""The least rights, as docs/nats.md lists them."""
+STREAMS = {"three": 3, "one": 1}
+
+
+def binary(release=""):
+    """The nats-server of this Debian release, or else the one on the PATH."""
+    folder = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", ""), f"nats-server-{release}", "bin")
+    found = shutil.which("nats-server", path=folder if release else None)
+    return found or pytest.skip(f"nats-server {release} is missing: run scripts/servers.sh")
+
+
+async def ignore(_error):
+    pass
+
+
+def user(name, publish=None):
+    rights = {"permissions": {"publish": publish, "subscribe": "_INBOX.>"}} if publish else {}
+    return {"user": name, "password": PASSWORD, **rights}
+
+
+ACCOUNTS = {
+    "SYS": {"users": [user("guard", RIGHTS), user("reader", RIGHTS[:-1])]},
+    "APP": {"jetstream": "enabled", "users": [user("app")]},
+}
+
+
+class NatsBench:
+    """Three servers, as far a ``RaftBench`` as the reused cases need."""
+
+    def __init__(self, directory, program, *, secured=False):
+        self.directory, self.program = directory, program
+        self._block, self._spawner, self.processes = take_block(), Spawner(), {}
+        self.authority = Authority(directory) if secured else None
+        known = self.credentials("guard")
+        self.client = NatsClient(PORT, Access(lambda: known, tls=secured))
+        self.control = NatsRaft(self.client, 250, managed=True)
+        self.voters = tuple(self._block.task(number) for number in range(3))
+        for address in self.voters:
+            self.boot(address)
+
+    def credentials(self, name):
+        make = self.authority.credentials if self.authority else NodeCredentials
+        return make(username=name, password=PASSWORD)
+
+    def spare(self, number):
+        return self._block.task(len(self.voters) + number)
+
+    def boot(self, address, program=""):
+        configuration = {
+            "server_name": f"nats-{address}",
+            "listen": f"{address}:{PORT}",
+            "jetstream": {"store_dir": str(self.directory / address)},
+            "cluster": {
+                "name": "test",
+                "listen": f"{address}:6222",
+                "routes": [f"nats://{one}:6222" for one in self.voters],
+            },
+            "accounts": ACCOUNTS,
+            "system_account": "SYS",
+        }
+        if self.authority:
+            files = self.authority.options(address)
+            pair, ca = files["cert-file"], files["trusted-ca-file"]
+            tls = {"cert_file": pair, "key_file": pair, "ca_file": ca, "verify": True}
+            configuration["tls"] = tls
+        file = self.directory / f"{address}.conf"
+        file.write_text(json.dumps(configuration, indent=1))
+        self.processes[address] = self._spawner.python(
+            "tests.servers.etcd.process",
+            *(program or self.program, "--config", str(file)),
+            log=self.directory / f"{address}.log",
+            cwd=ROOT,
+        )
+
+    def running(self):
+        return [at for at, process in list(self.processes.items()) if process.poll() is None]
+
+    def view(self):
+        return self.control.observe(self.running())
+
+    def wait_whole(self, members=3):
+        """Return the first view in which so many members and all groups are healthy."""
+        seen = []
+
+        def whole():
+            seen[:] = [view := self.view()]
+            well = not view.incomplete and not any(r.complaint for r in view.reports.values())
+            counts = len(view.members) == len(view.reports) == members
+            return view.membership is Membership.CONFIRMED and counts and well and leader(view)
+
+        try:
+            until(self, "a whole cluster", whole)
+        except AssertionError:
+            raise AssertionError(f"not whole: {seen[0]}") from None
+        return seen[0]
+
+    def create_streams(self):
+        async def create(js):
+            for name, replicas in STREAMS.items():
+                await js.add_stream(name=name, subjects=[f"{name}.*"], num_replicas=replicas)
+                await js.add_consumer(name, durable_name="worker")
+            return True
+
+        self.wait_whole()
+        until(self, "the streams", lambda: self.as_app(self.voters[0], create))
+        self.wait_whole()
+
+    def holder(self):
+        """The address of the server with the stream ``one``."""
+        (found,) = (at for at, report in self.view().reports.items() if report.sole_copies)
+        return found
+
+    def as_app(self, via, work):
+        """What ``work`` returns for a JetStream context; ``None`` if it fails."""
+
+        async def run():
+            tls = context(self.credentials("app")) if self.authority else None
+            connection = nats.NATS()
+            try:
+                await connection.connect(
+                    f"nats://{via}:{PORT}",
+                    user="app",
+                    password=PASSWORD,
+                    tls=tls,
+                    error_cb=ignore,
+                    max_reconnect_attempts=1,
+                    reconnect_time_wait=0.05,
+                )
+                return await work(connection.jetstream(timeout=1))
+            except (nats.errors.Error, OSError):
+                return None
+            finally:
+                await connection.close()
+
+        return asyncio.run(run())
+
+    def keys(self, stream):
+        """All keys in a stream."""
+        found = []
+
+        async def read(js):
+            found[:] = (await js.stream_info(stream, subjects_filter=">")).state.subjects or ()
+            return True
+
+        until(self, "the stream's state", lambda: self.as_app(self.running()[-1], read))
+        return {subject.partition(".")[2] for subject in found}
+
+    @contextlib.contextmanager
+    def writing(self):
+        """Write to both streams meanwhile. Yields the acknowledged keys, by stream."""
+        acknowledged, done = {name: set() for name in STREAMS}, threading.Event()
+
+        async def load(js):
+            for _ in range(10):
+                for name, keys in acknowledged.items():
+                    key = str(time.monotonic_ns())
+                    await js.publish(f"{name}.{key}", b"x")
+                    keys.add(key)
+                await asyncio.sleep(0.01)
+
+        def run():
+            while not done.is_set():
+                self.as_app(self.running()[-1], load)
+
+        thread = threading.Thread(target=run)
+        thread.start()
+        try:
+            yield acknowledged
+        finally:
+            done.set()
+            thread.join()
+
+    def crash(self, address, how=signal.SIGKILL):
+        self.processes[address].send_signal(how)
+        self.processes[address].wait()
+
+    def freeze(self, address):
+        self.processes[address].send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.processes[address].pid, os.WSTOPPED)
+
+    def pause(self):
+        time.sleep(0.1)
+
+    def close(self):
+        for address in self.running():
+            self.crash(address)
+        self._spawner.close()
+        self._block.lock.close()

@@ -1,0 +1,23 @@
+"""Clusters of the oldest and the newest nats-server."""
+
+import contextlib
+
+import pytest
+
+from tests.servers.nats.cluster import NatsBench, binary
+
+
+@pytest.fixture
+def start(tmp_path):
+    """Starts a cluster that ends with the test."""
+    with contextlib.ExitStack() as benches:
+        yield lambda release="", **options: benches.enter_context(
+            contextlib.closing(NatsBench(tmp_path, binary(release), **options))
+        )
+
+
+@pytest.fixture(params=["bookworm", "sid"])
+def bench(request, start):
+    started = start(request.param)
+    started.create_streams()
+    return started

@@ -1,0 +1,80 @@
+"""Real servers with TLS and users: who may observe them, and what is said if we may not."""
+
+import json
+from dataclasses import asdict, replace
+
+import pytest
+
+from awsstage.core.block import take_block
+from quorumshift.adapters.access import Access
+from quorumshift.cli.main import main
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.errors import ChangeRefused
+from quorumshift.servers.nats.client import NatsClient
+from quorumshift.servers.nats.control import NatsRaft
+from tests.servers.bench import ids, leader
+from tests.servers.etcd import strangers
+from tests.servers.nats.cluster import PASSWORD, PORT
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("release", ["bookworm", "sid"])
+def test_what_is_wrong_with_user_or_certificates_is_said(start, release):
+    bench = start(release, secured=True)
+    before = bench.wait_whole()
+    good = bench.credentials("guard")
+
+    def adapter(known, *, managed=True, **how):
+        access = Access(lambda: known, **{"tls": True, **how})
+        return NatsRaft(NatsClient(PORT, access), 250, managed=managed)
+
+    for raft, says in (
+        (adapter(replace(good, password="hunter2")), "Authorization Violation"),
+        (adapter(replace(good, username="app")), "not of the system account"),
+        (adapter(replace(good, username="reader")), "$js.api.server.remove"),
+        (adapter(replace(good, ca="")), "The key ca in the nodes' secret"),
+        (adapter(good, name="nats.example"), "raft.tls_name"),
+        (adapter(good, tls=False), "Set raft.tls"),
+    ):
+        (limit,) = raft.observe(bench.voters).unsupported
+        assert says in limit
+        assert "hunter2" not in limit
+        assert PASSWORD not in limit
+        with pytest.raises(ChangeRefused):
+            raft.remove(ids(before)[bench.voters[0]], bench.voters)
+
+    after = adapter(replace(good, username="reader"), managed=False).observe(bench.voters)
+    assert after.membership is Membership.CONFIRMED
+    assert (leader(after), ids(after)) == (leader(before), ids(before))  # the probes did nothing
+
+
+@pytest.mark.slow
+def test_raft_check_moves_leadership_and_names_the_stream_with_one_replica(start, tmp_path, capsys):
+    bench = start(secured=True)
+    bench.create_streams()
+    (file := tmp_path / "secret.json").write_text(json.dumps(asdict(bench.credentials("guard"))))
+    urls = [f"https://{at}:{PORT}" for at in bench.voters]
+    command = ["raft", "check", *urls, "--dialect", "nats", "--secret-file", str(file), "--change"]
+    code, page = main(command), " ".join(capsys.readouterr().out.split())
+    assert code == 0, page
+    assert "OK leadership" in page
+    assert "stream APP/one" in page
+    assert main([*command, "--spare", bench.spare(0)]) == 2
+
+
+@pytest.mark.parametrize(
+    "greeting",
+    [b"", b"HTTP/1.1 400 Bad Request\r\n", b"INFO [\r\n", b"INFO []\r\n", b"INFO {}\r\nPONG\r\n"],
+)
+def test_a_stranger_is_unreachable(greeting):
+    def talk(connection):
+        connection.sendall(greeting)
+        while greeting and connection.recv(4096):
+            pass
+
+    block = take_block()
+    raft = NatsRaft(NatsClient(strangers.PORT, Access(), 0.3), 250, managed=True)
+    with block.lock, strangers.listening(block.task(0), talk):
+        view = raft.observe([block.task(0)])
+    assert (view.membership, view.reports) == (Membership.UNKNOWN, {})
+    assert block.task(0) in view.unknown[0]

@@ -1,0 +1,123 @@
+"""The adapter against real servers: what it confirms, and that no change costs a stream.
+
+The contract suite's other cases need learners, or terms, which version 2.9 does not report.
+"""
+
+import contextlib
+import signal
+
+import pytest
+
+from quorumshift.domain.cluster.observation import Membership, RaftRole
+from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.servers.nats.client import REMOVE, NoAnswerError
+from tests.servers import test_contract as contract
+from tests.servers.bench import ids, leader, persist, standings, until
+from tests.servers.nats.cluster import binary
+from tests.servers.test_contract import NOBODY, followers
+
+
+def depose(bench, address):
+    """Have another server lead, as the planner does before a removal."""
+    view = bench.view()
+    if leader(view) == address:
+        other = next(id_ for at, id_ in ids(view).items() if at != address and at in view.reports)
+        persist(bench, lambda: bench.control.transfer(other, bench.running()))
+    until(bench, "another leader", lambda: leader(bench.view()) not in (None, address))
+
+
+@pytest.mark.seam("nats")
+def test_all_servers_tell_one_story(start):
+    bench = start()
+    view = bench.wait_whole()
+    assert standings(view) == dict.fromkeys(bench.voters, RaftRole.VOTER)
+    assert {at: report.raft_id for at, report in view.reports.items()} == ids(view)
+    assert view.unknown == view.unsupported == ()
+
+    control, via = bench.control, bench.voters
+    control.remove(NOBODY, [bench.spare(0), *via])  # as good as gone
+    with pytest.raises(ChangeRefused, match=NOBODY):
+        control.transfer(NOBODY, via)
+    for nobody in ([bench.spare(0)], []):
+        for change in (control.transfer, control.drain, control.remove):
+            with pytest.raises(Transient, match=NOBODY):
+                change(NOBODY, nobody)
+    contract.test_the_leader_is_not_removed(bench)
+
+
+@pytest.mark.slow
+def test_a_restart_and_a_removal_keep_the_stream_with_one_replica(bench):
+    control, restarted = bench.control, bench.holder()
+    members = ids(bench.view())
+    assert bench.view().reports[restarted].sole_copies == ("stream APP/one",)
+    with bench.writing() as acknowledged:
+        persist(bench, lambda: control.drain(members[restarted], bench.voters))
+        until(bench, "the move", lambda: not bench.view().reports[restarted].sole_copies)
+        depose(bench, restarted)
+        bench.crash(restarted, signal.SIGTERM)
+        view = control.observe(bench.voters)
+        assert ids(view) == members
+        assert any("stream APP/three" in text for text in view.incomplete)
+        bench.boot(restarted)
+        bench.boot(bench.spare(0))
+        bench.wait_whole(4)
+
+        removed = bench.holder()
+        depose(bench, removed)
+        persist(bench, lambda: control.remove(members[removed], bench.running()))
+        assert set(ids(bench.wait_whole())) == {*members, bench.spare(0)} - {removed}
+    for stream, keys in acknowledged.items():
+        assert keys
+        assert keys - bench.keys(stream) == set()
+    assert bench.as_app(bench.spare(0), lambda js: js.consumer_info("one", "worker"))
+    with pytest.raises(ChangeRefused, match="after a removal"):
+        control.admit(removed, bench.running())
+
+
+@pytest.mark.slow
+def test_a_server_is_removed_only_when_its_process_has_ended(bench):
+    """Nobody reports its stream with one replica meanwhile."""
+    gone, control = bench.holder(), bench.control
+    depose(bench, gone)
+    members = ids(bench.wait_whole())
+    rest = [at for at in bench.voters if at != gone]
+    bench.freeze(gone)
+    assert control.observe(rest).incomplete[-1].endswith("did not report theirs.")
+    with pytest.raises(Transient, match="may still be connected"):
+        control.remove(members[gone], rest)
+    with pytest.raises(Transient, match="does not answer"):
+        control.transfer(members[gone], rest)
+    (healthy,) = set(rest) - {leader(control.observe(rest))}
+    with pytest.raises(Transient, match="too few"):
+        control.remove(members[healthy], rest)
+
+    bench.crash(gone)
+    persist(bench, lambda: control.remove(members[gone], rest))
+    until(bench, "the short stream", lambda: "2 replicas instead of 3" in str(bench.view()))
+    bench.boot(bench.spare(0))
+    assert set(ids(bench.wait_whole())) == {*rest, bench.spare(0)}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("release", ["bookworm", "sid"])
+def test_an_uncommitted_list_is_not_confirmed(start, release):
+    bench = start(release)
+    view = bench.wait_whole()
+    at, (one, two) = leader(view), followers(bench)
+    bench.freeze(one)
+    bench.freeze(two)
+    with contextlib.suppress(NoAnswerError):  # newer servers answer when it is committed
+        bench.client.request(at, {REMOVE: {"peer_id": ids(view)[one]}})
+    seen = bench.control.observe([at])
+    assert (set(ids(seen)), seen.membership) == ({at, two}, Membership.LOCAL)
+    with pytest.raises(Transient, match="no quorum confirmed"):
+        bench.control.remove(ids(view)[two], [at])
+
+
+@pytest.mark.slow
+def test_a_version_to_which_no_stream_can_move_is_unhealthy(start):
+    bench = start("trixie")
+    bench.wait_whole()
+    bench.boot(new := bench.spare(0), binary("sid"))
+    until(bench, "its report", lambda: new in bench.view().reports)
+    assert "first deploy 2.14.7" in bench.view().reports[new].complaint

@@ -1,0 +1,143 @@
+"""What follows from the servers' replies, in states that real servers hold only for a moment."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.servers.nats import KIND
+from quorumshift.servers.nats.replies import Peer, Replica, Server, raft_id_of
+from quorumshift.servers.nats.view import view_of
+from quorumshift.servers.statuses import NoStatus
+
+SILENT = NoStatus("no answer")
+
+
+def peer(name, **changes):
+    return replace(Peer(raft_id_of(name), name, True, False, 0.5, 0), **changes)
+
+
+B, C = peer("b"), peer("c")
+ORDERS = Replica("APP", "orders", "", 3, "a", (B, C), False)
+LOG = Replica("APP", "log", "", 1, "a", (), False)
+
+
+def view(*, managed=True, **changes):
+    """Of the servers a, b and c, led by a. ``changes``: name → its fields, or no status."""
+    usual = Server(
+        "", "", "", frozenset(), (2, 14, 7), "n", True, "a", 3, (B, C), (ORDERS,), "", None
+    )
+    answers = {}
+    for number, name in enumerate(dict.fromkeys((*"abc", *changes)), 1):
+        at, own = f"10.0.0.{number}", changes.get(name, {})
+        if own is not None:
+            answers[at] = own if own is SILENT else replace(usual, address=at, name=name, **own)
+    return view_of(answers, 250, managed=managed)
+
+
+def led(*peers, **changes):
+    return {"replicas": (replace(ORDERS, peers=peers, **changes),)}
+
+
+@pytest.mark.parametrize(
+    ("changes", "membership"),
+    [
+        ({"c": SILENT}, Membership.CONFIRMED),
+        ({"c": {"leader": "c"}}, Membership.CONFIRMED),
+        ({"a": SILENT}, Membership.UNKNOWN),
+        ({"b": SILENT, "c": {"leader": ""}}, Membership.LOCAL),
+        ({"a": {"peers": (B,), "size": 2}}, Membership.LOCAL),
+        ({"a": {"peers": (B, C, peer("d"))}}, Membership.LOCAL),
+    ],
+)
+def test_a_majority_must_name_the_leader_and_count_as_it_does(changes, membership):
+    assert view(**changes).membership is membership
+
+
+@pytest.mark.parametrize(
+    ("changes", "says"),
+    [
+        ({}, ""),
+        ({"a": led(B, peer("c", current=False, lag=2))}, ""),
+        ({"a": led(B, peer("c", current=False, lag=251))}, "251 entries behind"),
+        ({"a": led(B, peer("c", silent=4))}, "not heard"),
+        ({"a": led(B)}, "2 replicas instead of 3"),
+        ({"a": led(B, C, peer("d"))}, "4 replicas instead of 3"),
+        ({"a": led(B, C, leader="")}, "APP/orders has no leader"),
+        ({"b": led(leader="b")}, "led by both a and b"),
+        ({"c": {"replicas": ()}}, "on c that does not follow"),
+        ({"c": {"unready": "stream 'APP > log' is not current"}}, "APP > log"),
+        ({"a": {"replicas": ()}, "b": {"replicas": ()}, "c": SILENT}, "1 of the members"),
+    ],
+)
+def test_every_group_must_be_whole(changes, says):
+    found = view(**changes).incomplete
+    assert says in found[0] if says else found == ()
+
+
+@pytest.mark.parametrize(
+    ("third", "answer", "address", "says"),
+    [
+        (peer("n-10-0-0-3-t1"), SILENT, "10.0.0.3", ""),
+        (peer("ip-10-0-0-3.ec2.internal"), SILENT, "10.0.0.3", ""),
+        (peer("c", silent=9), SILENT, "c", "whether its task is gone"),
+        (peer("c", silent=9), None, "c", ""),
+        (peer("c"), None, "c", "no task of the service"),
+    ],
+)
+def test_a_running_task_is_never_taken_for_a_non_member(third, answer, address, says):
+    seen = view(a={"peers": (B, third)}, c=answer)
+    assert seen.members[2].address == address
+    assert says in seen.unknown[0] if says else seen.unknown == ()
+
+
+@pytest.mark.parametrize(
+    ("managed", "other", "in_memory", "moves"),
+    [
+        (True, (2, 15, 1), False, True),
+        (False, (2, 14, 8), False, True),
+        (False, (2, 15, 1), False, False),
+        (False, (2, 15, 1), True, True),
+    ],
+)
+def test_a_stream_on_a_volume_stays_during_an_upgrade(managed, other, in_memory, moves):
+    replicas = (ORDERS, replace(LOG, in_memory=in_memory))
+    seen = view(managed=managed, a={"replicas": replicas}, c={"version": other})
+    assert seen.reports["10.0.0.1"].sole_copies == (("stream APP/log",) if moves else ())
+
+
+@pytest.mark.parametrize(
+    ("changes", "says"),
+    [
+        ({"a": {"version": (2, 8, 4)}}, "2.9.10 or later is needed"),
+        ({"c": {"cluster": "other"}}, "different NATS clusters"),
+        ({name: {"size": 0} for name in "abc"}, "No server runs JetStream"),
+    ],
+)
+def test_what_waiting_cannot_mend_is_unsupported(changes, says):
+    (limit,) = view(**changes).unsupported
+    assert says in limit
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "volume", "verdict"),
+    [
+        ("2.12.4", "2.14.0-alpine", False, "ok"),
+        ("2.14", "2.15", False, "ok"),
+        ("2.9", "2.9", False, "ok"),
+        ("2.10.27", "2.10.1", False, "ok"),
+        ("2.10.27", "2.12.0", False, "warns"),
+        ("2.12.0", "2.11.9", False, "warns"),
+        ("2.14.6", "2.15.1", False, "refuses"),
+        ("2.14.6", "2.15.1", True, "warns"),
+        ("2.9.21", "2.10.0", False, "refuses"),
+        ("2.10.0", "2.9.21", True, "refuses"),
+        ("2.8.4", "2.8.4", False, "refuses"),
+        ("2.10.0", "latest", False, "unknown"),
+    ],
+)
+def test_a_change_of_the_image_is_judged(old, new, volume, verdict):
+    container = {"image": f"public.ecr.aws/docker/library/nats:{new}", "mountPoints": [{}] * volume}
+    found = KIND.judge_container(container, {"image": f"nats:{old}"})
+    said = ["refuses" if one.refuses else "warns" if one.fix else "ok" for one in found]
+    assert (said or ["unknown"]) == [verdict]
