@@ -252,7 +252,7 @@ class _Script:
             time.sleep(self._configuration.raft.stabilisation_seconds)
         self._move_leadership(old)
         self._voters = {*via, new} - {old}
-        remove = functools.partial(self._raft.remove, self._id(old), sorted(self._voters))
+        remove = functools.partial(self._raft.remove, self._id(old), [*sorted(self._voters), old])
         stops_first = self._now.observer.snapshot().leader == old
         if not stops_first:
             self._repeat(remove)
@@ -272,7 +272,9 @@ class _Script:
     def _move_leadership(self, old: str) -> None:
         if self._now.observer.snapshot().leader == old and self._can.leadership_transfer:
             to = max(_voters(self._now) - {old}, key=lambda one: one not in self._old)
-            self._repeat(lambda: self._raft.transfer(self._id(to), [old, to]))
+            self._repeat(
+                lambda: self._raft.transfer(self._id(to), [old, *sorted(_voters(self._now))])
+            )
             self._until(lambda: self._now.observer.snapshot().leader not in (old, None))
 
     def _id(self, address: str) -> str:

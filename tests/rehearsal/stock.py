@@ -5,12 +5,17 @@ python -m tests.rehearsal.stock vault one-service [good bad stopped leader]
 
 from __future__ import annotations
 
+import contextlib
 import json
 import sys
 from dataclasses import replace
 
 from awsstage.core.quick import import_moto
-from quorumshift_rehearsal.faults.table import parse_fault
+from quorumshift.config.keys import STATIC
+from quorumshift.config.settings import Settings
+from quorumshift.domain.errors import Transient
+from quorumshift.wiring import Wiring
+from quorumshift_rehearsal.faults.table import Action, parse_fault
 from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.rolling.deploying import Guarded, Outside
@@ -28,6 +33,28 @@ ACTS = {
 }
 """The new image's behaviour, the fault, and who deploys."""
 LONGEST_SECONDS = 420
+
+
+class _Injector(RollingInjector):
+    """Kills no task whose disk has the only copy of some data: nothing could save that, and the
+    deployment would end with ``DataLost``. The server moves it first."""
+
+    def _do(self, action, moment, step):
+        if action is Action.KILL_BLUE_LEADER and self._configuration.membership != STATIC:
+            settings = Settings.unprovisioned(self._configuration)
+            raft = Wiring(settings, lambda name, *_: self._world.client(name)).raft
+            drains = hasattr(raft, "drain")
+            wait_for(self._world, lambda: not drains or self._has_drained(raft), "a drain", 60)
+        super()._do(action, moment, step)
+
+    def _has_drained(self, raft):
+        tasks = [one.address for one in self._ecs.tasks() if one.wanted]
+        view = raft.observe(tasks)
+        report = view.reports.get(self._victims.blue_leader())
+        if report and report.sole_copies:
+            with contextlib.suppress(Transient):
+                raft.drain(report.raft_id, tasks)
+        return report and not report.sole_copies and not view.incomplete
 
 
 def play(server, shape, acts):
@@ -59,7 +86,7 @@ def _act(rehearsal, name):
     new = rehearsal.program.push(world, repository, name, f"2-{name}", behaviour).partition("@")[2]
     now = replace(now, request={"image": f"{repository}:{name}"})
     deploying = Guarded(now) if who == "ours" else Outside(now, name)
-    injector = RollingInjector(
+    injector = _Injector(
         world,
         now.configuration,
         now.ecs,

@@ -35,6 +35,7 @@ from quorumshift.domain.handover.rolling import Gate, Move, ServiceTasks, next_m
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.messages.notice import waits_between_nodes
 from quorumshift.domain.request.freeze import why_frozen
+from quorumshift.domain.text import comma_list
 from quorumshift.engines.rolling.fleet import ServiceState, Target
 from quorumshift.engines.rolling.records import (
     Record,
@@ -100,6 +101,8 @@ class Memory:
     """Why the version is bad."""
     fault_at: float = 0.0
     notified: tuple[str, ...] = ()
+    sole_copies: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """Raft id → what only this member had when it last answered."""
     voted: Mapping[str, float] = field(default_factory=dict)
     """Task → when it was first seen as a healthy voter; until it fails."""
     probation: float = 0.0
@@ -269,6 +272,8 @@ class Roller:
         fault = None if self.back or final else first_fault(seen) or _given_up(record, services)
         if fault is None and not self.back and seen.cluster and seen.cluster.unsupported:
             fault = _fault("ClusterUnsupported", " ".join(seen.cluster.unsupported), "")
+        if not self.back and not final and self.w.settings.manages_members:
+            fault = _data_lost(seen) or fault
         if fault is None and seen.at - memory.progress_at >= self.w.settings.node_minutes * 60:
             fault = _fault(
                 "NodeNotReplaced",
@@ -473,6 +478,14 @@ def _remember(
         memory = replace(memory, voters=voters, steady_since=seen.at)
     if (left := sum(len(one.outdated) for one in each)) != memory.left:
         memory = replace(memory, left=left, progress_at=seen.at)
+    if members := [node for node in facts.observation.nodes if node.raft_id]:
+        held = {
+            str(node.raft_id): names
+            for node in members
+            for before in [memory.sole_copies.get(str(node.raft_id))]
+            if (names := node.report.sole_copies if node.report else before)
+        }
+        memory = replace(memory, sole_copies=held)
     # One crash may be chance. If it is the version, the next one comes before the next release.
     voted = dict.fromkeys(voters, seen.at) | dict(memory.voted)
     lives = [seen.at - voted.pop(one.task) for one in seen.failures if one.task in voted]
@@ -495,6 +508,16 @@ def _given_up(record: Record, services: Sequence[ServiceState]) -> DeploymentAss
         if one.name in record.targets and (why := one.why_failed(record.targets[one.name].id)):
             cause = f"ECS gave up the deployment of {one.name}: {why}"
             return _fault("RolloutFailed", cause, "If the image is the cause, fix it.")
+    return None
+
+
+def _data_lost(seen: RollingObservation) -> DeploymentAssessment | None:
+    """The server may replace what is lost with an empty copy, and look healthy again."""
+    for node in seen.cluster.voters if seen.cluster else ():
+        names = seen.memory.sole_copies.get(str(node.raft_id))
+        if names and not (node.task or node.report):
+            cause = f"the task of {node.address} stopped with the only copy of {comma_list(names)}"
+            return _fault("DataLost", cause, "Restore that from a backup, with more replicas.")
     return None
 
 

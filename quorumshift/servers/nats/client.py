@@ -31,8 +31,6 @@ _QUERIES: Mapping[str, Json] = {
     "HEALTHZ": {},
     "ROUTEZ": {},
 }
-_MALFORMED = b"{"
-"""A request that every version rejects as invalid JSON. An empty one would move leadership."""
 _FAILURES = (OSError, errors.Error, ValueError, LookupError, TypeError, AttributeError)
 _DENIED = ("authorization violation", "permissions violation", "authentication expired")
 
@@ -54,13 +52,13 @@ class NatsClient:
     timeout: float = 2.0
 
     def servers(
-        self, addresses: Sequence[str], rights: Sequence[str] = ()
+        self, addresses: Sequence[str], probes: Mapping[str, Json]
     ) -> list[Server | NoStatus]:
-        """Ask all addresses at once about themselves. ``rights``: subjects to which the user must
-        be allowed to publish; a server that denies one counts as unreachable."""
+        """Ask all addresses at once about themselves. ``probes``: requests whose replies do not
+        matter; a server that denies one counts as unreachable."""
 
         async def ask_all() -> list[Server | NoStatus]:
-            return await asyncio.gather(*(self._server(one, rights) for one in addresses))
+            return await asyncio.gather(*(self._server(one, probes) for one in addresses))
 
         return asyncio.run(ask_all())
 
@@ -79,11 +77,11 @@ class NatsClient:
         replies = self.request(address, {f"{_SERVER}.{one}.ROUTEZ": {} for one in processes})
         return [str(reply.get("server", {}).get("name")) for reply in replies]
 
-    async def _server(self, address: str, rights: Sequence[str]) -> Server | NoStatus:
+    async def _server(self, address: str, probes: Mapping[str, Json]) -> Server | NoStatus:
         try:
             async with self._connected(address) as connection:
-                for subject in rights:
-                    await connection.publish(subject, _MALFORMED)
+                for subject, body in probes.items():
+                    await connection.publish(subject, json.dumps(body).encode())
                 info = connection._server_info  # nats-py has no public way to the server's id
                 queries, version = dict(_QUERIES), connection.connected_server_version
                 if (version.major, version.minor, version.patch) >= (2, 10, 27):

@@ -28,6 +28,12 @@ from quorumshift.servers.statuses import NoStatus, unasked
 
 _RIGHTS_SECONDS = 300.0
 """How long the user's rights count as tested."""
+_NOBODY = "quorumshift-probe"
+_PROBES: Mapping[str, Json] = {
+    STEP_DOWN: {"placement": {"cluster": _NOBODY}},
+    f"{MOVE}.{_NOBODY}.{_NOBODY}": {"server": _NOBODY},
+}
+"""Requests that test a right, and change nothing: they name what does not exist."""
 _AT_ONCE = 10
 """How many streams are copied at a time."""
 _NO_PEERS = 10005
@@ -61,7 +67,7 @@ class NatsRaft:
         self, client: NatsClient, trailing: int, *, managed: bool, known: Sequence[str] = ()
     ) -> None:
         self._client, self._trailing, self._known = client, trailing, known
-        self._rights = (STEP_DOWN, f"{MOVE}.quorumshift.probe", *([REMOVE] if managed else ()))
+        self._probes = {**_PROBES, **({REMOVE: {"peer_id": _NOBODY}} if managed else {})}
         self._managed, self._allowed_until = managed, 0.0
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
@@ -70,7 +76,7 @@ class NatsRaft:
 
     def why_unreachable(self, address: str) -> str:
         """See ``ports.CheckedRaft``."""
-        (found,) = self._client.servers([address])
+        (found,) = self._client.servers([address], {})
         if isinstance(found, NoStatus):
             return found.why
         return "" if found.size else f"{address} runs no JetStream in a cluster, or was removed"
@@ -163,10 +169,10 @@ class NatsRaft:
         if view := unasked(addresses, self._client.access.refresh):
             return view, []
         addresses, now = list(dict.fromkeys(addresses)), time.monotonic()
-        rights = self._rights if now >= self._allowed_until else ()
-        answers = dict(zip(addresses, self._client.servers(addresses, rights), strict=True))
+        probes = self._probes if now >= self._allowed_until else {}
+        answers = dict(zip(addresses, self._client.servers(addresses, probes), strict=True))
         view = view_of(answers, self._trailing, managed=self._managed)
-        if rights and view.membership is Membership.CONFIRMED:
+        if probes and view.membership is Membership.CONFIRMED:
             self._allowed_until = now + _RIGHTS_SECONDS
         return view, [one for one in answers.values() if isinstance(one, Server)]
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import (
     Membership,
@@ -65,9 +66,8 @@ def view_of(answers: Mapping[str, Server | NoStatus], trailing: int, *, managed:
     incomplete = _some(
         list(_incomplete(listed, len(members), trailing)), "There are {} more such findings."
     )
-    return RaftView(
-        members, Membership.CONFIRMED, reports, unknown, unsupported, incomplete=incomplete
-    )
+    view = RaftView(members, Membership.CONFIRMED, reports, unknown, unsupported)
+    return replace(view, incomplete=incomplete, warnings=_warnings(listed))
 
 
 def meta_leader(servers: Sequence[Server]) -> Server | None:
@@ -176,6 +176,13 @@ def _flaw(copies: Mapping[str, Replica], trailing: int) -> str:
         if why := _behind(peer, trailing) or ("" if follows else "does not follow its leader"):
             return f"has a replica on {peer.name} that {why}"
     return ""
+
+
+def _warnings(members: Sequence[Server]) -> dict[str, str]:
+    alone = {one.title for server in members for one in sole_copies(server, (), managed=True)}
+    seen = f"only one server has {and_list(_some(sorted(alone), '{} more'))}" if alone else ""
+    fix = "it is lost if that task crashes without a volume, so give it three replicas"
+    return {seen: fix} if alone else {}
 
 
 def _some(texts: Sequence[str], rest: str) -> tuple[str, ...]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from quorumshift.domain.handover.rolling import _Cluster
@@ -12,7 +14,7 @@ from quorumshift.usecases.own_checks import OwnChecks
 from tests.crash.campaign import run, tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling.scheduler import BAD, SHAPES
-from tests.crash.rolling.world import KINDS, ROLLING_ENGINES
+from tests.crash.rolling.world import KINDS, ROLLING_ENGINES, RollingWorld
 from tests.crash.slices import sliced
 
 PARTS, SEEDS = 24, 4
@@ -102,6 +104,24 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
 )
 def test_checks_freezes_and_crashes_hold_between_nodes(engine, faults, size, expected):
     assert ends(engine, faults, size) == expected.split()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("faults", "expected"), [("", "Deployed"), ("task@20", "RolledBack")])
+def test_a_task_that_dies_with_the_only_copy_fails_the_deployment(faults, expected, monkeypatch):
+    """The first tasks each have one. A removal moves it, as the real ones do."""
+    observe, first = RollingWorld._observe, set()
+
+    def with_sole_copies(world, addresses):
+        view = observe(world, addresses)
+        first.update(() if first else view.reports)
+        own = {at: replace(view.reports[at], sole_copies=(at,)) for at in first & {*view.reports}}
+        return replace(view, reports={**view.reports, **own})
+
+    monkeypatch.setattr(RollingWorld, "_observe", with_sole_copies)
+    monkeypatch.setattr("quorumshift.domain.handover.rolling._drain", lambda node: None)
+    assert ends("joining", faults) == [expected]
+    assert ends("static", faults) == ["Deployed"]  # its data outlive the task
 
 
 @pytest.mark.parametrize("part", sliced(PARTS))

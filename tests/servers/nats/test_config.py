@@ -1,0 +1,62 @@
+"""The starter's files, the rules for the configuration, and what ``doctor`` finds."""
+
+import re
+from dataclasses import replace
+
+import pytest
+
+from quorumshift import starter
+from quorumshift.config import load
+from quorumshift.doctor.checks import Checklist, CheckState
+from quorumshift.doctor.queries import Fact
+from quorumshift.doctor.service import Container, Definition, read_definition
+from quorumshift.domain.errors import InvalidConfiguration
+from quorumshift.servers.nats.doctor import check_containers
+from tests.config.files import ROOT
+from tests.doctor.accounts import EXPECTED
+from tests.servers.nats.cluster import RIGHTS
+
+FILES = starter.files("nats", "orders")
+
+
+@pytest.fixture
+def file(tmp_path):
+    (path := tmp_path / starter.CONFIGURATION).write_bytes(FILES[starter.CONFIGURATION])
+    return path
+
+
+def test_starter_and_page_name_the_rights_that_the_tests_run_with():
+    for text in (FILES["nats.conf"].decode(), (ROOT / "docs/nats.md").read_text()):
+        assert re.findall(r"\$(?:SYS|JS)\.[A-Z.*]+", text) == RIGHTS
+
+
+@pytest.mark.parametrize(
+    ("changed", "says"),
+    [
+        ({"raft.secret": ""}, "system account"),
+        ({"raft.voters": "odd"}, "every JetStream server votes"),
+        ({"raft.snapshot_days": 7}, "no call for a snapshot"),
+    ],
+)
+def test_what_cannot_work_is_refused(file, changed, says):
+    assert load(file).raft.port == 4222
+    with pytest.raises(InvalidConfiguration, match=says):
+        load(file, changed)
+
+
+@pytest.mark.parametrize(
+    ("health", "command", "fails"),
+    [
+        ("wget localhost:8222/healthz?js-enabled-only=true", "-js --name $HOSTNAME", []),
+        ("wget localhost:8222/healthz", "-js", ["health check of nats"]),
+        ("wget localhost:8222/healthz?js-server-only=true", "", ["health check of nats"]),
+        ("", "-js --name nats-1", ["server name"]),
+    ],
+)
+def test_the_doctor_finds_the_traps_of_a_revision(file, health, command, fails):
+    container = Container("nats", "nats", frozenset({4222}), None, {}, {}, health_command=health)
+    described = {"command": command.split(), "portMappings": [{"containerPort": 4222}]}
+    definition = Definition("", (container,), "", "", "", {"containerDefinitions": [described]})
+    checks, expected = Checklist("voters"), replace(EXPECTED, configuration=load(file))
+    check_containers.judge(checks, expected, {read_definition: Fact(definition)}, None)
+    assert [one.name for one in checks.group().checks if one.state is CheckState.FAIL] == fails
