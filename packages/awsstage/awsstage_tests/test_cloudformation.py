@@ -142,6 +142,13 @@ def test_a_document_is_given_as_it_is() -> None:
     assert hook == {"hookTargetArn": "f", "hookDetails": {"Any": [1, {"Thing": True}]}}
 
 
+def test_a_key_can_be_described(world: World, create: Create) -> None:
+    name, kms = unique("alias/key"), world.client("kms")
+    key = resource("KMS::Key", KeyPolicy={"Statement": []})
+    create({"Key": key, "Alias": resource("KMS::Alias", AliasName=name, TargetKeyId=ref("Key"))})
+    assert kms.describe_key(KeyId=name)["KeyMetadata"]["Enabled"]
+
+
 def test_alarms(world: World, create: Create) -> None:
     name = unique("alarm")
     alarm = resource(

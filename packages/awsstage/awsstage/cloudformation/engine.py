@@ -18,6 +18,7 @@ from awsstage.cloudformation.shapes import parameters
 from awsstage.core.loud import NotStaged
 from awsstage.core.patching import replace
 from awsstage.core.world import REGION, World
+from awsstage.core.wrapping import wrap
 
 
 class CloudFormationEngine:
@@ -39,6 +40,7 @@ class CloudFormationEngine:
         _patch_creation(parsing)
         _patch_failure()
         _patch_reading()
+        _patch_keys()
         update.install(self.world)
 
     def start(self) -> None:
@@ -227,3 +229,15 @@ def _patch_reading() -> None:
             return read(template)
 
     read = replace(Stack, "parse_template", parse_template, "template")
+
+
+def _patch_keys() -> None:
+    """moto keeps a template's key policy as an object, and then cannot describe the key."""
+    from moto.kms.models import KmsBackend
+
+    def create_key(original: Any, _: Any, policy: Any, *values: Any, **named: Any) -> Any:
+        text = json.dumps(policy) if isinstance(policy, dict) else policy
+        return original(text, *values, **named)
+
+    names = "self policy key_usage key_spec description tags multi_region origin"
+    wrap(KmsBackend, "create_key", names, create_key)
