@@ -39,7 +39,7 @@ from quorumshift_rehearsal.samples import ETCD
         (["--start", "schedule", "--build"], "build needs a version 2"),
         (["--outputt", "json"], "--outputt"),
         (["--config", "/nowhere/quorumshift.toml"], "/nowhere/quorumshift.toml"),
-        (["--service", "zookeeper"], "snaketron"),
+        (["--service", "zab"], "snaketron"),
         (["--service", "etcd", "--config", "x.toml"], "not allowed with argument --service"),
         (["--service", "etcd", "--contract", "legacy"], "has one only"),
         (["--service", "etcd", "--players", "10"], "the sample etcd has none"),

@@ -318,5 +318,5 @@ def test_the_dialect_is_chosen_by_name(block: Block) -> None:
     with listening(block.task(0), talk), pytest.raises(Transient):
         raft.admit("10.1.2.3", [block.task(0)])
     assert {"peerURLs": ["http://10.1.2.3:12380"], "isLearner": True} in told
-    with pytest.raises(InvalidConfiguration, match=r"'zookeeper' is not known; allowed: etcd"):
-        wired(settings("zookeeper"))
+    with pytest.raises(InvalidConfiguration, match=r"'zab' is not known; allowed: etcd"):
+        wired(settings("zab"))

@@ -6,6 +6,7 @@ from quorumshift import starter
 from quorumshift.config.reading import load
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.servers.zookeeper import KIND
+from tests.engines.rolling.accounts import RollingAccount
 
 SERVERS = "server.1=a:2888:3888;2181 server.2=b:2888:3888;2181 server.3=c:2888:3888;2181"
 
@@ -54,3 +55,13 @@ def test_a_file_that_cannot_work(tmp_path, old, new, why):
     file.write_text(text.replace(old, new))
     with pytest.raises(InvalidConfiguration, match=why):
         load(file)
+
+
+def test_a_service_for_each_node_is_recognised_by_its_ports(tmp_path):
+    account, file = RollingAccount("zk-1", "zk-2", "zk-3"), tmp_path / starter.CONFIGURATION
+    for name in ("zk-1", "zk-2", "zk-3"):
+        account.app_of(name)["portMappings"] = [{"containerPort": one} for one in (2888, 2181)]
+    assert account.init(file, "main/zk-1,zk-2,zk-3")[0] == 0
+    drafted = load(file)
+    assert (drafted.raft.dialect, drafted.service.port) == ("zookeeper", 2181)
+    assert (drafted.membership, drafted.peer_ports) == ("static", (2888,))
