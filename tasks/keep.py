@@ -10,7 +10,7 @@ from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.messages.notice import kept
 from quorumshift.domain.recovery.gaps import METRIC, cannot_observe
 from quorumshift.domain.text import as_json, page
-from tasks.wiring import answers_ping, patience, wiring
+from tasks.wiring import answers_ping, engine, patience, wiring
 
 
 @answers_ping
@@ -22,7 +22,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     w = wiring()
     try:
-        found = patience(context).call(w.periodic_reconciler.run)
+        found = patience(context).call(lambda: engine().run_periodic(w))
     except MissingResource:  # a new stack may create its service after the first call
         raise
     except Exception as error:

@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 import contextlib
-from functools import partial
 from typing import Any
 
 from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import TrafficAstray
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.outcome import failed, may_still_be_created
-from quorumshift.usecases.retries import RetryBudget, find_deployment
+from quorumshift.usecases.retries import deliver, find_deployment
 from tasks.wiring import answers_ping, wiring
-
-_RETRY_SECONDS = 45.0
-"""How long the function retries SNS. The state itself is not retried for that."""
 
 
 @answers_ping
@@ -32,10 +28,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     result = w.finalizer.after_failure(arn, since, known)
     measured = state.failure and state.failure.name == TrafficAstray.__name__  # in its cause
     now = result.standing if measured else w.traffic_meter.complete(result)
-    outcome = failed(w.settings.service, state, now, result.touched)
-    retries = RetryBudget(w.clock, w.clock.now() + _RETRY_SECONDS)
-    try:
-        retries.call(partial(w.notifier.publish, outcome.subject, outcome.message))
-    except Exception as error:  # noqa: BLE001 # see above
-        outcome = outcome.undelivered(error)
+    outcome = deliver(failed(w.settings.service, state, now, result.touched), w.notifier, w.clock)
     return {**to_json(outcome), "touched": result.touched}

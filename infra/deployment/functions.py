@@ -17,16 +17,19 @@ from constructs import Construct
 
 from infra import resources as imported_resources
 from infra.deployment.engine import EngineResources
-from infra.packaging.packages import Artifacts
+from infra.deployment.image_build import registry as image_registry
+from infra.packaging.packages import DATABASE_CA, Artifacts
 from infra.permissions.grants import (
     NETWORK_INTERFACES,
     TRACING,
+    Arns,
     Grants,
     allow,
     joined,
     not_by_its_code,
 )
 from infra.permissions.roles import accept, exact_role
+from infra.resources import TrafficResources
 from quorumshift import registry
 from quorumshift.config import Configuration
 from quorumshift.config.keys import TRANSFER
@@ -290,3 +293,23 @@ def _extra_actions(
         for name, actions in table.items() if applies else ():
             extra[name] += resolve(actions, engine)
     return extra
+
+
+def settings_of(
+    configuration: Configuration, arns: Arns, traffic: TrafficResources, snapshots: str
+) -> Settings:
+    """Return what all functions are told. ``snapshots``: the bucket's name, or empty."""
+    names, compares = configuration.names, configuration.compares_metrics
+    return Settings.of(
+        configuration,
+        deploy=arns.state_machine(names.deploy),
+        handover=arns.state_machine(names.handover),
+        topic=arns.topic(),
+        repository=f"{image_registry()}/{names.repository}",
+        listener=traffic.production_listener,
+        test_url=traffic.test_url(configuration) if traffic.dns_name else "",
+        balancer=traffic.balancer if compares else "",
+        target_groups=(traffic.blue.full_name, traffic.green.full_name) if compares else (),
+        snapshots=snapshots,
+        database_ca=DATABASE_CA if configuration.registry.certificates else "",
+    )

@@ -21,17 +21,16 @@ from infra.deployment.events import (
     ReconcileRules,
     UndeliveredEvents,
 )
-from infra.deployment.functions import Functions
-from infra.deployment.image_build import ImageBuild, registry
+from infra.deployment.functions import Functions, settings_of
+from infra.deployment.image_build import ImageBuild
 from infra.deployment.monitoring import Dashboard, NotificationTopic, OperatingAlarms
 from infra.deployment.state_machines import GitHubRole, GuardMachines
 from infra.deployment.storage import BootstrapTable, SnapshotBucket, evidence_log
 from infra.network import SecurityGroups
-from infra.packaging.packages import DATABASE_CA, Artifacts
+from infra.packaging.packages import Artifacts
 from infra.permissions.grants import Arns
 from infra.resources import NetworkResources, ServiceResources, TrafficResources, stack_properties
 from quorumshift.config import Configuration
-from quorumshift.config.settings import Settings
 from quorumshift.names import KEEP, RECONCILE, RELEASE_LOCKS, SLACK
 
 _SERVICE_EVENTS = (SERVICE_ACTION, "ECS Deployment State Change")
@@ -75,7 +74,7 @@ class GuardStack(Stack):
         evidence_log(self, configuration, adopted=configuration.adopt.service)
         days = configuration.raft.snapshot_days
         snapshots = SnapshotBucket(self, days).name if days else ""
-        settings = _settings(configuration, arns, snapshots)
+        settings = settings_of(configuration, arns, traffic, snapshots)
         functions = Functions(engine, artifacts, settings, {}, undelivered)
         by_name = functions.by_name
         if SLACK in by_name:
@@ -146,18 +145,3 @@ class GuardStack(Stack):
         for role in functions.node.children:
             if isinstance(role, iam.Role) and role.node.id != f"{RELEASE_LOCKS}Role":
                 role.node.add_dependency(locks)
-
-
-def _settings(configuration: Configuration, arns: Arns, snapshots: str) -> Settings:
-    names = configuration.names
-    return Settings.of(
-        configuration,
-        deploy=arns.state_machine(names.deploy),
-        handover=arns.state_machine(names.handover),
-        topic=arns.topic(),
-        repository=f"{registry()}/{names.repository}",
-        listener="",
-        test_url="",
-        snapshots=snapshots,
-        database_ca=DATABASE_CA if configuration.registry.certificates else "",
-    )

@@ -17,8 +17,8 @@ from infra.deployment.events import (
     WakeRules,
     WatchdogRules,
 )
-from infra.deployment.functions import Functions
-from infra.deployment.image_build import ImageBuild, registry
+from infra.deployment.functions import Functions, settings_of
+from infra.deployment.image_build import ImageBuild
 from infra.deployment.monitoring import (
     Dashboard,
     DeploymentAlarms,
@@ -27,7 +27,7 @@ from infra.deployment.monitoring import (
 )
 from infra.deployment.state_machines import GitHubRole, StateMachines
 from infra.deployment.storage import BootstrapTable, SnapshotBucket, evidence_log
-from infra.packaging.packages import DATABASE_CA, Artifacts
+from infra.packaging.packages import Artifacts
 from infra.permissions.grants import Arns
 from infra.resources import NetworkResources, ServiceResources, TrafficResources, stack_properties
 from quorumshift.config import Configuration
@@ -70,7 +70,7 @@ class DeploymentStack(Stack):
         evidence = evidence_log(self, configuration, adopted=adopted)
         days = configuration.raft.snapshot_days
         snapshots = SnapshotBucket(self, days).name if days else ""
-        settings = _settings(configuration, names, arns, traffic, snapshots)
+        settings = settings_of(configuration, arns, traffic, snapshots)
         functions, machines = self._workflows(artifacts, settings)
         if SLACK in functions.by_name:
             notifications.post_to(functions.by_name[SLACK], self._undelivered)
@@ -129,26 +129,3 @@ class DeploymentStack(Stack):
         }
         for name, value in values.items():
             CfnOutput(self, name, value=value)
-
-
-def _settings(
-    configuration: Configuration,
-    names: Names,
-    arns: Arns,
-    traffic: TrafficResources,
-    snapshots: str,
-) -> Settings:
-    compares = configuration.compares_metrics
-    return Settings.of(
-        configuration,
-        deploy=arns.state_machine(names.deploy),
-        handover=arns.state_machine(names.handover),
-        topic=arns.topic(),
-        repository=f"{registry()}/{names.repository}",
-        listener=traffic.production_listener,
-        test_url=traffic.test_url(configuration),
-        balancer=traffic.balancer if compares else "",
-        target_groups=(traffic.blue.full_name, traffic.green.full_name) if compares else (),
-        snapshots=snapshots,
-        database_ca=DATABASE_CA if configuration.registry.certificates else "",
-    )

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from quorumshift.ports.tasks import TaskDiscovery
     from quorumshift.ports.traffic import TrialRoute
     from quorumshift.usecases.hooks import HookInvocation
+    from quorumshift.usecases.periodic import PeriodicResult
     from quorumshift.usecases.stopping import DeploymentStopper
     from quorumshift.wiring import Wiring
 
@@ -114,6 +115,10 @@ class Engine:
     ) -> dict[str, Any]:
         """Run the function whose module in ``tasks/`` has this name. ``usual``: its handler."""
         return usual(event)
+
+    def run_periodic(self, w: Wiring) -> PeriodicResult:
+        """Do what the schedule calls for, and report the gaps. Raises ``Transient``."""
+        return w.periodic_reconciler.run()
 
     def discovery(self, w: Wiring) -> TaskDiscovery | None:
         """Build the adapter that lists the tasks. ``None``: that of one service, by task sets."""

@@ -4,13 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TypeVar
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
 
 from quorumshift.domain.deployment.progress import Deployment, Progress, overtaken
 from quorumshift.domain.errors import MissingResource, Transient
 from quorumshift.domain.text import one_line
 from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.ports.system import Clock
+
+if TYPE_CHECKING:
+    from quorumshift.domain.messages.outcome import Outcome
+    from quorumshift.ports.system import Notifier
 
 T = TypeVar("T")
 
@@ -20,6 +25,8 @@ RESERVE_SECONDS = 200.0
 IN_FLIGHT_SECONDS = 65.0
 """How long the function of ``CreateDeployment`` may still work after its execution was stopped: its
 last try, and none after it."""
+_DELIVERY_SECONDS = 45.0
+"""How long the last notification is retried. Its state is not retried for that."""
 PAUSE = 2.0
 """Seconds between two observations."""
 
@@ -104,3 +111,13 @@ def why_superseded(deployments: DeploymentReader, described: Deployment) -> str:
     if described.progress is Progress.RUNNING:  # CodeDeploy runs one at a time
         return ""
     return overtaken(described, other_deployment(deployments, described.id, described.undone_by))
+
+
+def deliver(outcome: Outcome, notifier: Notifier, clock: Clock) -> Outcome:
+    """Send an execution's last notification. Never raises: the returned cause says if it failed."""
+    retries = RetryBudget(clock, clock.now() + _DELIVERY_SECONDS)
+    try:
+        retries.call(partial(notifier.publish, outcome.subject, outcome.message))
+    except Exception as error:  # noqa: BLE001 # the execution must still reach its end
+        return outcome.undelivered(error)
+    return outcome

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from quorumshift.function_specs import FunctionSpec
     from quorumshift.ports.deployments import AlarmReader, NodeByNode
     from quorumshift.ports.raft import RaftControl
+    from quorumshift.usecases.periodic import PeriodicResult
     from quorumshift.usecases.stopping import DeploymentStopper
     from quorumshift.wiring import Wiring
 
@@ -91,6 +92,17 @@ class Rolling(Engine):
         from quorumshift.engines.rolling.states import HANDLERS
 
         return HANDLERS[name](wiring(), event, usual) if name in HANDLERS else usual(event)
+
+    def run_periodic(self, w: Wiring) -> PeriodicResult:
+        """The schedule alone is enough to guard every deployment."""
+        from quorumshift.engines.rolling.following import Follower
+        from quorumshift.engines.rolling.records import deployments_of
+
+        found = Follower(w, deployments_of(w), scheduled=True).run()
+        if found is None:
+            return super().run_periodic(w)
+        w.alerter.report_gaps(found.gaps, w.clock.now())
+        return found
 
     # Provisioning
 

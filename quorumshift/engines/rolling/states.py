@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
-from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
@@ -19,19 +18,17 @@ from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.deployment.budgets import ROOM_SECONDS
 from quorumshift.domain.deployment.marks import build_mark, mark_for
 from quorumshift.domain.deployment.marks import make_room as preempted_by
-from quorumshift.domain.deployment.poll import DeploymentDecision, embedded, poll_metrics
+from quorumshift.domain.deployment.poll import DeploymentDecision, poll_metrics
 from quorumshift.domain.errors import (
     DeploymentActive,
     DeploymentHeld,
     DeploymentRefused,
     InvalidRequest,
-    MissingResource,
     RollbackFailed,
 )
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.notice import kept
 from quorumshift.domain.messages.outcome import Outcome, deployed, failed, held, rolled_back
-from quorumshift.domain.recovery.gaps import METRIC, cannot_observe
 from quorumshift.domain.recovery.rollback import RollbackDecision
 from quorumshift.domain.request.request import CURRENT, PREVIOUS, REPLACE, Request
 from quorumshift.domain.text import and_list, as_json
@@ -59,7 +56,7 @@ from quorumshift.engines.rolling.roller import (
     RollingObservation,
     first_observation,
 )
-from quorumshift.usecases.retries import RetryBudget
+from quorumshift.usecases.retries import RetryBudget, deliver
 from quorumshift.usecases.starting import Preemption, PreemptionDecision
 from quorumshift.usecases.watching import RollbackStatus
 
@@ -491,11 +488,7 @@ def notify_failed(w: Wiring, event: Json, usual: Usual) -> Json:
         outcome = held(w.settings.service, state, now, ways_out(frozen))
     else:
         outcome = failed(w.settings.service, state, now, touched)
-    retries = RetryBudget(w.clock, w.clock.now() + _RETRY_SECONDS)
-    try:
-        retries.call(partial(w.notifier.publish, outcome.subject, outcome.message))
-    except Exception as error:  # noqa: BLE001 # the cause then says so
-        outcome = outcome.undelivered(error)
+    outcome = deliver(outcome, w.notifier, w.clock)
     return {**to_json(outcome), "touched": touched, "held": is_held}
 
 
@@ -534,37 +527,10 @@ def reconcile(w: Wiring, event: Json, usual: Usual) -> Json:
     found = RetryBudget(w.clock, w.clock.now() + _RETRY_SECONDS).call(follower.run)
     if found is None:
         return usual(event)
-    _notify(w, found.messages)
-    return {"started": "", "reason": " ".join((*found.actions, *found.failed))}
-
-
-def keep(w: Wiring, event: Json, usual: Usual) -> Json:
-    """The schedule. It alone is enough to guard every deployment."""
-    follower = Follower(w, deployments_of(w), scheduled=True)
-    try:
-        found = RetryBudget(w.clock, w.clock.now() + _RETRY_SECONDS).call(follower.run)
-    except MissingResource:  # a new stack may create its service after the first call
-        raise
-    except Exception as error:
-        _count_gaps(w, 1)
-        w.alerter.report_gaps([cannot_observe(str(error))], w.clock.now())
-        raise
-    if found is None:
-        return usual(event)
-    _count_gaps(w, len(found.gaps))
-    w.alerter.report_gaps(found.gaps, w.clock.now())
-    _notify(w, found.messages)
-    return dict(to_json(found))
-
-
-def _count_gaps(w: Wiring, gaps: int) -> None:
-    print(as_json(embedded(w.settings.service, w.clock.now(), {METRIC: gaps}), indent=None))
-
-
-def _notify(w: Wiring, messages: Sequence[str]) -> None:
-    if messages:
-        notification = kept(w.settings.service, messages)
+    if found.messages:
+        notification = kept(w.settings.service, found.messages)
         w.notifier.publish(notification.subject, notification.message)
+    return {"started": "", "reason": " ".join((*found.actions, *found.failed))}
 
 
 HANDLERS: Mapping[str, Callable[[Wiring, Json, Usual], Json]] = {
@@ -572,6 +538,6 @@ HANDLERS: Mapping[str, Callable[[Wiring, Json, Usual], Json]] = {
     for one in (
         *(validate_request, make_room, register_task_definition, verify_raft, save_snapshot),
         *(create_deployment, poll_deployment, stop_deployment, poll_rollback),
-        *(verify_outcome, verify_rollback, notify_failed, reconcile, keep),
+        *(verify_outcome, verify_rollback, notify_failed, reconcile),
     )
 }
