@@ -25,13 +25,36 @@ from quorumshift.domain.handover.locks import is_locked, is_pinned
 from quorumshift.domain.handover.rolling import Gate, ServiceTasks, next_move
 from quorumshift.domain.handover.steps import PathRow, Plan, PlanDecision, Step, StepKind
 from quorumshift.domain.text import and_list, one_line
-from quorumshift.report.forecast import NodeTurn, PlanPreview, PredictedOutcome
+from quorumshift.report.forecast import (
+    NodeTurn,
+    PlanPreview,
+    PredictedOutcome,
+    TaskLoss,
+    TaskLosses,
+)
 from quorumshift.report.nodes import NodeRow, Nodes, node_rows, node_table
-from quorumshift.report.plan import HEADS, LEGEND, columns, counted, labelled, row_cells, step_text
+from quorumshift.report.plan import (
+    HEADS,
+    LEGEND,
+    MEANINGS,
+    columns,
+    counted,
+    grid,
+    labelled,
+    row_cells,
+    step_text,
+)
 
 _MOVES_A_NODE = 20
 """More than a node needs. It ends a prediction that makes no progress."""
 _STARTS = "ECS starts a new task first."
+_LOSSES = (
+    "If one node died at that moment: how many more might fail, and what the deployment would do"
+)
+_MEANINGS = MEANINGS | {
+    "wait": "waits until ECS has replaced it, for at most deployment.node_minutes",
+    ".": "no member at that step",
+}
 _COLUMNS = ("#", "step", "voters", "learners", "leader", "quorum", "tolerance")
 
 
@@ -69,19 +92,35 @@ def preview_nodes(
         decision, reason = PlanDecision.DONE, "Only current tasks vote."
     needs_green = derive_facts(present, dialect, policy).needs_green
     imagined = (replace(node, role=RaftRole.NON_MEMBER) for node in future.imagined)
+    everybody = [node.address for node in (*present.nodes, *future.imagined) if node.task]
     return PlanPreview(
         goal=Colour.GREEN,
         safe=not stuck,
         imagined=tuple(node.address for node in future.imagined),
         plan=Plan(decision, step, reason, "", tuple(future.path), needs_green),
         outlook=PredictedOutcome.WAITS if stuck else PredictedOutcome.GOES_ON,
-        forecast=(),
+        forecast=tuple(_losses(row, everybody) for row in future.path),
         ending=None,
         observation=replace(present, nodes=(*present.nodes, *imagined)),
         dialect=dialect,
         policy=policy,
         order=tuple(future.order),
     )
+
+
+def _losses(row: PathRow, addresses: Sequence[str]) -> TaskLosses:
+    """No node begins while a member is missing, so the loss of any member is waited out."""
+    roles = dict.fromkeys(row.voters, RaftRole.VOTER) | dict.fromkeys(
+        row.learners, RaftRole.LEARNER
+    )
+    found = []
+    for address in addresses:
+        left = row.without(frozenset({address}))
+        outlook = PredictedOutcome.WAITS if address in roles else PredictedOutcome.GOES_ON
+        outlook = PredictedOutcome.QUORUM_LOST if left < 0 else outlook
+        role = roles.get(address, RaftRole.NON_MEMBER)
+        found.append(TaskLoss(address, role, left, address == row.leader, outlook))
+    return tuple(found)
 
 
 class _Future:
@@ -316,14 +355,16 @@ def as_text(prospect: PlanPreview, about: str, rows: Sequence[NodeRow], width: i
         [line for text in head for line in textwrap.wrap(one_line(text), width)],
         [line for name, text in facts.items() for line in labelled(name, text, width)],
         node_table(rows, prospect.imagined),
-        _table(found.path, nodes) if len(found.path) > 1 else [],
     ]
+    if len(found.path) > 1:
+        losses = grid(found.path, prospect.forecast, nodes, width, _LOSSES, _MEANINGS)
+        parts += [_table(found.path, nodes), losses]
     return "\n\n".join("\n".join(lines) for lines in parts if lines)
 
 
 def rows_of(prospect: PlanPreview) -> tuple[NodeRow, ...]:
     """Return the nodes of a plan, with those that it assumes."""
-    return node_rows(prospect.observation, prospect.policy, deploying=True)
+    return node_rows(prospect.observation, prospect.policy, deploying=True, node_by_node=True)
 
 
 def _table(path: Sequence[PathRow], nodes: Nodes) -> list[str]:

@@ -125,11 +125,13 @@ class NodeRow:
     """With rolling deployments: what its task runs, as ``family:number``."""
 
 
-def node_rows(seen: ClusterObservation, policy: Policy, *, deploying: bool) -> tuple[NodeRow, ...]:
-    """All nodes, in the order of their short names. ``deploying``: see ``unlocked_votes``."""
+def node_rows(
+    seen: ClusterObservation, policy: Policy, *, deploying: bool, node_by_node: bool = False
+) -> tuple[NodeRow, ...]:
+    """All nodes, in the order of their short names. The options are those of ``unlocked_votes``."""
     names = Nodes(seen)
     leader = health_of(seen, policy).leader
-    reasons = unlocked_votes(seen, policy, deploying=deploying)
+    reasons = unlocked_votes(seen, policy, deploying=deploying, node_by_node=node_by_node)
     nodes = {node.address: node for node in seen.nodes}
     return tuple(
         NodeRow(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from itertools import pairwise
 
 from quorumshift.domain import text as shown
@@ -110,7 +110,12 @@ MEANINGS = {
 
 
 def grid(
-    rows: Sequence[PathRow], forecast: Sequence[TaskLosses], nodes: Nodes, width: int
+    rows: Sequence[PathRow],
+    forecast: Sequence[TaskLosses],
+    nodes: Nodes,
+    width: int,
+    title: str = TITLE,
+    meanings: Mapping[str, str] = MEANINGS,
 ) -> list[str]:
     """Draw what the loss of each node (a column) would do at each step (a row), with title and
     legend. If the grid is wider than ``width``, it continues below."""
@@ -124,10 +129,10 @@ def grid(
         ["#", *(str(at) for at in range(len(rows)))],
         ["step", *(step_text(row.step, nodes) for row in rows)],
     ]
-    lines = textwrap.wrap(TITLE, width)
+    lines = textwrap.wrap(title, width)
     for at, block in enumerate(_blocks(some, width - sum(map(_width, heads)) - 1)):
         lines += [""] * bool(at) + columns(list(zip(*heads, *block, strict=True)), 2)
-    return lines + _legend({text for column in some for text in column[1:]}, width)
+    return lines + _legend({text for column in some for text in column[1:]}, meanings, width)
 
 
 def cell(death: TaskLoss) -> str:
@@ -158,12 +163,12 @@ def _width(column: Sequence[str]) -> int:
     return max(map(len, column))
 
 
-def _legend(cells: set[str], width: int) -> list[str]:
+def _legend(cells: set[str], meanings: Mapping[str, str], width: int) -> list[str]:
     used = {word for text in cells for word in text.removesuffix("~").split()}
     used |= {"~" for text in cells if text.endswith("~")}
     return [
         line
-        for word, text in MEANINGS.items()
+        for word, text in meanings.items()
         if word in used
         for line in textwrap.wrap(
             text, width, initial_indent=f"{word:<6}", subsequent_indent=" " * 6

@@ -112,8 +112,9 @@ def _cluster(
         unknown = {"cluster": None, "tasks": "", "nodes": None, "gaps": []}
         return {**unknown, "trouble": str(error)}, (), ""
     seen = look.cluster
-    nodes = node_rows(seen, cluster.policy, deploying=bool(deployment or look.busy))
-    if fleet := service.node_by_node:
+    fleet, deploying = service.node_by_node, bool(deployment or look.busy)
+    nodes = node_rows(seen, cluster.policy, deploying=deploying, node_by_node=fleet is not None)
+    if fleet:
         from quorumshift.cli.node_by_node import with_services
 
         nodes = with_services(service, fleet.services(), nodes)

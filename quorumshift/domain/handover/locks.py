@@ -147,11 +147,16 @@ def unneeded_locks(observation: ClusterObservation, policy: Policy) -> tuple[Nod
 
 
 def unlocked_votes(
-    observation: ClusterObservation, policy: Policy, *, deploying: bool = False
+    observation: ClusterObservation,
+    policy: Policy,
+    *,
+    deploying: bool = False,
+    node_by_node: bool = False,
 ) -> dict[str, str]:
     """The voters without a lock: address → why, as a clause.
 
     ``deploying``: a deployment is in progress, which needs only a quorum of the votes locked.
+    ``node_by_node``: it is a rolling one, which locks all but the vote that it replaces.
     """
     complaints = health_of(observation, policy).complaints
     found = {}
@@ -164,6 +169,10 @@ def unlocked_votes(
             found[node.address] = "the task has stopped"
         elif complaint := complaints.get(node.address):
             found[node.address] = f"only healthy votes are locked, and {node.address} {complaint}"
+        elif deploying and node_by_node and len(locked(observation)) < observation.desired:
+            found[node.address] = (
+                "its task was released to be replaced, or has only just got its vote"
+            )
         else:
             found[node.address] = _why_no_lock(observation, policy, deploying)
     return found

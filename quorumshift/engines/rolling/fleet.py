@@ -81,9 +81,18 @@ class ServiceState:
     def why_failed(self, deployment: str) -> str:
         """Why ECS's circuit breaker or alarms gave this deployment up; empty: they did not."""
         for one in self._deployments:
-            if one["id"] == deployment and one.get("rolloutState") == "FAILED":
-                return str(one.get("rolloutStateReason") or "ECS gave no reason")
-        return ""
+            if one["id"] == deployment:
+                failed = one.get("rolloutState") == "FAILED"
+                return str(one.get("rolloutStateReason") or "ECS gave no reason") if failed else ""
+        # It is not listed once it has no tasks, but the service's events still name it.
+        mark = f"(deployment {deployment}) deployment failed: "
+        events = (str(one.get("message")) for one in self.described.get("events") or ())
+        return next((text.partition(mark)[2] for text in events if mark in text), "")
+
+    def has_known(self, target: Target) -> bool:
+        """Whether this description is from after the start of that deployment."""
+        listed = any(one["id"] == target.id for one in self._deployments)
+        return listed or self.primary.at > target.at or bool(self.why_failed(target.id))
 
     @property
     def _deployments(self) -> Sequence[Mapping[str, Any]]:

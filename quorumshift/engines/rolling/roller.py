@@ -163,6 +163,10 @@ class Roller:
         if not self.back:
             seen, record = self._follow_targets(seen, record, services)
             if record.status is not Status.RUNNING:
+                if record.ended_by is EndedBy.ENGINE:  # perhaps before any poll saw why
+                    seen = _with_failures(
+                        seen, record, fleet.failures_of(record.targets, fleet.listings())
+                    )
                 return self._ended(seen, record), 0
             seen = self._gather(seen, record)
         read = fleet.listings()
@@ -207,7 +211,7 @@ class Roller:
         self, seen: RollingObservation, record: Record, services: Sequence[ServiceState]
     ) -> tuple[RollingObservation, Record]:
         """Take in services that were updated late, and notice a rollback or a second deployment."""
-        known = dict(seen.memory.targets)
+        known, waited = dict(seen.memory.targets), seen.at - record.began
         late = {
             name: one
             for name, one in unsettled(services).items()
@@ -223,7 +227,7 @@ class Roller:
                 continue
             if primary.id == target.id:
                 known[service.name] = target
-            elif service.name in known or seen.at - record.began >= _LAG_SECONDS:
+            elif service.name in known or service.has_known(target) or waited >= _LAG_SECONDS:
                 return seen, self._turned(record, service, target)
         return replace(seen, memory=replace(seen.memory, targets=known)), record
 

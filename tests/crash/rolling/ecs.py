@@ -9,6 +9,7 @@ from tests.crash.rolling.scheduler import CRASHED, Scheduler
 from tests.crash.service import Task, TaskSet
 from tests.sample import ACCOUNT, SETTINGS
 
+WHY = "it was given up."
 SERVICES = f"arn:aws:ecs:us-east-1:{ACCOUNT}:service/{SETTINGS.cluster}"
 
 
@@ -67,6 +68,11 @@ class RollingAws(Aws):
                 "maximumPercent": scheduler.shape.most,
                 "deploymentCircuitBreaker": breaker,
             },
+            "events": [
+                {"message": f"(service {name}) (deployment {one.id}) deployment failed: {WHY}"}
+                for one in scheduler.made
+                if one in scheduler.broken and one.group == name
+            ],
             "deployments": [self._deployment(one) for one in (primary, *reversed(older))],
         }
 

@@ -124,6 +124,22 @@ def test_a_task_that_dies_with_the_only_copy_fails_the_deployment(faults, expect
     assert ends("static", faults) == ["Deployed"]  # its data outlive the task
 
 
+@pytest.mark.parametrize(
+    ("faults", "cause"),
+    [
+        ("stop:deployment@4", "the service sample was rolled back"),
+        ("bad:crashes@0 breaker@0 outage:lambda@4+200", "stopped; the last one: Essential"),
+    ],
+)
+def test_a_rollback_by_ecs_before_the_first_poll_is_reported_at_once_with_its_cause(faults, cause):
+    world = RollingWorld(read(faults, KINDS), engine="rolling:double")
+    assert world.run().wrong == ()
+    polled = next(one.at for one in world.calls.made if one.by == "PollDeployment")
+    at, _, text = next(one for one in world.aws.messages if "rolling back" in one[1])
+    assert at - polled < 10
+    assert cause in " ".join(text.split())
+
+
 @pytest.mark.parametrize("part", sliced(PARTS))
 def test_schedules_of_several_end_safely(part, record_property):
     found = tally_of_seeds(range(part * SEEDS, (part + 1) * SEEDS), ROLLING_ENGINES)

@@ -54,6 +54,15 @@ def held(cluster):
     return open_
 
 
+def test_plan_shows_what_a_loss_would_cost_and_status_why_a_voter_has_no_lock(cluster):
+    at = cluster("static")
+    assert re.search(r"release b2 +LOST~ +0 wait +LOST", at.run(0, "plan"))
+    at.run(0, f"{DEPLOY} --approval-at before-handover --wait-until handover-approval")
+    task = at.world.service.tasks[0]
+    task.locked_until = None
+    assert "was released to be replaced" in " ".join(at.run(0, "status").split())
+
+
 @pytest.mark.parametrize("shape", SHAPES)
 def test_plan_foretells_the_steps_that_the_deployment_does(cluster, shape):
     at = cluster(shape)
@@ -69,6 +78,8 @@ def test_plan_foretells_the_steps_that_the_deployment_does(cluster, shape):
     assert [turn["address"] for turn in plan["order"]] == ["10.0.0.2", "10.0.0.3", "10.0.0.1"]
     lowest = min(row["tolerance"] for row in plan["plan"]["path"])
     assert lowest == (0 if SHAPES[shape].stops_first else 1)
+    fates = {loss["outlook"] for losses in plan["forecast"] for loss in losses}
+    assert ("quorumLost" in fates) is SHAPES[shape].stops_first
     assert (done["nodeByNode"]["replaced"], at.revisions()) == (3, NEW)
 
 
