@@ -142,6 +142,9 @@ class RollingWatcher(Watcher):
     def _judge_gates(self, did: str) -> None:
         """A swap that has begun is finished first, and its new voter is checked after that."""
         world, service = self.world, self.world.service
+        polls = (one.by for one in reversed(world.calls.made) if one.by.startswith("Poll"))
+        if next(polls, "") == "PollRollback":
+            return  # no gate holds up a rollback, which the revision alone does not always show
         begun = not service.shape.stops_first
         frozen = any(a + MEASURED_SECONDS < world.hub.now < b for a, b in world.freezes)
         self._given_up_in_freeze += frozen
