@@ -50,7 +50,7 @@ _SUPER_DIGEST = "ZOO_SUPER_DIGEST"
 """A variable of its own, so that it can come from a secret."""
 _RESERVED = re.compile(
     r"server\..*|data(Log)?Dir|(secureC|c)lientPort.*|dynamicConfigFile|peerType|reconfigEnabled"
-    r"|standaloneEnabled|db\.autocreate|ZOO_MY_ID|ZOO_SERVERS"
+    r"|standaloneEnabled|db\.autocreate|forceSnapshotSync|ZOO_MY_ID|ZOO_SERVERS"
 )
 _POLL_SECONDS = 0.25
 _ASK_SECONDS = 1.0
@@ -194,6 +194,10 @@ class Member:
             "reconfigEnabled": "true",
             "standaloneEnabled": "false",
             "db.autocreate": "false",  # on an empty disk it takes no part in an election
+            # A server that was an observer within its last 500 transactions takes its log in memory
+            # for the whole history (minCommittedLog is -1; seen on 3.8.0). If it leads, it sends a
+            # new server only that log, and the new server then serves and votes without the data.
+            "forceSnapshotSync": "true",
             **{f"server.{one}": line for one, line in listing.servers.items()},
         }
         lines = (f"{key}={value}\n" for key, value in options.items())
