@@ -64,7 +64,7 @@ def play(server, shape, acts):
         rehearsal.result = "keep the logs"
         print("logs:", rehearsal.world.directory, file=sys.stderr)
         rehearsal.bring_up()
-        seen = {name: _act(rehearsal, name) for name in acts}
+        seen = {name: act(rehearsal, name, *ACTS[name]) for name in acts}
         load = rehearsal.load.finish(quorum=rehearsal.observer.snapshot().has_quorum)
         watched = rehearsal.observer.finish()
     return {
@@ -78,8 +78,7 @@ def play(server, shape, acts):
     }
 
 
-def _act(rehearsal, name):
-    behaviour, fault, who = ACTS[name]
+def act(rehearsal, name, behaviour, fault, who):
     now, world = rehearsal.running, rehearsal.world
     repository = now.configuration.names.repository
     before, began = set(read_instances(world.directory).values()), world.events.now()
@@ -99,6 +98,13 @@ def _act(rehearsal, name):
         wait_for(world, lambda: deploying.ended() or injector.failed, name, LONGEST_SECONDS)
     outcome, cause = deploying.outcome()
     wait_for(world, rehearsal.is_guarded, "a lock for each voter", 60)
+
+    def have_exited():  # ECS no longer counts a task that has got SIGTERM
+        return read_instances(world.directory).keys() <= {
+            one.address for one in now.ecs.tasks() if one.wanted
+        }
+
+    wait_for(world, have_exited, "the end of the stopped tasks", 60)
     runs = set(read_instances(world.directory).values())
     return {
         "outcome": outcome.value,

@@ -1,0 +1,86 @@
+"""Goes from one real version of Vault to the next under load, and then tries to go back."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+import threading
+import urllib.request
+from pathlib import Path
+
+import pytest
+
+from awsstage.core.quick import import_moto
+from quorumshift_rehearsal.options import Options
+from quorumshift_rehearsal.rolling.shapes import ONE_SERVICE
+from quorumshift_rehearsal.run import Rehearsal
+from quorumshift_rehearsal.samples import SAMPLES
+from quorumshift_rehearsal.views.live import live_view
+from tests.config.files import ROOT
+from tests.rehearsal import stock
+from tests.servers.vault.cluster import NEW, OLD, program
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1200)
+def test_an_upgrade_loses_nothing_and_the_older_version_never_leads_again():
+    program(OLD), program(NEW)
+    command = [sys.executable, "-m", "tests.rehearsal.test_vault_upgrade", ONE_SERVICE]
+    ran = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    assert ran.returncode == 0, ran.stderr[-6000:]
+    print(ran.stdout)
+    seen = json.loads(ran.stdout)
+    assert (seen["up"]["outcome"], seen["up"]["runs"]) == ("Deployed", "new")
+    assert (seen["down"]["outcome"], seen["down"]["runs"]) == ("RolledBack", "old")
+    assert f"runs Vault {OLD}, and {NEW} is active" in seen["down"]["cause"]
+    assert seen["active"] == [OLD, NEW]
+    assert (seen["lost"], seen["quorumLost"]) == (0, 0)
+    assert seen["acknowledged"] > 300
+
+
+def play(shape):
+    """Each image has the Vault that is on the PATH when it is pushed."""
+    path, sample, active = os.environ["PATH"], SAMPLES["vault"], []
+
+    def use(version):
+        os.environ["PATH"] = f"{Path(program(version)).parent}{os.pathsep}{path}"
+
+    use(OLD)
+    options = Options(3, 20, 50, sample.speed, None, sample.file(), shape=shape)
+    with Rehearsal(options) as rehearsal, live_view(rehearsal, sys.stderr):
+        rehearsal.bring_up()
+        watch = threading.Thread(target=_note_versions, args=(rehearsal, active), daemon=True)
+        watch.start()
+        seen = {}
+        for name, version in (("up", NEW), ("down", OLD)):
+            use(version)
+            seen[name] = stock.act(rehearsal, name, "normal", None, "ours")
+        load = rehearsal.load.finish(quorum=rehearsal.observer.snapshot().has_quorum)
+        watched = rehearsal.observer.finish()
+    return seen | {
+        "active": active,
+        "acknowledged": load.acknowledged,
+        "lost": load.lost + load.unreadable,
+        "failed": load.failed,
+        "quorumLost": watched.quorum_lost_seconds,
+    }
+
+
+def _note_versions(rehearsal, active):
+    """Append the version of the active node whenever it changes. Only that node answers 200."""
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    while not rehearsal.world.stopping.wait(0.5):
+        for task in rehearsal.ecs.tasks():
+            try:
+                with opener.open(f"http://{task.address}:8200/v1/sys/health", timeout=2) as said:
+                    version = json.load(said)["version"]
+            except OSError:
+                continue
+            active += [version] * (active[-1:] != [version])
+
+
+if __name__ == "__main__":
+    import_moto()
+    print(json.dumps(play(sys.argv[1]), indent=1))
