@@ -77,6 +77,8 @@ def test_a_task_waits_joins_is_removed_and_joins_again(tasks):
     raft.remove(first, via)
     tasks.says(new, "its data are deleted")
     assert join(raft, new, via) != first
+    written = [one.read_text() for one in tasks.world.directory.glob("task-*/zookeeper/zoo.cfg")]
+    assert ["forceSnapshotSync=true" in one for one in written] == [True] * 4
 
     bad = tasks.start(ZOO_CFG_EXTRA="tickTime=soon")
     raft.admit(bad, via)

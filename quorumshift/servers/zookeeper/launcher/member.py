@@ -194,9 +194,9 @@ class Member:
             "reconfigEnabled": "true",
             "standaloneEnabled": "false",
             "db.autocreate": "false",  # on an empty disk it takes no part in an election
-            # A server that was an observer within its last 500 transactions takes its log in memory
-            # for the whole history (minCommittedLog is -1; seen on 3.8.0). If it leads, it sends a
-            # new server only that log, and the new server then serves and votes without the data.
+            # A server that was just an observer may take its log in memory for the whole history
+            # (minCommittedLog is -1; seen on 3.8.0). If it leads, it sends a new server only that
+            # log, and the new server then serves and votes without the data.
             "forceSnapshotSync": "true",
             **{f"server.{one}": line for one, line in listing.servers.items()},
         }
