@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import subprocess
 import sys
+from types import SimpleNamespace
 
 import pytest
 
 from awsstage.core.preflight import CannotStart
 from quorumshift.cli.main import main
+from quorumshift_rehearsal.counting.read_back import value_of
+from quorumshift_rehearsal.load import stock
+from quorumshift_rehearsal.load.generator import Service
 from quorumshift_rehearsal.rolling.shapes import SHAPES
 from quorumshift_rehearsal.stock import NAMES, stock_server
 from tests.config.files import ROOT
@@ -45,3 +50,23 @@ def test_without_the_binary_it_says_how_to_install_it(server, monkeypatch, tmp_p
     monkeypatch.setenv("PATH", str(tmp_path))
     assert main(["rehearse", "--service", server, "--rate", "20"]) == 2
     assert stock_server(server).install in " ".join(capsys.readouterr().err.split())
+
+
+def test_a_write_that_one_node_has_lost_counts_though_the_last_read_finds_it(monkeypatch, tmp_path):
+    answers = iter([None, value_of("key")])
+
+    async def get(key):
+        return next(answers)
+
+    async def connect(folder, addresses):
+        return SimpleNamespace(get=get, close=lambda: asyncio.sleep(0))
+
+    async def count():
+        generator = stock.StockGenerator(None, "", 1, 50, Service(hosts=tmp_path / "hosts"))
+        await generator.connect()
+        generator.acknowledged.append("key")
+        await generator._request(False, "key", 0.0)
+        return await generator.read_back(5)
+
+    monkeypatch.setattr(stock, "stock_server", lambda name: SimpleNamespace(connect=connect))
+    assert asyncio.run(count()) == (1, 0)

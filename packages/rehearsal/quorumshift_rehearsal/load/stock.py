@@ -22,6 +22,8 @@ class StockGenerator(Generator):
     """Keeps the same score as :class:`Generator`."""
 
     _store: Store
+    _wrong: set[str]
+    """The keys that some node has returned wrong. They count as lost, whatever others have."""
 
     async def connect(self) -> None:
         """Connect the server's client."""
@@ -32,6 +34,7 @@ class StockGenerator(Generator):
             found = read_hosts(hosts, service.names)
             return random.sample(found, len(found))
 
+        self._wrong = set()
         self._store = await stock_server(service.protocol).connect(hosts.parent, addresses)
 
     async def _send(self, write: bool, key: str) -> tuple[str | None, str | None]:
@@ -48,6 +51,7 @@ class StockGenerator(Generator):
         else:
             if value == value_of(key):
                 return self._only_version(), None
+            self._wrong.add(key)
             problem = f"the value is wrong: {value!r}"
         return None, f"{'write' if write else 'read'}: {problem}"
 
@@ -78,5 +82,5 @@ class StockGenerator(Generator):
             async with asyncio.timeout(seconds):
                 await asyncio.gather(*(read(keys) for _ in range(_READERS)))
                 await self._store.close()
-        lost = sum(value != value_of(key) for key, value in found.items())
-        return lost, len(self.acknowledged) - len(found)
+        lost = self._wrong | {key for key, value in found.items() if value != value_of(key)}
+        return len(lost), len(set(self.acknowledged) - found.keys() - lost)
