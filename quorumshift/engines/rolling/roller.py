@@ -182,7 +182,7 @@ class Roller:
         seen = _remember(replace(seen, cluster=cluster, verdict=facts.verdict), facts, each)
         seen = self._judge(seen, record, services, each)
         checked = seen.memory.checked
-        seen, gate, why = self._gate(seen, record, facts, each)
+        seen, gate, why = self._gate(seen, record, facts, each, services)
         move = next_move(facts, each, gate, managed=self.w.settings.manages_members)
         reason = why if why and move.whole else move.reason
         seen = replace(seen, waits_for=reason, deployment=_staged(record, seen.memory, each))
@@ -296,7 +296,12 @@ class Roller:
         return replace(seen, memory=replace(memory, fault=fault, fault_at=seen.at))
 
     def _gate(
-        self, seen: RollingObservation, record: Record, facts: Facts, each: Sequence[ServiceTasks]
+        self,
+        seen: RollingObservation,
+        record: Record,
+        facts: Facts,
+        each: Sequence[ServiceTasks],
+        services: Sequence[ServiceState],
     ) -> tuple[RollingObservation, Gate, str]:
         """Whether the next node may begin, and why not."""
         memory = seen.memory
@@ -311,9 +316,11 @@ class Roller:
             return replace(seen, memory=replace(memory, progress_at=seen.at)), Gate.PAUSED, why
         if self.back:
             return seen, Gate.OPEN, ""
-        new = {
-            task for one in each if one.name in memory.targets for task in one.tasks - one.outdated
-        }
+        # A service whose task had no lock may have been updated before the execution began.
+        since = min((one.at for one in memory.targets.values()), default=seen.at) - _LAG_SECONDS
+        early = {one.name for one in services if record.foreign and one.primary.at >= since}
+        updated = (one for one in each if one.name in memory.targets or one.name in early)
+        new = {task for one in updated for task in one.tasks - one.outdated}
         for node in facts.health.healthy:
             if node.task in new and node.task not in memory.checked:
                 why = f"{node.address} has been checked."

@@ -76,6 +76,8 @@ def test_a_hold_outlasts_its_locks_and_ends_with_the_next_deployment(shape):
         ("stop-first,deaf", "stop:deploy@50 replace@53", "ABORTED Deployed"),
         # Outdated tasks that were still starting were later followed as another deployment.
         ("double,outside,undo", "bad:alarm@0 stop:deployment@27.2", "RolledBack"),
+        # A service that ECS had updated before the execution began was not checked.
+        ("static,outside", "update@72.2 checks@0", "RolledBack Deployed"),
         # A new deployment during a rollback was held as the bad one.
         ("stop-first", "bad:alarm@0 update@70", "RolledBack Deployed"),
     ],
