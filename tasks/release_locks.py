@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.adapters.aws import custom_resource
-from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
 from quorumshift.domain.text import one_line
 from tasks.wiring import answers_ping, patience, wiring
 
@@ -29,6 +28,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 
 
 def _release(stack: str) -> list[str]:
+    from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
+
     w = wiring()
     if not custom_resource.is_being_deleted(w.client("cloudformation"), stack):
         return []

@@ -202,7 +202,7 @@ def test_a_service_of_ecs_on_shared_listeners_keeps_its_hook_and_gets_ours(
     has = {"strategy": "BLUE_GREEN", "bakeTimeInMinutes": 0, "lifecycleHooks": [its_own]}
     try:
         made.end(made.create(loadBalancers=[balancer], deploymentConfiguration=has))
-        seen = read_running_service(world.client, stage.name, stage.name)
+        seen = read_running_service(world.client, stage.name, [stage.name])
         assert seen.production is not None
         assert (seen.production.arn, seen.test) == (stage.production, None)
         assert seen.groups == (stage.blue, stage.green)

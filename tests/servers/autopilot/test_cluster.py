@@ -132,15 +132,18 @@ def test_a_server_is_replaced_with_tls_and_the_least_rights(start, name, tmp_pat
             control.transfer(ids(view)[new], via)
         old = next(one for one in via if one != old)
     persist(bench, lambda: control.remove(ids(view)[old], via))
-    control.remove(ids(view)[old], via)
-    assert set(ids(control.observe([*via, new]))) == {*via, new} - {old}
+    if not bench.kind.leave:
+        bench.crash(old)  # as ECS does next; else it forces an election, and is added again
+    left = [one for one in (*via, new) if one != old]
+    persist(bench, lambda: control.remove(ids(view)[old], left))
+    assert set(ids(control.observe(left))) == set(left)
     assert bench.read("before", new) == "1"
     if bench.kind.leave:
         assert bench.processes[old].wait(30) == 0
 
     saved = tmp_path / "saved"
     source = AutopilotSnapshots(bench.kind, bench.port, bench.access(MANAGEMENT))
-    leads = leader(control.observe([one for one in (*via, new) if one != old]))
+    leads = leader(control.observe(left))
     saved.write_bytes(b"".join(source.snapshot(leads, 9)))
     assert b"before" in gzip.decompress(saved.read_bytes())
     inspect = ["operator"] * (name == "nomad") + ["snapshot", "inspect", saved]

@@ -9,7 +9,7 @@ import re
 import shutil
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from awsstage.core.preflight import CannotStart
 from quorumshift_rehearsal.stock.base import Image, ListedMember, NodeView, StockServer, Store
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from aiohttp import ClientResponse
 
     from awsstage.core.world import World
+    from quorumshift.config import Configuration
 
 _SCRIPT = "start-server"
 _LISTED = re.compile(r"Suffrage:(\w+) ID:(\S+) Address:(\S+?):\d+}")
@@ -60,11 +61,12 @@ class AutopilotServer(StockServer):
             return Path(found)
         raise CannotStart(f"wget is not on the PATH, and {_SCRIPT} needs it; install it")
 
+    def overrides(self, plain: Configuration, *, per_node: bool) -> dict[str, Any]:
+        """The gossip pool refuses a known name at a new address, so each task is a new server."""
+        return {"cluster.membership": "managed"} if per_node else {}
+
     def node(self, name: str, hosts: Mapping[str, str], volume: str) -> dict[str, str]:
         return {
-            "SERVER_NAME": name,
-            "DATA_DIR": f"{volume}/{name}",
-            "LEAVE_ON_TERMINATE": "false",
             "BOOTSTRAP_EXPECT": str(len(hosts)),
             "QUORUMSHIFT_PEERS": " ".join(hosts.values()),
         }
