@@ -61,10 +61,10 @@ def test_each_message_names_the_deployment_and_the_last_one_who_serves(
 
 
 def newer(value):
+    """With a further field in each record. ``warnings`` is no record: its keys are sentences."""
     if isinstance(value, dict):
-        return {key: newer(one) for key, one in value.items()} | {
-            "ofALaterRelease": [{"deep": None}]
-        }
+        fields = {key: one if key == "warnings" else newer(one) for key, one in value.items()}
+        return fields | {"ofALaterRelease": [{"deep": None}]}
     return [*map(newer, value)] if isinstance(value, list) else value
 
 
