@@ -184,6 +184,9 @@ class Roller:
         checked = seen.memory.checked
         seen, gate, why = self._gate(seen, record, facts, each, services)
         move = next_move(facts, each, gate, managed=self.w.settings.manages_members)
+        on_probation = seen.memory.probation and seen.at < self._stable_at(seen.memory)
+        if on_probation and gate is Gate.PAUSED and _gives_up_voter(move, facts, each):
+            move = Move(why)  # this swap too waits for its new voter
         reason = why if why and move.whole else move.reason
         seen = replace(seen, waits_for=reason, deployment=_staged(record, seen.memory, each))
         fault = seen.memory.fault
@@ -500,8 +503,17 @@ def _remember(
     # One crash may be chance. If it is the version, the next one comes before the next release.
     voted = dict.fromkeys(voters, seen.at) | dict(memory.voted)
     lives = [seen.at - voted.pop(one.task) for one in seen.failures if one.task in voted]
-    probation = max(memory.probation, _OUTLIVES * max(lives, default=0))
+    least = facts.policy.stabilisation_seconds if seen.failures else 0  # it may have voted unseen
+    probation = max(memory.probation, least, _OUTLIVES * max(lives, default=0))
     return replace(seen, memory=replace(memory, voted=voted, probation=probation))
+
+
+def _gives_up_voter(move: Move, facts: Facts, each: Sequence[ServiceTasks]) -> bool:
+    """Whether the step removes a healthy voter that is outdated."""
+    step = move.step
+    if step is None or step.kind is not StepKind.REMOVE or step.address not in facts.healthy:
+        return False
+    return any(step.task in one.outdated for one in each)
 
 
 def _staged(record: Record, memory: Memory, each: Sequence[ServiceTasks]) -> Deployment:
