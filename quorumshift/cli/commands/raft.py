@@ -61,7 +61,9 @@ def _add_how_to_ask(verb: Any) -> None:
         "--dialect",
         choices=tuple(_kinds()),
         default=registry.OWN_RAFT,
-        help="the kind of server (default: %(default)s, the calls in docs/raft-over-http.yaml)",
+        metavar="NAME",
+        help=f"the kind of server: {', '.join(_kinds())} (default: %(default)s, the calls in "
+        "docs/raft-over-http.yaml)",
     )
     verb.add_argument(
         "--without",
