@@ -12,6 +12,7 @@ from quorumshift.domain.handover.locks import (
     is_locked,
     lock_all_step,
     lock_step,
+    locked_votes,
     our_locks,
     protected_by_others,
     quorum_lock_step,
@@ -80,7 +81,7 @@ class VoteLocks:
 
     def renew(self, seen: ClusterObservation) -> None:
         """Renew the lock of every voter that has one."""
-        tasks = [node.task for node in seen.voters if node.task and is_locked(node, seen.at)]
+        tasks = [node.task for node in locked_votes(seen) if node.task]
         if tasks:
             self._protection.lock(tasks, self._policy.lock_minutes)
             self._release_lost_votes(tasks)

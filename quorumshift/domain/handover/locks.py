@@ -62,6 +62,13 @@ def our_locks(observation: ClusterObservation) -> tuple[Node, ...]:
     return tuple(node for node in observation.nodes if is_ours(node, observation.at))
 
 
+def locked_votes(observation: ClusterObservation) -> tuple[Node, ...]:
+    """The locked nodes that may vote. Without a confirmed list, those are also all with a lock of
+    ours: some servers list no member while they lack a quorum, or refuse our credentials."""
+    unlisted = our_locks(observation) if observation.membership_unknown else ()
+    return tuple(n for n in locked(observation) if n.role is RaftRole.VOTER or n in unlisted)
+
+
 def protected_by_others(observation: ClusterObservation) -> str:
     """Which tasks somebody else protects, as the end of a sentence; empty: none."""
     theirs = [node.address for node in observation.nodes if is_pinned(node, observation.at)]

@@ -86,7 +86,7 @@ def _membership(seen: ClusterObservation) -> Gap | None:
         return None
     why = " ".join(seen.unknown).rstrip(". ") or "no node answers"
     fix = "let the functions reach the nodes; `quorumshift doctor` checks the way"
-    return Gap(MEMBERSHIP_UNKNOWN, f"It is not known who votes: {why}", fix, first_expiry(seen))
+    return Gap(MEMBERSHIP_UNKNOWN, f"It is not known who votes: {why}", fix)
 
 
 def _without_hooks(deployment: str) -> Gap:

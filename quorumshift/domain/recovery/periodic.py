@@ -19,7 +19,7 @@ from quorumshift.domain.deployment.approval import must_go_on
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import Deployment, Progress, StageStatus
 from quorumshift.domain.handover.between_deployments import votes_in_place
-from quorumshift.domain.handover.locks import is_locked, our_locks, unneeded_locks
+from quorumshift.domain.handover.locks import locked_votes, our_locks, unneeded_locks
 from quorumshift.domain.recovery.gaps import Gap, find_gaps, first_expiry
 from quorumshift.domain.recovery.rollback import ATTEMPTS, members_to_remove
 from quorumshift.domain.text import and_list
@@ -200,12 +200,7 @@ def action_failed(action: PeriodicAction, error: str, seen: ClusterObservation) 
 def needs_renewal(cluster: ClusterObservation, policy: Policy) -> bool:
     """Whether a voter's lock must be renewed now."""
     least = policy.lock_minutes * 60 * RENEW_BELOW
-    left = [
-        node.locked_until - cluster.at
-        for node in cluster.voters
-        if node.locked_until is not None and is_locked(node, cluster.at)
-    ]
-    return bool(left) and min(left) <= least
+    return any((node.locked_until or 0) - cluster.at <= least for node in locked_votes(cluster))
 
 
 def locks_to_release(facts: PeriodicObservation, policy: Policy) -> tuple[Node, ...]:

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from quorumshift.domain.cluster.observation import Membership, RaftView
 from quorumshift.domain.handover.rolling import _Cluster
 from quorumshift.engines.rolling import roller
 from quorumshift.engines.rolling.fleet import NamedAlarms
@@ -16,6 +17,7 @@ from tests.crash.faults import read
 from tests.crash.rolling.scheduler import BAD, SHAPES
 from tests.crash.rolling.world import KINDS, ROLLING_ENGINES, RollingWorld
 from tests.crash.slices import sliced
+from tests.crash.world import BEGAN
 
 PARTS, SEEDS = 24, 4
 """The gate runs one part, with so many seeds."""
@@ -50,6 +52,18 @@ def test_a_bad_version_of_ours_is_rolled_back_and_another_one_is_held(shape, bad
 @pytest.mark.slow
 @pytest.mark.parametrize("shape", SHAPES)
 def test_a_hold_outlasts_its_locks_and_ends_with_the_next_deployment(shape):
+    assert ends(f"{shape},outside,deaf", "bad:alarm@0 update@30000")[-1] == "Deployed"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("shape", ["double", "static"])
+def test_a_hold_also_outlasts_its_locks_while_no_node_lists_the_members(shape, monkeypatch):
+    observe, refused = RollingWorld._observe, RaftView((), Membership.UNKNOWN, {}, ("No token.",))
+
+    def with_expired_token(world, addresses):
+        return refused if 2000 < world.hub.now - BEGAN < 29000 else observe(world, addresses)
+
+    monkeypatch.setattr(RollingWorld, "_observe", with_expired_token)
     assert ends(f"{shape},outside,deaf", "bad:alarm@0 update@30000")[-1] == "Deployed"
 
 

@@ -64,7 +64,7 @@ CASES = {
     "a slot is free": (crowded(desired=4), []),
     "a deployment runs": (crowded(green=3), []),
     "the quorum is lost": (without_quorum(3, gone="b2 b3"), [("quorum-lost", None)]),
-    "no node answers": (held(nobody_answers(), b2=WHOLE), [("membership-unknown", WHOLE)]),
+    "no node answers": (held(nobody_answers(), b2=WHOLE), [("membership-unknown", None)]),
     "tasks are starting": (nobody_answers("b1 b2 b3"), []),
 }
 

@@ -261,6 +261,15 @@ def test_the_lock_that_ends_first_decides_unless_it_has_ended(left: float, renew
     assert needs_renewal(replace(cluster(), nodes=nodes), POLICY) is renewed
 
 
+def test_without_a_member_list_every_lock_of_ours_is_renewed() -> None:
+    unlisted = outside(replace(cluster(), nodes=()), "b1", "b2", "b3", left=60)
+    assert not needs_renewal(unlisted, POLICY)
+    unknown = replace(unlisted, membership=Membership.UNKNOWN)
+    assert needs_renewal(unknown, POLICY)
+    theirs = tuple(replace(one, foreign_until=one.locked_until) for one in unknown.nodes)
+    assert not needs_renewal(replace(unknown, nodes=theirs), POLICY)
+
+
 def test_a_deployment_that_has_ended_waits_for_no_answer() -> None:
     seen = PeriodicObservation(cluster(), replace(STOPPED, stages=ASKED), unanswered_hook="hook-1")
     assert actions(seen) == set()
