@@ -63,9 +63,6 @@ class Nats(StockServer):
             for name in (_SCRIPT, _CONFIG):
                 (folder / name).write_bytes(starter.files(self.name, "sample")[name])
             (folder / _SCRIPT).chmod(0o755)
-            if " v2.9." in self.output(folder / "nats-server", "--version"):  # as the file says
-                config = folder / _CONFIG
-                config.write_text(config.read_text().replace("pool_size: -1", ""))
         path = os.pathsep.join((str(folder), os.defpath))
         return Image((str(folder / _SCRIPT),), {"PATH": path, "NATS_CONFIG": str(folder / _CONFIG)})
 

@@ -1,0 +1,96 @@
+"""The starter's script and configuration, with the real server and names that resolve late."""
+
+import contextlib
+import json
+import os
+import subprocess
+import sys
+import time
+from types import SimpleNamespace
+
+import pytest
+
+from awsstage.cloudmap import private_etc
+from awsstage.cloudmap.hosts import write_etc
+from awsstage.core.block import take_block
+from quorumshift import starter
+from quorumshift_rehearsal.stock.nats import monitor
+from tests.servers.bench import until
+from tests.servers.nats.cluster import PASSWORD, binary
+
+NAME = "orders.orders.internal"
+CLOCK = SimpleNamespace(pause=lambda: time.sleep(0.1))
+
+
+class Task:
+    """Has a disk and a resolver of its own."""
+
+    def __init__(self, folder, address, program):
+        self.folder, self.address = folder, address
+        folder.mkdir()
+        for name, content in starter.files("nats", "orders").items():
+            (folder / name).write_bytes(content)
+        (folder / "nats-server").symlink_to(program)
+        metadata = json.dumps({"Networks": [{"IPv4Addresses": [address]}]})
+        answer = f"""[ "$2" = metadata ] && echo '{metadata}' && exit"""
+        (folder / "wget").write_text(f'#!/bin/sh\n{answer}\nPATH={os.defpath} exec wget "$@"\n')
+        for name in ("wget", "start-server"):
+            (folder / name).chmod(0o755)
+        self.variables = {
+            "PATH": f"{folder}{os.pathsep}{os.defpath}",
+            "ECS_CONTAINER_METADATA_URI_V4": "metadata",
+            "NATS_CONFIG": "nats.conf",
+            "SYSTEM_PASSWORD": PASSWORD,
+            "QUORUMSHIFT_PEERS": NAME,
+        }
+
+    def resolves(self, *tasks):
+        write_etc(self.folder / "etc", {NAME: [one.address for one in tasks]})
+
+    @contextlib.contextmanager
+    def running(self):
+        command = [sys.executable, private_etc.__file__, "0", "etc", "--", "start-server"]
+        with (self.folder / "log").open("w") as log:
+            process = subprocess.Popen(
+                command, cwd=self.folder, env=self.variables, stdout=log, stderr=log
+            )
+        try:
+            yield
+        finally:
+            process.kill()
+            process.wait()
+
+    def is_healthy(self):
+        command = ["start-server", "health"]
+        ran = subprocess.run(command, cwd=self.folder, env=self.variables, capture_output=True)
+        return ran.returncode == 0
+
+    def leader(self):
+        with contextlib.suppress(OSError):
+            return monitor(self.address, "/jsz", 1).get("meta_cluster", {}).get("leader")
+        return None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("release", ["bookworm", "sid"])
+def test_first_tasks_that_find_only_themselves_are_healthy_and_later_form_one_cluster(
+    release, tmp_path
+):
+    with contextlib.ExitStack() as stack:
+        block = take_block()
+        stack.callback(block.lock.close)
+        tasks = [Task(tmp_path / str(n), block.task(n), binary(release)) for n in range(3)]
+        for task in tasks:
+            task.resolves(task)
+            stack.enter_context(task.running())
+        until(CLOCK, "healthy tasks", lambda: all(one.is_healthy() for one in tasks))
+        for task in tasks:
+            task.resolves(*tasks)
+
+        def one_leader():
+            leaders = {one.leader() for one in tasks}
+            return len(leaders) == 1 and all(leaders)
+
+        until(CLOCK, "one leader", one_leader)
+        assert all(one.is_healthy() for one in tasks)
+        assert not any((one.folder / "waiting").exists() for one in tasks)
