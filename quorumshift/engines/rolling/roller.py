@@ -202,7 +202,15 @@ class Roller:
         """Seconds until the next observation. One falls on the end of the stabilisation."""
         if seen.at < (stable_at := self._stable_at(seen.memory)):
             return min(_PAUSE, max(_SOON, stable_at - self.w.clock.now()))
-        return _IDLE if gated and move.at_rest and seen.memory.progress_at == seen.at else _PAUSE
+        if gated and move.at_rest and seen.memory.progress_at == seen.at:
+            return _IDLE
+        return self._pause_after(seen.steps[-1]) if seen.steps else _PAUSE
+
+    def _pause_after(self, step: DoneStep) -> float:
+        """Raft shows a change within moments, and a new voter has no lock until we have seen it."""
+        if step.kind in (StepKind.LOCK, StepKind.RELEASE):
+            return _PAUSE
+        return min(_PAUSE, max(_RETRY, (self.w.clock.now() - step.at) / 4))
 
     def _stable_at(self, memory: Memory) -> float:
         probation = min(memory.probation, self.w.settings.node_minutes * 60)
@@ -398,7 +406,7 @@ class Roller:
             return seen, _RETRY if isinstance(error, Transient) else _PAUSE
         done = DoneStep(clock.now(), step.kind, step.address, step.reason)
         if seen.steps and replace(seen.steps[-1], at=done.at) == done:
-            return seen, _PAUSE  # ECS or Raft does not show it yet
+            return seen, self._pause_after(seen.steps[-1])  # ECS or Raft does not show it yet
         return replace(seen, steps=(*seen.steps, done)[-_MOST_STEPS:]), 0
 
     def _conclude(
