@@ -56,6 +56,9 @@ _RIGHTS_TO_CHANGE = {_REMOVE: ("update",)}
 _PAUSE_AFTER_STEP_DOWN = 10.0
 """For so many seconds a node that has stepped down does not become active, even if Raft elects it
 (``manualStepDownSleepPeriod`` in ``vault/core.go``). No request is served meanwhile."""
+_REPLICATION_SECONDS, _SOON = 1.0, 0.05
+"""How long a standby has to apply our write, and how often it is asked. An idle leader tells of a
+commit within 100 ms (``CommitTimeout`` of hashicorp/raft)."""
 _NOT_UNDERSTOOD = (KeyError, TypeError, ValueError, AttributeError)
 
 
@@ -98,7 +101,7 @@ class VaultRaft:
         if active := max(claims, key=lambda one: one.last_index, default=None):
             seen = replace(seen, active=active)
             seen = seen if why_unusable(active) else self._with_members(seen, active)
-        named = {one: _with_id(one, seen.peers) for one in statuses}
+        named = {one: _with_id(one, seen.peers) for one in seen.statuses}
         return replace(seen, statuses=tuple(named.values()), active=active and named[active])
 
     def _ask(self, address: str) -> Status | NoStatus:
@@ -146,7 +149,9 @@ class VaultRaft:
             seen = replace(seen, peers=self._peers(at), term=self._term(at))
             self._client.data(at, _CUBBYHOLE, {"purpose": "confirms the member list"})
             if self._peers(at) == seen.peers and self._is_still(active):
-                return seen
+                nodes = {one.address: one for one in seen.statuses}
+                statuses = in_parallel(lambda at: self._proved(nodes[at], active), list(nodes))
+                return replace(seen, statuses=tuple(statuses))
             why = "the members or the leader changed meanwhile"
         except Denied as error:
             if self._is_still(active):
@@ -157,6 +162,20 @@ class VaultRaft:
         except _NOT_UNDERSTOOD:
             why = "its answer is not understood"
         return replace(seen, unconfirmed=f"No quorum confirmed the member list of {at} ({why}).")
+
+    def _proved(self, node: Status, active: Status) -> Status:
+        """A standby reads the active node's name from its own disk, also if that node cannot reach
+        it. So it follows only if it applies an entry that was written after ``active`` answered."""
+        if node is active or node.follows != active.follows:
+            return node
+        until = time.monotonic() + _REPLICATION_SECONDS
+        while node.applied_index <= active.last_index:
+            if time.monotonic() >= until:
+                return replace(node, follows="")
+            time.sleep(_SOON)
+            now = self._ask(node.address)
+            node = now if isinstance(now, Status) else node
+        return node
 
     def _is_still(self, active: Status) -> bool:
         now = self._ask(active.address)
@@ -257,7 +276,7 @@ class VaultRaft:
         # Vault answers before it steps down, and the caller would ask again.
         until = time.monotonic() + SECONDS
         while time.monotonic() < until and self._is_still(active):
-            time.sleep(0.05)
+            time.sleep(_SOON)
 
     def remove(self, raft_id: str, via: Sequence[str]) -> None:
         """See ``ports.RaftControl``. Vault itself would remove its leader, or its quorum."""

@@ -38,7 +38,7 @@ class Status:
     cluster: str = ""
     """Empty while it is sealed."""
     follows: str = ""
-    """The active node's ``cluster_addr``; empty: it knows none."""
+    """The active node's ``cluster_addr``; empty: it knows none, or gets no entries from it."""
     active_since: str = ""
     """Empty on a standby. It changes with each election."""
     last_index: int = 0

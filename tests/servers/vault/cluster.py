@@ -192,6 +192,12 @@ class VaultBench:
             self._processes[address].kill()
             self._processes[address].wait()
 
+    def move(self, address, to):
+        """Start the node on its disk at an address that the others do not know."""
+        self.crash(address)
+        (self._directory / "disks" / address).rename(self._directory / "disks" / to)
+        self.boot(to)
+
     def write(self, key, value, via):
         try:
             self.root.data(via, f"kv/{key}", {"value": value})

@@ -79,6 +79,22 @@ def test_a_dead_follower_may_go_but_no_healthy_one(bench):
     assert set(ids(control.observe(bench.voters))) == set(bench.voters) - {dead}
 
 
+def test_a_standby_that_knows_the_leader_only_from_its_disk_does_not_follow_it(bench):
+    """So it is after a restart, until the node's name resolves to its new task."""
+    control, (gone, healthy), moved = bench.control, followers(bench), bench.spare(0)
+    before = control.observe(bench.voters)
+    bench.move(gone, moved)
+    until(bench, "its unsealing", lambda: not bench.public(moved, "sys/seal-status")["sealed"])
+    until(bench, "its claim", lambda: bench.public(moved, "sys/leader")["leader_address"])
+
+    everybody = [leader(before), healthy, moved]
+    reports = control.observe(everybody).reports
+    assert (reports[moved].raft_id, reports[moved].leader) == (ids(before)[gone], None)
+    assert reports[healthy].leader == ids(before)[leader(before)]
+    with pytest.raises(Transient, match="only 1 of the other 2 voters work"):
+        control.remove(ids(before)[healthy], everybody)
+
+
 def test_a_list_that_was_never_committed_is_not_confirmed(bench):
     control, (one, two) = bench.control, followers(bench)
     before = control.observe(bench.voters)
