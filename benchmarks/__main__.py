@@ -84,7 +84,7 @@ def _options() -> argparse.Namespace:
         default="",
         help="only faults (a regular expression), scenarios, servers or shapes of this name",
     )
-    parser.add_argument("--jobs", type=int, default=2, help="faults side by side (default 2)")
+    parser.add_argument("--jobs", type=int, default=2, help="stages side by side (default 2)")
     parser.add_argument(
         "--action-from", default=ACTION_FROM, help="a git repository with AWS's GitHub action"
     )
@@ -280,8 +280,8 @@ def rolling_deployments(options: argparse.Namespace) -> Section:
 def stock_servers(options: argparse.Namespace) -> Section:
     """Each stock server in each shape: guarded, by a bare script, and unguarded."""
     runs = options.runs or 1
-    command = f"make bench ARGS='--only servers --runs {runs}'"
-    return rolling.measure_servers(options.match, runs, command)
+    command = f"make bench ARGS='--only servers --runs {runs} --jobs {options.jobs}'"
+    return rolling.measure_servers(options.match, runs, options.jobs, command)
 
 
 def week(_options: argparse.Namespace) -> Section:

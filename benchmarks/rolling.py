@@ -1,8 +1,8 @@
 """Rolling deployments in a row on one stage, under load: guarded, and by a bare script.
 
 The guarded ones are started from outside, and last until their execution ends. The script takes
-the same safe steps in the same order, with the same pause after each node. All times are real, so
-a task starts far sooner than on AWS, and the guard's share of the time is larger.
+the same safe steps in the same order, with the same pause before and after each node. All times
+are real, so a task starts far sooner than on AWS, and the guard's share of the time is larger.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import statistics
 import sys
 import time
 from collections.abc import Callable, Sequence
-from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import cast
 
@@ -37,6 +37,7 @@ from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.running import RunningService
 from quorumshift_rehearsal.samples import ETCD, SAMPLES, Sample
 from quorumshift_rehearsal.stock import NAMES
+from quorumshift_rehearsal.stock.base import StockServer
 from quorumshift_rehearsal.waiting import wait_for
 
 RATE, STOCK_RATE, SPEED = 50, 20, 60.0
@@ -104,13 +105,14 @@ def measure(match: str, runs: int, bare: int, nine: int, command: str) -> Sectio
     return Section(f"{measured_by(command)}\n\n{table(head, rows)}", tuple(missed))
 
 
-def measure_servers(match: str, runs: int, command: str) -> Section:
-    """The stock servers. ``match``: a regular expression for ``SERVER SHAPE``."""
+def measure_servers(match: str, runs: int, jobs: int, command: str) -> Section:
+    """The stock servers. ``match``: a regular expression for ``SERVER SHAPE``. ``jobs``: how many
+    stages run side by side."""
     rows, missed = [], []
-    for server, shape in itertools.product(NAMES, SHAPES):
-        if not re.search(match, f"{server} {shape}"):
-            continue
-        one = _apart(shape, 3, runs, runs, server)
+    chosen = [one for one in itertools.product(NAMES, SHAPES) if re.search(match, " ".join(one))]
+    with ThreadPoolExecutor(jobs) as pool:
+        found = pool.map(lambda one: _apart(one[1], 3, runs, runs, one[0]), chosen)
+    for (server, shape), one in zip(chosen, found, strict=True):
         ratio = _ratio(one.guarded, one.bare)
         seconds = (
             f"{statistics.median(each or [math.nan]):.0f}" for each in (one.guarded, one.bare)
@@ -139,7 +141,7 @@ def _series(shape: str, nodes: int, runs: int, bare: int, sample: Sample) -> Ser
     options = Options(nodes, rate, 50, speed, None, sample.file(), engine=ROLLING, shape=shape)
     with Rehearsal(options) as rehearsal:
         rehearsal.bring_up()
-        now, load = rehearsal.running, rehearsal.load
+        now, load, server = rehearsal.running, rehearsal.load, rehearsal.program.server
         assert load is not None
         back = NEW_TAG if sample.stock else now.configuration.service.image_tag  # no downgrade
         tags = itertools.cycle((NEW_TAG, back))
@@ -149,16 +151,15 @@ def _series(shape: str, nodes: int, runs: int, bare: int, sample: Sample) -> Ser
         rehearsal.remove_guard()
         for _ in range(bare):
             began = time.monotonic()
-            _Script(now).run(next(tags))
+            _Script(now, server).run(next(tags))
             found.bare.append(time.monotonic() - began)
         counted = load.finish(quorum=now.observer.snapshot().has_quorum)
         found.quorum_lost = now.observer.snapshot().quorum_lost_seconds
-        server = rehearsal.program.server
         if server and (options.per_node or server.joins_itself):
             found.unguarded = _unguarded(rehearsal)
     found.acknowledged, found.failed = counted.acknowledged, counted.failed
     found.lost = counted.lost + counted.unreadable
-    print(f"{shape}, {nodes} nodes: {found}", file=sys.stderr, flush=True)
+    print(f"{sample.name}, {shape}, {nodes} nodes: {found}", file=sys.stderr, flush=True)
     return found
 
 
@@ -207,10 +208,12 @@ def _voters(now: RunningService) -> set[str]:
 class _Script:
     """Replaces one node at a time, the leader last. It keeps no record, and has no gates."""
 
-    def __init__(self, now: RunningService) -> None:
+    def __init__(self, now: RunningService, server: StockServer | None) -> None:
         self._now, self._configuration = now, now.configuration
         settings = Settings.unprovisioned(now.configuration)
-        self._raft = Wiring(settings, lambda name, *_: now.world.client(name)).raft
+        settings = server.for_operator(settings) if server else settings
+        self._wiring = Wiring(settings, lambda name, *_: now.world.client(name))
+        self._raft = self._wiring.raft
         self._can = self._raft.dialect
         self._old = {one.address: one for one in now.ecs.tasks() if one.wanted}
         self._voters = set(self._old)
@@ -220,6 +223,9 @@ class _Script:
         if not configuration.cluster.services:
             self._protect(sorted(left), enabled=True)
             update_service(now.world, configuration, configuration.names.service, tag)
+        if configuration.raft.snapshot_days:
+            self._repeat(self._save_snapshot)
+        self._stabilise()
         while left:
             old = min(left, key=lambda one: (one == now.observer.snapshot().leader, one))
             left.remove(old)
@@ -230,8 +236,25 @@ class _Script:
             else:
                 self._swap(old)
             self._until(lambda gone=old: len(_voters(now) - {gone}) == len(self._old))
-            self._until(lambda: not self._raft.observe(sorted(_voters(now))).incomplete)
-            time.sleep(configuration.raft.stabilisation_seconds)
+            self._stabilise()
+        self._until(Unguarded(now).ended)
+        if not configuration.cluster.services:
+            self._protect(sorted(self._voters), enabled=False)
+
+    def _save_snapshot(self) -> None:
+        wiring, leader = self._wiring, str(self._now.observer.snapshot().leader)
+        source = wiring.server_kind.snapshots(wiring.settings, wiring.access)
+        with (self._now.world.directory / "snapshot").open("wb") as file:
+            file.writelines(source.snapshot(leader, _STEP_SECONDS))
+
+    def _stabilise(self) -> None:
+        def healthy() -> bool:
+            view = self._raft.observe(sorted(_voters(self._now)))
+            well = sum(bool(one.leader) and not one.complaint for one in view.reports.values())
+            return well == len(self._old) and not view.incomplete
+
+        self._until(healthy)
+        time.sleep(self._configuration.raft.stabilisation_seconds)
 
     def _swap(self, old: str) -> None:
         via = sorted(self._voters)

@@ -18,6 +18,7 @@ from awsstage.core.preflight import CannotStart
 if TYPE_CHECKING:  # the observer and the load need no AWS client
     from awsstage.core.world import World
     from quorumshift.config import Configuration
+    from quorumshift.config.settings import Settings
 
 OWN_ADDRESS = """
 import json, os, urllib.request
@@ -107,6 +108,10 @@ class StockServer:
         """Do what an operator does once, when the first tasks run. It is called until it returns
         ``True``; an ``OSError`` counts as ``False``."""
         return True
+
+    def for_operator(self, settings: Settings) -> Settings:
+        """Return the settings with which a program that is no function calls the nodes."""
+        return settings
 
     def look(self, folder: Path, address: str, seconds: float) -> NodeView:
         """Ask one node, without the product's adapter, and without a quorum. Raises

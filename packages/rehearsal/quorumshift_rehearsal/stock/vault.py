@@ -11,6 +11,7 @@ import json
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -21,6 +22,7 @@ from quorumshift_rehearsal.stock.base import Image, ListedMember, NodeView, Stoc
 if TYPE_CHECKING:
     from awsstage.core.world import World
     from quorumshift.config import Configuration
+    from quorumshift.config.settings import Settings
 
 _PORT, _CLUSTER_PORT = 8200, 8201
 _RAFT = "sys/storage/raft"
@@ -41,6 +43,8 @@ class Vault(StockServer):
     def __init__(self) -> None:
         self._ids: dict[str, str] = {}
         """A member's host → its id, as last listed."""
+        self._newest, self._due = 0, dict[str, int]()
+        """The active node's last applied index, and what it was when an address first answered."""
 
     def version(self) -> str:
         """See ``StockServer``."""
@@ -68,12 +72,12 @@ class Vault(StockServer):
         return changed if per_node else changed | created
 
     def prepare(self, world: World, configuration: Configuration) -> None:
-        """Create the key and the secret of a team that has its own services."""
-        if configuration.raft.secret:
+        """Create the secret with a token, and the key of a team that has its own services."""
+        secret = json.dumps({"token": _TOKEN})
+        world.client("secretsmanager").create_secret(Name=_SECRET, SecretString=secret)
+        if configuration.cluster.services:
             kms = world.client("kms")
             kms.create_alias(AliasName=_KEY, TargetKeyId=kms.create_key()["KeyMetadata"]["KeyId"])
-            secret = json.dumps({"token": _TOKEN})
-            world.client("secretsmanager").create_secret(Name=_SECRET, SecretString=secret)
 
     def image(self, world: World, version: str, *, per_node: bool) -> Image:
         """See ``StockServer``."""
@@ -118,9 +122,8 @@ class Vault(StockServer):
             f"sys/policies/acl/{_ROLE}", policy=starter.files(self.name, "")["policy.hcl"].decode()
         )
         if "kv/" not in _call(first, "sys/mounts", None, file.read_text()):
-            if configuration.raft.secret:
-                write("auth/token/create", id=_TOKEN, policies=[_ROLE])
-            else:
+            write("auth/token/create", id=_TOKEN, policies=[_ROLE])
+            if not configuration.raft.secret:
                 _allow_login(world, configuration, write)
             write("sys/mounts/kv", type="kv")
         for address in others:
@@ -128,12 +131,20 @@ class Vault(StockServer):
                 _call(address, f"{_RAFT}/join", {"leader_api_addr": f"http://{first}:{_PORT}"})
         return True
 
+    def for_operator(self, settings: Settings) -> Settings:
+        """Only the functions' roles may log in, so it uses the token."""
+        return replace(settings, raft_secret=_SECRET, raft_options=None)
+
     def look(self, folder: Path, address: str, seconds: float) -> NodeView:
-        """See ``StockServer``. Only the active node lists the members."""
+        """See ``StockServer``. Only the active node lists the members. A node that is back on its
+        volume names the leader at once, but its vote counts only when that has reached it."""
         said = _call(address, "sys/leader", seconds=seconds)
         leader = said["leader_cluster_address"].removeprefix("https://").rpartition(":")[0]
-        members = []
+        members, applied = [], said.get("raft_applied_index", 0)
+        if applied < self._due.setdefault(address, self._newest) and not said["is_self"]:
+            raise OSError("it has not caught up since its start")
         if said["is_self"]:
+            self._newest = applied
             token = (folder / _ROOT_TOKEN).read_text()
             listed = _call(address, f"{_RAFT}/configuration", None, token, seconds)
             for one in listed["data"]["config"]["servers"]:
