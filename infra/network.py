@@ -140,6 +140,8 @@ class SecurityGroups(Construct):
             for port in kind.more_peer_ports(configuration):
                 self.tasks.connections.allow_internally(ec2.Port.udp(port), "gossip between tasks")
         self._allow(self.functions, self.tasks, raft.port, "Raft observation and handover")
+        for port in configuration.snapshot_ports:
+            self._allow(self.functions, self.tasks, port, "snapshots")
         for port in raft.recovery_ports:
             self._allow(self.functions, self.tasks, port, "recovery of a lost quorum")
         if raft.bootstrap_port not in {0, raft.recovery_port}:

@@ -26,23 +26,29 @@ from_conda() { # NAME VERSION..., the oldest first
     ln -sf "../$name-$version/bin/$name" "$folder/bin/$name"
 }
 
+unpack() { # PACKAGE RELEASE FILES TARGET: moves those files of a Debian package into TARGET
+    local here=$4.apt mirror apt
+    [ -e "$4" ] && return
+    # shellcheck disable=SC2016 # apt fills it in
+    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
+    [ -n "$mirror" ] || fail "$1 comes from Debian, and apt knows no mirror; run apt-get update."
+    echo "quorumshift: fetching $1 of Debian $2"
+    mkdir -p "$here/lists/partial" "$here/wanted"
+    echo "deb $mirror $2 main" >"$here/sources.list"
+    apt=(apt-get -qq -o "Dir::Etc::SourceList=$here/sources.list" -o Dir::Etc::SourceParts=-
+        -o "Dir::State::Lists=$here/lists" -o "Dir::Cache=$here")
+    (cd "$here" && "${apt[@]}" update && "${apt[@]}" download "$1" && dpkg -x ./*.deb .)
+    # shellcheck disable=SC2086 # FILES is a pattern
+    mv "$here"/$3 "$here/wanted"
+    mv "$here/wanted" "$4"
+    rm -rf "$here"
+}
+
 from_debian() { # NAME RELEASE..., the oldest first
-    local name=$1 release here mirror apt
+    local name=$1 release
     shift
     for release in "$@"; do
-        here=$folder/$name-$release
-        [ -x "$here/bin/$name" ] && continue
-        # shellcheck disable=SC2016 # apt fills it in
-        mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
-        [ -n "$mirror" ] || fail "$name comes from Debian, and apt knows no mirror; run apt-get update."
-        echo "quorumshift: fetching $name of Debian $release"
-        mkdir -p "$here/apt/lists/partial" "$here/bin"
-        echo "deb $mirror $release main" >"$here/apt/sources.list"
-        apt=(apt-get -qq -o "Dir::Etc::SourceList=$here/apt/sources.list" -o Dir::Etc::SourceParts=-
-            -o "Dir::State::Lists=$here/apt/lists" -o "Dir::Cache=$here/apt")
-        (cd "$here/apt" && "${apt[@]}" update && "${apt[@]}" download "$name" && dpkg -x ./*.deb .)
-        mv "$here"/apt/usr/*bin/"$name" "$here/bin"
-        rm -rf "$here/apt"
+        unpack "$name" "$release" "usr/*bin/$name" "$folder/$name-$release/bin"
     done
     ln -sf "../$name-$release/bin/$name" "$folder/bin/$name"
 }
@@ -53,6 +59,7 @@ if [ ! -e /usr/share/zookeeper/bin/zkServer.sh ]; then
     apt-get -qq update
     DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends zookeeper >/dev/null
 fi
+unpack libzookeeper-java trixie 'usr/share/java/zookeeper*.jar' "$folder/zookeeper-trixie"
 from_debian nats-server bookworm trixie sid
 from_conda consul 1.7.3
 from_conda nomad 1.7.7 1.9.7 1.11.3

@@ -134,6 +134,12 @@ class Configuration:
         return self.raft.peer_port, *more
 
     @property
+    def snapshot_ports(self) -> tuple[int, ...]:
+        """The port that the functions call only for a snapshot, if there is one."""
+        port = registry.server_kind(self.raft.dialect).snapshot_port(self)
+        return (port,) if self.raft.snapshot_days and port != self.raft.port else ()
+
+    @property
     def provided_variables(self) -> dict[str, str]:
         """The variables that the stacks give the container, beside the user's own."""
         provided = {"QUORUMSHIFT_PEERS": self.peers_name} if self.peers_name else {}

@@ -113,7 +113,7 @@ class Raft:
     drain_minutes: int = key(_POLICY.drain_minutes, least=0, most=30)
     reconcile: bool = key(_POLICY.reconcile)
     snapshot_days: int = key(0, least=0, most=3650)
-    """Save a snapshot of etcd before each deployment, and keep it so long; 0: save none."""
+    """Save a snapshot before each deployment, and keep it so long; 0: save none."""
     options: Any = field(default=None, kw_only=True)
     """The server kind's own table, ``[raft.<dialect>]``, if it has one."""
 

@@ -420,10 +420,11 @@ def _connections(
     if not expected.shifts_traffic:
         requests = any(one.path for one in expected.configuration.checks)
         served = {expected.service.port} if requests else set()
+    called = (*raft.control_ports, *expected.configuration.snapshot_ports)
     only_peers = expected.in_place and not raft.launcher
     ports = {
         "load balancer → tasks": served,
-        "functions → tasks": {*served, raft.port, *raft.control_ports},
+        "functions → tasks": {*served, *called, raft.port},
         "tasks ↔ tasks": {
             *expected.configuration.peer_ports,
             *(() if only_peers else (raft.port,)),

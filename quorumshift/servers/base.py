@@ -109,6 +109,10 @@ class ServerKind:
         """Return the TCP ports beside ``raft.peer_port`` on which the tasks call each other."""
         return ()
 
+    def snapshot_port(self, configuration: Configuration) -> int:
+        """Return the port from which the functions read a snapshot."""
+        return configuration.raft.port
+
     def needs_libraries(self, configuration: Configuration) -> bool:
         """Whether the client imports libraries that Lambda's runtime lacks. The functions then get
         the layer that ``infra/packaging/libraries.txt`` lists."""

@@ -22,7 +22,6 @@ from quorumshift.adapters.connection import (
     CONNECT_SECONDS,
     CallFailed,
     NoReply,
-    TimedOut,
     endpoint,
     url_host,
 )
@@ -32,12 +31,12 @@ from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
 from quorumshift.servers.autopilot import AutopilotKind
 from quorumshift.servers.autopilot.nodes import NO_VOTE, Agent, Agents, Poll
 from quorumshift.servers.changes import LOOK_AGAIN, READ_THE_LOG, stalls
+from quorumshift.servers.snapshots import PIECE, failures
 from quorumshift.servers.statuses import NoStatus, find
 
 _CHANGE_SECONDS = 5.0
 _LEAVE_SECONDS = 0.3
 """Consul answers a leave only after it has drained its requests, and goes on without us."""
-_PIECE = 1 << 16
 
 
 class AutopilotRaft:
@@ -189,15 +188,8 @@ class AutopilotSnapshots:
 
     def snapshot(self, address: str, seconds: float) -> Iterator[bytes]:
         """See ``ports.SnapshotSource``."""
-        try:
+        with failures(address, seconds):
             yield from self._checked(address, seconds)
-        except TimedOut:
-            raise SnapshotFailed(
-                f"no snapshot was saved: {address} had not sent all its data after "
-                f"{seconds:.0f} s. Set raft.snapshot_days to 0, and save the data in another way"
-            ) from None
-        except (CallFailed, zlib.error) as error:
-            raise Transient(f"no snapshot was saved: {address}: {error}; try again") from None
 
     def _checked(self, address: str, seconds: float) -> Iterator[bytes]:
         self._access.refresh()
@@ -211,7 +203,7 @@ class AutopilotSnapshots:
                 )
             if reply.status != HTTPStatus.OK:
                 raise NoReply(f"it answered with HTTP {reply.status}")
-            while piece := reply.read(_PIECE):
+            while piece := reply.read(PIECE):
                 archive.decompress(piece)
                 yield piece
         if not archive.eof:

@@ -21,10 +21,10 @@ from quorumshift.adapters.connection import (
     CallFailed,
     NoReply,
     NotSent,
-    TimedOut,
 )
 from quorumshift.adapters.http import SUCCESS, request
-from quorumshift.domain.errors import SnapshotFailed, Transient
+from quorumshift.domain.errors import SnapshotFailed
+from quorumshift.servers.snapshots import PIECE, failures
 from quorumshift.servers.vault.config import Login
 
 RAFT = "sys/storage/raft"
@@ -91,23 +91,17 @@ class VaultClient:
         lacks its last file, and cannot be restored.
         """
         unpacker, tail = zlib.decompressobj(wbits=zlib.MAX_WBITS | 16), b""
-        try:
+        with failures(address, seconds):
             self.access.refresh(seconds)
-            with self._authorised(address, f"{RAFT}/snapshot", None, seconds) as response:
-                while piece := response.read(1 << 16):
-                    tail = (tail + unpacker.decompress(piece))[-_TAIL:]
-                    yield piece
+            try:
+                with self._authorised(address, f"{RAFT}/snapshot", None, seconds) as response:
+                    while piece := response.read(PIECE):
+                        tail = (tail + unpacker.decompress(piece))[-_TAIL:]
+                        yield piece
+            except Denied as error:
+                raise SnapshotFailed(f"no snapshot was saved. {error}") from None
             if not unpacker.eof or _LAST_FILE not in tail:
                 raise NoReply("the archive is incomplete")
-        except Denied as error:
-            raise SnapshotFailed(f"no snapshot was saved. {error}") from None
-        except TimedOut:
-            raise SnapshotFailed(
-                f"no snapshot was saved: {address} had not sent all its data after {seconds:.0f} "
-                "s. Set raft.snapshot_days to 0, and save the data in another way"
-            ) from None
-        except (CallFailed, zlib.error) as error:
-            raise Transient(f"no snapshot was saved: {address}: {error}; try again") from None
 
     @contextlib.contextmanager
     def _authorised(

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.access import Access
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
-    from quorumshift.ports.raft import CheckedRaft, RaftControl
+    from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
 
@@ -41,6 +41,11 @@ class ZooKeeper(ServerKind):
     def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
         return _client(settings.raft_port, access, managed=settings.membership != STATIC)
 
+    def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
+        from quorumshift.servers.zookeeper.snapshots import AdminServer
+
+        return AdminServer(settings.raft_options.admin_port, access)
+
     # Provisioning
 
     launcher = f"{__name__}.launcher.member"
@@ -49,6 +54,9 @@ class ZooKeeper(ServerKind):
         from quorumshift.servers.zookeeper.config import ELECTION_PORT
 
         return (ELECTION_PORT,) if configuration.raft.launcher else ()  # else the team chooses
+
+    def snapshot_port(self, configuration: Configuration) -> int:
+        return int(configuration.raft.options.admin_port)
 
     def needs_libraries(self, configuration: Configuration) -> bool:
         return True

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import STATIC, OwnKeys
+from quorumshift.config.keys import STATIC, OwnKeys, key
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -17,6 +18,14 @@ OLDEST, TOO_NEW = (3, 5), (4, 0)
 SUPPORTED = "3.5 and later versions of 3 are supported"
 
 
+@dataclass(frozen=True, slots=True)
+class Admin:
+    """``[raft.zookeeper]``: its AdminServer, which is only needed with ``raft.snapshot_days``."""
+
+    admin_port: int = key(8080, least=1, most=65535)
+    """Its ``admin.serverPort``."""
+
+
 def _check(configuration: Configuration, origin: Origin) -> None:
     raft = configuration.raft
     if configuration.shifts_traffic:
@@ -24,6 +33,11 @@ def _check(configuration: Configuration, origin: Origin) -> None:
             "raft.dialect",
             '"zookeeper" cannot be deployed blue/green: its clients do not speak HTTP, so a load '
             'balancer cannot shift them. Set deployment.engine = "rolling"',
+        )
+    if raft.snapshot_days and not raft.secret:
+        origin.refuse(
+            "raft.snapshot_days",
+            f"needs raft.secret: ZooKeeper sends a snapshot only to a user ({PAGE})",
         )
     if not raft.launcher:
         if configuration.membership != STATIC:
@@ -48,7 +62,9 @@ def _check(configuration: Configuration, origin: Origin) -> None:
 
 
 KEYS = OwnKeys(
+    Admin,
     exclusive={
+        "raft.snapshot_days": "this server kind has no call for a snapshot",
         "raft.launcher": "it starts etcd or ZooKeeper",
         "raft.tls": "the other server kinds connect without TLS",
         "raft.secret": "the other server kinds take no credentials",

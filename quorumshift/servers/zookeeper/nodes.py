@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from kazoo.exceptions import BadVersionError, NoAuthError, ZookeeperError
 from kazoo.protocol.serialization import CheckVersion, GetData, Reconfig, SetData, Transaction
@@ -144,7 +144,15 @@ class Nodes:
         heard = {report.raft_id for report in view.reports.values()}
         silent = {one.address for one in view.members if one.raft_id not in heard} - answers.keys()
         if more := [one for one in silent if ip_address(one) and not has_port(asked[0])]:
-            return combine(answers | dict(zip(more, in_parallel(self.ask, more), strict=True)))
+            answers |= dict(zip(more, in_parallel(self.ask, more), strict=True))
+            view, source = combine(answers)
+        listed = {one.address for one in view.members}
+        if source and ip_address(source.address) and not listed & view.reports.keys():
+            why = (
+                f"{source.address} commits writes, and none of its members does. After a restore, "
+                f"{CONFIG} has the members of the ensemble that was saved ({PAGE})."
+            )
+            return replace(view, members=(), membership=Membership.UNKNOWN, unknown=(why,)), None
         return view, source
 
     def ask(self, address: str) -> Status | NoStatus:

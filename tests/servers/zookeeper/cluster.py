@@ -40,6 +40,19 @@ DYNAMIC = ("reconfigEnabled=true", "skipACL=yes")
 needs_zookeeper = pytest.mark.skipif(not SERVER, reason="zkServer.sh is not installed")
 
 
+def whole_class_path(release=""):
+    """The variable that gives Debian's script the jars that it lacks for TLS and the AdminServer.
+    ``release``: the server is that of this Debian release, not the installed one."""
+    shared = Path("/usr/share/java")
+    folder = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", ""), f"zookeeper-{release}")
+    if release and not folder.exists():
+        pytest.skip(f"ZooKeeper of {release} is missing: run scripts/servers.sh")
+    own = [(folder if release else shared) / f"zookeeper{part}.jar" for part in ("-jute", "")]
+    more = [shared / f"{one}.jar" for one in ("netty-codec", "servlet-api", "jetty9-util-ajax")]
+    flags = f"-cp {os.pathsep.join(map(str, own + more))}"
+    return {"SERVER_JVMFLAGS": flags} if SERVER.startswith("/usr/share/") else {}
+
+
 class Ensemble:
     """A :class:`~tests.servers.bench.RaftBench` of real servers. ``options``: for ``zoo.cfg``."""
 

@@ -44,7 +44,7 @@ def test_the_traps_of_a_revision(new, seen, refuses):
         ('cloud_map = "zk.internal"', "", "needs discovery.cloud_map"),
         ("bootstrap_port = 2381", "", "needs raft.bootstrap_port"),
         ("launcher = true", "launcher = true\nrecovery_port = 2381", "no raft.recovery_port"),
-        ("launcher = true", "launcher = true\nsnapshot_days = 1", "snapshot_days"),
+        ("launcher = true", "launcher = true\nsnapshot_days = 1", "only to a user"),
     ],
 )
 def test_a_file_that_cannot_work(tmp_path, old, new, why):
@@ -55,6 +55,13 @@ def test_a_file_that_cannot_work(tmp_path, old, new, why):
     file.write_text(text.replace(old, new))
     with pytest.raises(InvalidConfiguration, match=why):
         load(file)
+
+
+def test_the_functions_may_call_the_admin_server_only_for_snapshots(tmp_path):
+    file = tmp_path / starter.CONFIGURATION
+    file.write_bytes(starter.files("zookeeper", "zk")[file.name])
+    saves = {"raft.snapshot_days": 1, "raft.secret": "zk", "raft.zookeeper.admin_port": 8081}
+    assert (load(file).snapshot_ports, load(file, saves).snapshot_ports) == ((), (8081,))
 
 
 def test_a_service_for_each_node_is_recognised_by_its_ports(tmp_path):

@@ -21,7 +21,7 @@ from quorumshift.servers.zookeeper.launcher.member import Listing, read_options
 from tests.launcher.tasks import PYTHON, Launchers
 from tests.rehearsal.fleet import control, until
 from tests.servers.bench import ids, leader
-from tests.servers.zookeeper.cluster import CHEAP, PATH, PORT, SERVER, needs_zookeeper
+from tests.servers.zookeeper.cluster import CHEAP, PATH, PORT, needs_zookeeper, whole_class_path
 
 
 class Tasks(Launchers):
@@ -103,9 +103,7 @@ def test_tls_and_a_user_who_may_only_write_the_member_list(tasks):
     secrets["ZOO_SUPER_DIGEST"] = f"super:{digest}"
     # On one machine every connection comes from 127.0.0.1, which no task's certificate names.
     secrets["ZOO_CFG_EXTRA"] = "ssl.quorum.hostnameVerification=false"
-    # Debian's class path lacks a jar that TLS needs.
-    jars = "/usr/share/java/zookeeper.jar:/usr/share/java/netty-codec.jar"
-    secrets["SERVER_JVMFLAGS"] = f"-cp {jars}" if SERVER.startswith("/usr/share/") else ""
+    secrets |= whole_class_path()
     root, ours = client("super", password), ZooKeeperRaft(client("quorumshift", password))
     via = tasks.found(ZooKeeperRaft(root), **secrets)
     new = tasks.start(**secrets)

@@ -188,6 +188,7 @@ class Member:
         self._directory.mkdir(mode=0o700)
         (self._directory / "myid").write_text(listing.at(task.address))
         options = {
+            "admin.serverAddress": task.address,
             **self._secured(),
             **self._options,
             "dataDir": self._directory,
@@ -213,6 +214,7 @@ class Member:
             "secureClientPortAddress": self._task.address,
             "serverCnxnFactory": "org.apache.zookeeper.server.NettyServerCnxnFactory",
             "sslQuorum": "true",
+            "admin.forceHttps": "true",
         }
         for side in ("ssl", "ssl.quorum"):
             options[f"{side}.keyStore.location"] = pair

@@ -1,0 +1,27 @@
+"""What the server kinds share when they read a snapshot over HTTP."""
+
+from __future__ import annotations
+
+import contextlib
+import zlib
+from collections.abc import Iterator
+
+from quorumshift.adapters.connection import CallFailed, TimedOut
+from quorumshift.domain.errors import SnapshotFailed, Transient
+
+PIECE = 1 << 16
+"""How many bytes are read at a time."""
+
+
+@contextlib.contextmanager
+def failures(address: str, seconds: float) -> Iterator[None]:
+    """Turn a failed download into the errors of ``ports.SnapshotSource``."""
+    try:
+        yield
+    except TimedOut:
+        raise SnapshotFailed(
+            f"no snapshot was saved: {address} had not sent all its data after {seconds:.0f} s. "
+            "Set raft.snapshot_days to 0, and save the data in another way"
+        ) from None
+    except (CallFailed, zlib.error) as error:
+        raise Transient(f"no snapshot was saved: {address}: {error}; try again") from None

@@ -1,0 +1,63 @@
+"""Reads a snapshot from the AdminServer of ZooKeeper 3.9 or later."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from http import HTTPStatus
+
+from quorumshift.adapters import http
+from quorumshift.adapters.access import Access
+from quorumshift.adapters.connection import CONNECT_SECONDS, NoReply
+from quorumshift.domain.errors import SnapshotFailed
+from quorumshift.servers.snapshots import PIECE, failures
+from quorumshift.servers.zookeeper.config import PAGE
+
+_PATH = "/commands/snapshot?streaming=true"
+_RIGHTS = "Put a user with all rights on / into raft.secret"
+_REFUSALS: dict[int, str] = {
+    HTTPStatus.UNAUTHORIZED: _RIGHTS,
+    HTTPStatus.FORBIDDEN: _RIGHTS,
+    HTTPStatus.NOT_FOUND: "It must run ZooKeeper 3.9 or later",
+    HTTPStatus.SERVICE_UNAVAILABLE: "Set admin.snapshot.enabled=true",
+}
+
+
+class AdminServer:
+    """Implements ``ports.SnapshotSource``."""
+
+    def __init__(self, port: int, access: Access) -> None:
+        self._port, self._access = port, access
+
+    def snapshot(self, address: str, seconds: float) -> Iterator[bytes]:
+        """The file that the command ``restore`` takes. ZooKeeper tells its size, and no hash."""
+        self._access.refresh()
+        known = self._access.known
+        if not (user := f"{known.username}:{known.password}").isascii() or " " in user:
+            raise SnapshotFailed(
+                "no snapshot was saved: the AdminServer takes only a user and a password in ASCII, "
+                "without spaces. Change them in raft.secret"
+            )
+        security = replace(self._access.security, token=f"digest {user}")
+        request = (address, self._port, _PATH, {}, seconds, security, "GET")
+        with (
+            failures(address, seconds),
+            http.request(*request, connect_seconds=CONNECT_SECONDS) as reply,
+        ):
+            size = reply.getheader("snapshot_size", "")
+            seen = f"its AdminServer answered with HTTP {reply.status}"
+            # Before 3.9 it reports an unknown command in a body, with the status 200.
+            status = HTTPStatus.NOT_FOUND if reply.status == HTTPStatus.OK else reply.status
+            if not size and status in _REFUSALS:
+                raise SnapshotFailed(
+                    f"no snapshot was saved: {address}: {seen}, and sent none. {_REFUSALS[status]} "
+                    f"({PAGE}), or set raft.snapshot_days to 0"
+                )
+            if reply.status != HTTPStatus.OK:
+                raise NoReply(seen)
+            left = int(size)
+            while piece := reply.read(PIECE):
+                left -= len(piece)
+                yield piece
+            if left:
+                raise NoReply("the snapshot ended early")

@@ -1,0 +1,96 @@
+"""Snapshots from the AdminServer of real servers under the launcher."""
+
+import contextlib
+from dataclasses import replace
+
+import pytest
+import trustme
+from kazoo.protocol.serialization import Create, GetData, SetACL
+from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl
+
+from quorumshift.adapters import http
+from quorumshift.adapters.access import Access, NodeCredentials
+from quorumshift.adapters.connection import Deadline
+from quorumshift.domain.cluster.observation import Membership
+from quorumshift.domain.errors import SnapshotFailed, Transient
+from quorumshift.launcher.task import CA, CA_KEY
+from quorumshift.servers.zookeeper.client import ZooKeeperClient
+from quorumshift.servers.zookeeper.control import ZooKeeperRaft
+from quorumshift.servers.zookeeper.snapshots import AdminServer
+from tests.rehearsal.fleet import until
+from tests.servers.bench import leader
+from tests.servers.zookeeper.cluster import PORT, needs_zookeeper, whole_class_path
+from tests.servers.zookeeper.test_launcher import Tasks
+
+pytestmark = [needs_zookeeper, pytest.mark.slow]
+ADMIN_PORT, USER = 8080, NodeCredentials(username="quorumshift", password="not-a-secret")
+ENABLED = {"ZOO_ADMINSERVER_ENABLED": "true", "ZOO_CFG_EXTRA": "skipACL=yes"}
+
+
+@pytest.fixture
+def tasks(tmp_path):
+    with contextlib.closing(Tasks(tmp_path)) as made:
+        yield made
+
+
+def found(tasks, access, **variables):
+    """Return the addresses of an ensemble that has the znode /saved, the leader's first."""
+    client = ZooKeeperClient(PORT, access)
+    raft = ZooKeeperRaft(client, managed=False)
+    via = tasks.found(raft, **variables)
+    first = until(lambda: leader(raft.observe(via)))
+    with client.session(first, Deadline(30)) as session:
+        session.call(Create("/saved", b"the value", OPEN_ACL_UNSAFE, 0))
+    return sorted(via, key=lambda one: one != first)
+
+
+def snapshot(access, address):
+    return b"".join(AdminServer(ADMIN_PORT, access).snapshot(address, 60))
+
+
+def test_a_snapshot_can_be_restored_and_the_member_list_in_it_does_not_count(tasks, tmp_path):
+    access, variables = Access(lambda: USER), ENABLED | whole_class_path("trixie")
+    saved = snapshot(access, found(tasks, access, **variables)[0])
+    (tmp_path / "new").mkdir()
+    client = ZooKeeperClient(PORT, access)
+    raft = ZooKeeperRaft(client)
+    with contextlib.closing(Tasks(tmp_path / "new")) as new:
+        via = new.found(raft, **variables)
+        security = replace(access.security, token=f"digest {USER.username}:{USER.password}")
+        for address in via:
+            upload = http.Upload(len(saved), [saved])
+            with http.request(address, ADMIN_PORT, "/commands/restore", upload, 60, security) as to:
+                assert to.status == 200
+        with client.session(via[0], Deadline(30)) as session:
+            assert session.call(GetData("/saved", None))[0] == b"the value"
+        view = raft.observe(via)
+        assert (view.membership, view.members) == (Membership.UNKNOWN, ())
+        assert "After a restore" in view.unknown[0]
+
+
+def test_with_tls_only_a_user_with_the_rights_gets_one(tasks):
+    authority = trustme.CA()
+    pem, issued = authority.cert_pem.bytes().decode(), authority.issue_cert("client.example")
+    pair = issued.cert_chain_pems[0].bytes().decode(), issued.private_key_pem.bytes().decode()
+    known = NodeCredentials(pem, *pair, USER.username, USER.password)
+    access = Access(lambda: known, tls=True)
+    variables = {CA: pem, CA_KEY: authority.private_key_pem.bytes().decode()}
+    variables |= ENABLED | whole_class_path("trixie")
+    variables["ZOO_CFG_EXTRA"] = "ssl.quorum.hostnameVerification=false"
+    first = found(tasks, access, **variables)[0]
+    with ZooKeeperClient(PORT, access).session(first, Deadline(30)) as session:
+        session.call(SetACL("/", [make_digest_acl(USER.username, USER.password, all=True)], -1))
+
+    assert b"the value" in snapshot(access, first)
+    for password, why in (("wrong", "all rights on /"), ("with space", "without spaces")):
+        with pytest.raises(SnapshotFailed, match=why) as refused:
+            snapshot(Access(lambda one=password: replace(known, password=one), tls=True), first)
+        assert password not in str(refused.value)
+    with pytest.raises(Transient, match="no snapshot was saved"):
+        snapshot(Access(lambda: USER), first)
+
+
+def test_a_version_without_the_command_is_named(tasks):
+    access = Access(lambda: USER)
+    with pytest.raises(SnapshotFailed, match=r"ZooKeeper 3\.9 or later"):
+        snapshot(access, found(tasks, access, **ENABLED, **whole_class_path())[0])
