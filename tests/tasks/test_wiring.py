@@ -13,6 +13,7 @@ import pytest
 
 import tasks.wiring
 from awsstage.testing.isolation import NO_ACCOUNT
+from quorumshift import registry
 from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS
 from quorumshift.adapters.aws.client import Client
 from quorumshift.config.settings import Settings, evidence_group
@@ -87,6 +88,10 @@ def test_the_certificates_are_in_the_package(asked: list[str]) -> None:
 def test_libraries_outside_of_lambda_are_only_loaded_if_needed() -> None:
     assert not loaded(SETTINGS) & set(LIBRARIES)
     assert loaded(SNAKETRON) >= {"google.protobuf", "h2"}
+
+
+def test_a_function_loads_no_server_kind_but_its_own() -> None:
+    assert loaded(SETTINGS) & {*registry.SERVERS.values()} == {registry.SERVERS["etcd"]}
 
 
 def loaded(settings: Settings) -> set[str]:

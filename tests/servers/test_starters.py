@@ -1,0 +1,58 @@
+"""What a newcomer gets for each stock server: a drafted file, and the stacks of its starter."""
+
+import pytest
+
+from quorumshift import starter
+from quorumshift.config import load
+from quorumshift_rehearsal.synthesis import assemblies
+from tests.engines.rolling.accounts import RollingAccount
+from tests.infra.service.test_stock_server import admitted
+from tests.infra.template import Template, merged
+
+OFFICIAL = {
+    "zookeeper": ("zookeeper:3.9.4", (2888, 3888, 2181)),
+    "nats": ("nats:2.10-alpine", (6222, 4222)),
+    "consul": ("hashicorp/consul:1.21", (8300, 8301, 8500)),
+    "nomad": ("hashicorp/nomad:1.11", (4647, 4648, 4646)),
+    "vault": ("hashicorp/vault:2.0.1", (8201, 8200)),
+}
+"""The image, and the ports on which its tasks call each other. Clients call the last."""
+
+
+@pytest.mark.parametrize("known_by", ["image", "ports"])
+@pytest.mark.parametrize("server", OFFICIAL)
+def test_services_are_recognised_and_the_doctor_finds_no_fault(server, known_by, tmp_path):
+    (image, ports), names = OFFICIAL[server], ("node-1", "node-2", "node-3")
+    account, file = RollingAccount(*names), tmp_path / starter.CONFIGURATION
+    for app in map(account.app_of, names):
+        if known_by == "image":
+            app.update(image=image, command=["server"], portMappings=[])
+        else:
+            app["portMappings"] = [{"containerPort": one} for one in ports]
+    code, said = account.init(file, "main/node-1")
+    assert code == 0
+    if "raft.secret" in said:
+        file.write_text(file.read_text().replace("[raft]\n", '[raft]\nsecret = "nodes"\n'))
+    drafted = load(file)
+    assert (drafted.raft.dialect, drafted.raft.port) == (server, ports[-1])
+    assert drafted.membership == "static"
+    if known_by == "ports":
+        assert [name for name, one in account.doctor(file).items() if one["state"] == "fail"] == []
+
+
+@pytest.mark.slow
+def test_each_starter_opens_the_ports_of_its_server(tmp_path):
+    described = []
+    for server in OFFICIAL:
+        file = tmp_path / f"{server}.toml"
+        file.write_bytes(starter.files(server, "sample")[starter.CONFIGURATION])
+        saves = {"raft.snapshot_days": 7, "raft.secret": "nodes"} if server == "zookeeper" else {}
+        described.append((file, saves))
+    for (server, (_, ports)), folder in zip(
+        OFFICIAL.items(), assemblies(described, print), strict=True
+    ):
+        sources = admitted(Template(merged(folder)), "Tasks")
+        assert {port for port, who in sources.items() if "Tasks" in who} >= set(ports)
+        assert "Functions" in sources[ports[-1]]
+        assert all(sources[port] == {"Tasks"} for port in ports[:-1])
+        assert sources.get(8080) == ({"Functions"} if server == "zookeeper" else None)
