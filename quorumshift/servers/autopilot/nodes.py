@@ -224,7 +224,7 @@ class Agents:
             one.address: replace(one.report, complaint=self._complaint(one, leader, agents))
             for one in agents
         }
-        risks = warnings([a for a in agents if a.report.raft_id in leader.ids], self._managed)
+        risks = warnings([one for one in agents if one.report.raft_id in leader.ids])
         view = RaftView(
             members, Membership.CONFIRMED, found, unknown, limits, apart, warnings=risks
         )

@@ -81,7 +81,7 @@ def _judge_version(kind: AutopilotKind, new: Version, old: Version) -> Finding:
     return Finding("version", seen)
 
 
-def warnings(agents: Sequence[Agent], managed: bool) -> dict[str, str]:
+def warnings(agents: Sequence[Agent]) -> dict[str, str]:
     """Judge running members: what was seen → what to do. None of it stops a deployment, because
     only a deployment can change it."""
     found = {}
@@ -89,14 +89,10 @@ def warnings(agents: Sequence[Agent], managed: bool) -> dict[str, str]:
     if few := [one.address for one in agents if 0 < one.expects < fewest]:
         seen = f"bootstrap or a low bootstrap_expect is set on {comma_list(few)}, {_OWN_CLUSTER}"
         found[seen] = _EXPECT_ALL
-    if odd := [one.address for one in agents if one.leaves != managed]:
-        seen = f"leave_on_terminate is {'off' if managed else 'on'} at {comma_list(odd)}"
-        found[seen] = (
-            "set it if servers never come back with their data: without it, one that was stopped "
-            "stays a voter until it is removed"
-            if managed
-            else "unset it: these servers come back with their data, and each that leaves makes "
-            "the cluster smaller until it is promoted again"
+    if staying := [one.address for one in agents if not one.leaves]:
+        found[f"leave_on_terminate is off at {comma_list(staying)}"] = (
+            "set it: without it, a stopped server stays a voter, and the gossip pool refuses its "
+            "name at the next task's address for up to two minutes"
         )
     if len(versions := sorted({one.version for one in agents})) > 1:
         seen = f"the servers run {comma_list(map(dotted, versions))}"

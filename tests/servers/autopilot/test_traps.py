@@ -144,8 +144,8 @@ def test_nothing_may_change_around_the_write(second, write, membership):
 
 @pytest.mark.parametrize("leaves", [False, True])
 @pytest.mark.parametrize("managed", [False, True])
-def test_only_servers_that_never_come_back_should_leave(managed, leaves):
-    assert bool(observe(status(leaves=leaves), managed=managed).warnings) == (managed != leaves)
+def test_servers_should_leave_when_they_are_stopped(managed, leaves):
+    assert bool(observe(status(leaves=leaves), managed=managed).warnings) is not leaves
 
 
 @pytest.mark.parametrize("damage", [lambda whole: whole[:-3], lambda whole: whole[:-8] + bytes(8)])

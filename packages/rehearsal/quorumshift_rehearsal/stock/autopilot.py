@@ -62,11 +62,13 @@ class AutopilotServer(StockServer):
         raise CannotStart(f"wget is not on the PATH, and {_SCRIPT} needs it; install it")
 
     def overrides(self, plain: Configuration, *, per_node: bool) -> dict[str, Any]:
-        """The gossip pool refuses a known name at a new address, so each task is a new server."""
-        return {"cluster.membership": "managed"} if per_node else {}
+        """After a crash, the gossip pool refuses the server's name for up to two real minutes."""
+        return {"deployment.node_minutes": plain.deployment.node_minutes} if per_node else {}
 
     def node(self, name: str, hosts: Mapping[str, str], volume: str) -> dict[str, str]:
         return {
+            "SERVER_NAME": name,
+            "DATA_DIR": f"{volume}/{name}",
             "BOOTSTRAP_EXPECT": str(len(hosts)),
             "QUORUMSHIFT_PEERS": " ".join(hosts.values()),
         }
