@@ -117,7 +117,7 @@ def measure_servers(match: str, runs: int, jobs: int, command: str) -> Section:
         seconds = (
             f"{statistics.median(each or [math.nan]):.0f}" for each in (one.guarded, one.bare)
         )
-        failed = f"{one.failed_guarded / runs:g}"
+        failed = f"{one.failed_guarded / runs:.0f}"
         rows.append((server, shape, *seconds, f"{ratio:.2f}", failed, one.unguarded))
         if len(one.guarded) < runs or one.lost or one.quorum_lost or ratio > MOST_OVER_BARE:
             missed.append(f"{server}, {shape}: {ratio:.2f} times the bare script; {one}")
