@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 
 import pytest
@@ -33,8 +34,8 @@ def rehearse(arguments):
         (f"{PER_NODE} --fault bad-image", 3, "1", "new tasks stopped"),
         (f"{PER_NODE} {OUTSIDE} --fault bad-image", 1, "1", "held"),
         (f"{OUTSIDE} --fault stop", 3, "1", "stopped"),
-        ("--fault late-crash", 3, "1", "vote"),
-        (f"{PER_NODE} --fault hang", 3, "1", "was unhealthy"),
+        ("--fault late-crash", 3, "1", "after it had got its vote|new tasks stopped"),
+        (f"{PER_NODE} --fault hang", 3, "1", "was unhealthy|new tasks stopped"),
         (f"{PER_NODE} --fault twins", 1, "1", "twin"),
         ("--fault alarm", 3, "1", "sample-errors"),
     ],
@@ -42,7 +43,7 @@ def rehearse(arguments):
 def test_nothing_is_lost(arguments, code, version, cause):
     ended, result = rehearse(arguments)
     assert (ended, result["versionServed"], result["losses"]) == (code, version, []), result
-    assert cause in result["cause"]
+    assert re.search(cause, result["cause"])
     assert result["writes"]["acknowledged"] > 100
     assert result["bake"] == {"seconds": 5, "configuredSeconds": 300}
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import sys
 from collections.abc import Iterator
@@ -27,14 +28,10 @@ class Stream(Generic[T]):
     is no such value, if the last read found that."""
 
     def __init__(self, kind: type[T], name: str, logs: Any, group: str, clock: Clock) -> None:
-        self._kind, self._name, self._logs, self._group, self._clock = (
-            kind,
-            name,
-            logs,
-            group,
-            clock,
-        )
+        self._name, self._logs, self._group, self._clock = name, logs, group, clock
         self.unreadable = ""
+        # A poll reads the same lines again and again.
+        self._parse = functools.lru_cache(_PAGE)(lambda line: from_json(kind, json.loads(line)))
 
     def write(self, value: T) -> None:
         """Append a line."""
@@ -61,7 +58,7 @@ class Stream(Generic[T]):
                 values = []
                 for event in sorted(page, key=lambda one: one.get("ingestionTime", 0))[::-1]:
                     try:
-                        values.append(from_json(self._kind, json.loads(event["message"])))
+                        values.append(self._parse(event["message"]))
                     except ValueError as error:
                         self._report(event, error, newest=first)
                     first = False

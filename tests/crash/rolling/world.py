@@ -92,7 +92,8 @@ def own_faults(seed: int, begin: float, end: float) -> Schedule:
     if kinds & {CRASHES_AS_VOTER, HANGS_AS_VOTER}:  # every task of the version, within the bake
         bad = [Fault(bad[0].kind, 0, dice.choice((1, 8, 25, 60, 180, 280)))]
     checks = FAILS_CHECK in kinds or dice.random() < 0.2
-    closed = Fault(CLOSED, dice.choice((0, 60, 360)), dice.choice((60, 900, 4 * 3600)))
+    # A freeze of hours costs as much as twenty other runs.
+    closed = Fault(CLOSED, dice.choice((0, 60, 360)), *dice.choices((60, 900, 4 * 3600), (9, 9, 2)))
     gates = [Fault(CHECKS, 0)] * checks + [closed] * (dice.random() < 0.15)
     return (*bad, *breaker, *others, *gates)
 

@@ -17,9 +17,9 @@ from quorumshift_rehearsal.waiting import POLL_SECONDS
 
 SECONDS = 60.0
 """AWS's seconds for which the version votes well."""
-_LOCK_SECONDS = 10.0
-"""The guard takes some real seconds to see a voter and lock it, which on AWS is well within that
-minute. So the failure waits for the lock, but no longer than this."""
+_LEAST_SECONDS = 3.0
+"""Real seconds. The functions and the servers get no faster with the rehearsal's speed, so that
+minute has a floor, as the bake has."""
 CRASH, HANG = signal.SIGKILL, signal.SIGSTOP
 
 
@@ -63,11 +63,11 @@ class LateFailure:
             if task.pid is None or task.image_digest in self._good:
                 continue
             if task.address in voting:
-                self._due.setdefault(task, now + self._world.real(SECONDS))
+                self._due.setdefault(task, now + max(self._world.real(SECONDS), _LEAST_SECONDS))
             elif self._due.get(task) is None:
                 self._due.pop(task, None)
             due = self._due.get(task)
-            if due is not None and now >= due + (0 if task.protected else _LOCK_SECONDS):
+            if due is not None and now >= due:
                 self._due[task] = None
                 self._strike(task)
 
