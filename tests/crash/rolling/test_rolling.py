@@ -141,6 +141,27 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
         ("static", "bad:check@0 closed@60+14400", 3, "RolledBack"),
         # After a new voter had crashed, its successor let the next node begin.
         ("static,outside", "bad:voter@0+25", 5, "RolledBack"),
+        # Two successors had no lock when the version was reverted.
+        (
+            "static,outside,deaf",
+            "bad:voter@0+25 revert@716.1 checks@0 stop:deploy@666.2#2 outage:raft@674.2+120",
+            3,
+            "ABORTED Deployed",
+        ),
+        # A node of a superseded deployment was not checked.
+        (
+            "each-stop-first,outside",
+            "bad:check@185.8 update@174.2 checks@0 throttled@1211",
+            5,
+            "Superseded Superseded Deployed",
+        ),
+        # A voter crashed later than the stabilisation, and the next node was released.
+        (
+            "static,outside",
+            "bad:voter@0+8 breaker@0 closed@60+60 outage:stepfunctions@66.8+96 refused@335",
+            3,
+            "RolledBack",
+        ),
     ],
 )
 def test_checks_freezes_and_crashes_hold_between_nodes(engine, faults, size, expected):
