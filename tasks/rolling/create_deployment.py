@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorumshift.domain.data import to_json
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.rolling.cache import Cache
+from quorumshift.domain.rolling.identity import Identity
 from quorumshift.engines.rolling.starting import begin
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
@@ -14,6 +17,7 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.deployment``. Raises ``DeploymentActive`` and ``DeploymentRefused``."""
     w = wiring()
+    identity = deployments().identity.read() or Identity()
     record, adopted = begin(deployments(), w.alarms, DeployState.read(event))
     return {
         "id": record.id,
@@ -24,4 +28,5 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         "heldIfBad": not record.has_way_back
         or (record.foreign and not w.settings.roll_back_others),
         "bakeSeconds": w.settings.node_bake_seconds if record.bakes else 0,
+        "cache": to_json(Cache(record, identity, w.clock.now())),
     }

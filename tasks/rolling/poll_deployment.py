@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.data import to_json
+from quorumshift.domain.data import table, to_json
 from quorumshift.domain.deployment.poll import poll_metrics
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.rolling.memory import Poll
@@ -20,6 +20,6 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     w, state = wiring(), DeployState.read(event)
     last, timing = state.optional(Poll, "observation"), state.timing
     first = Poll.first(state.deployment.id, w.clock.now(), timing.deadline_seconds, Phase.REPLACING)
-    poll = guard().poll(last or first, timing.poll_seconds)
+    poll = guard().poll(last or first.taking(table(event, "deployment")), timing.poll_seconds)
     print(as_json(poll_metrics(w.settings.service, poll, last), indent=None))
     return dict(to_json(poll))

@@ -31,6 +31,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         done = RollbackStatus(RollbackDecision.DONE, "", 0, None, forward.deployment, None)
         return dict(to_json(done))
     last = Poll.first(own, wiring().clock.now(), state.timing.deadline_seconds, Phase.ROLLING_BACK)
+    last = last.taking(table(event, "stop"))
     if stored := table(event, "rollback").get("poll"):  # an earlier release stored no phase
         last = replace(from_json(Poll, stored), phase=Phase.ROLLING_BACK)
     poll = guard().poll(last, state.timing.poll_seconds)

@@ -5,8 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import DeploymentHeld
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.rolling.cache import Cache
 from quorumshift.domain.rolling.memory import Poll
 from quorumshift.domain.rolling.record import Status
 from quorumshift.domain.rolling.version import FROZEN, HELD, LOCKS_RUN_OUT
@@ -42,4 +44,6 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         record = records.abandon(record, why, urgent=error == LOCKS_RUN_OUT)
     if record.status is Status.HELD:
         raise DeploymentHeld(f"Deployment {record.id} cannot go on: {why}")
-    return {"wasRunning": was_running, "progress": record.deployment().progress.value}
+    found = {"wasRunning": was_running, "progress": record.deployment().progress.value}
+    cache = last and last.cache and Cache(record, last.cache.identity, records.clock.now())
+    return {**found, "cache": to_json(cache)}

@@ -33,7 +33,6 @@ def guard() -> Guard:
         evidence=w.evidence(),
         own_checks=w.own_checks,
         notifier=w.notifier,
-        sent=w.sent,
     )
 
 

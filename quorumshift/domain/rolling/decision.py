@@ -64,6 +64,12 @@ class Decision:
     rolls_back: bool = False
     """Services have got the bad version since the rollback began, and must go back too."""
 
+    def only_waits(self, seen: Observation) -> bool:
+        """Whether nothing is to be done, stored or ended."""
+        acts = self.move.step or self.move.compare or self.check or self.ask or self.rolls_back
+        goes_on = self.poll.meaning == WAIT and not self.poll.memory.fault
+        return goes_on and not acts and self.record == seen.record
+
 
 def decide(seen: Observation, last: Poll, limits: Limits) -> Decision:
     """Return what to do now. ``last``: the poll of the decision before, which names the deployment

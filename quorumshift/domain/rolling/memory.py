@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from typing import Any
 
+from quorumshift.domain.data import from_json
 from quorumshift.domain.deployment.poll import (
     DeploymentAssessment,
     DeploymentDecision,
@@ -19,6 +21,7 @@ from quorumshift.domain.deployment.progress import (
 )
 from quorumshift.domain.handover.facts import Facts
 from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.rolling.cache import Cache
 from quorumshift.domain.rolling.copies import Compared
 from quorumshift.domain.rolling.record import Record
 from quorumshift.domain.rolling.rules import DueNode, Phase, Rule
@@ -156,6 +159,7 @@ class Poll(NodeByNodeObservation):
     """In the order of their turns."""
     health: str = ""
     """How many voters are healthy, and which are down, as sentences."""
+    cache: Cache | None = None
 
     @classmethod
     def first(cls, deployment: str, now: float, deadline: int, phase: Phase) -> Poll:
@@ -174,6 +178,11 @@ class Poll(NodeByNodeObservation):
     def without_execution(cls, now: float) -> Poll:
         """Return what a reconciler starts from."""
         return cls.first("", now, 0, Phase.ENDED)
+
+    def taking(self, result: Mapping[str, Any]) -> Poll:
+        """Return a first poll with the cache that the state before it has left in its result."""
+        cache = result.get("cache")
+        return replace(self, cache=from_json(Cache, cache)) if cache else self
 
     @property
     def is_rollback(self) -> bool:

@@ -83,6 +83,12 @@ class ServiceState:
         return bool(self.replaced) and sum(counts) > self.described["desiredCount"]
 
     @property
+    def counts(self) -> str:
+        """Each deployment, with its running, pending and failed tasks."""
+        keys = ("id", "status", "runningCount", "pendingCount", "failedTasks")
+        return " ".join(str(one.get(key)) for one in self._deployments for key in keys)
+
+    @property
     def surges(self) -> bool:
         """Whether ECS may start a task before it stops one. It rounds the limit down."""
         percent = (self.described.get("deploymentConfiguration") or {}).get("maximumPercent") or 200

@@ -12,7 +12,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of
 from quorumshift.adapters.aws.client import chunks, code, every, message
-from quorumshift.adapters.aws.ecs.service import EcsService, TaskListing, list_tasks
+from quorumshift.adapters.aws.ecs.service import EcsService, TaskListing, TaskLocks, list_tasks
 from quorumshift.domain.cluster.observation import Colour, RaftView
 from quorumshift.domain.deployment.progress import Alarm, TaskFailure
 from quorumshift.domain.errors import DeploymentRefused, MissingResource, Transient
@@ -23,6 +23,12 @@ from quorumshift.ports.tasks import GreenTask, Roster
 
 _AT_ONCE = 10
 """The most services that one call of DescribeServices takes."""
+TOO_MANY = "active deployments exist"
+"""ECS refuses a sixth unfinished deployment with these words (aws/containers-roadmap 2836)."""
+_END_ONE = (
+    " A deployment is unfinished while it has a task, also a locked one. Finish the last one with "
+    "`quorumshift resume`, or end it with `quorumshift stop`"
+)
 Listings = Mapping[str, TaskListing]
 """By service."""
 
@@ -71,9 +77,18 @@ class Fleet:
             )
         return services
 
-    def listings(self, names: Sequence[str]) -> Listings:
-        """Read the tasks of these services."""
-        return dict(zip(names, list_tasks(self._ecs, self._cluster, names), strict=True))
+    def listings(
+        self, names: Sequence[str], known: Mapping[str, Sequence[str]] | None = None
+    ) -> Listings:
+        """Read the tasks of these services. ``known``: see :func:`list_tasks`."""
+        return dict(zip(names, list_tasks(self._ecs, self._cluster, names, known), strict=True))
+
+    def described(self, listed: Mapping[str, Sequence[str]], running: Sequence[str]) -> Listings:
+        """Like :meth:`listings`, for tasks that were listed before. Only ``running`` ones can be
+        protected."""
+        reader = TaskLocks(self._ecs, self._cluster)
+        locks = reader.protected_until(running)
+        return dict(zip(listed, reader.listings([*listed.values()], locks), strict=True))
 
     def tasks(
         self, services: Sequence[ServiceState], *, deploying: bool, read: Listings | None = None
@@ -176,7 +191,7 @@ class Fleet:
         except ClientError as error:
             raise DeploymentRefused(
                 f"ECS refused to deploy {revision.rpartition('/')[2]} to the service {service}: "
-                f"{message(error)}"
+                f"{message(error)}{_END_ONE if TOO_MANY in message(error) else ''}"
             ) from error
         primary = ServiceState(answer["service"]).primary
         if primary.revision != revision:

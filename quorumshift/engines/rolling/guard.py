@@ -12,7 +12,7 @@ from quorumshift.domain.cluster.matching import wait_after_scale_in
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
 from quorumshift.domain.deployment.approval import Pause, approval_of
 from quorumshift.domain.deployment.poll import assess_deployment
-from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.deployment.progress import Alarm, HookResult
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.handover.locks import locked_votes, our_locks
@@ -20,21 +20,24 @@ from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.messages.notice import waits_between_nodes
 from quorumshift.domain.recovery.periodic import RENEW_BELOW
 from quorumshift.domain.request.freeze import why_frozen
+from quorumshift.domain.rolling.cache import Cache
 from quorumshift.domain.rolling.copies import Compared
 from quorumshift.domain.rolling.decision import Decision, decide, place_of
 from quorumshift.domain.rolling.identity import Identity, identity_of, recognised
 from quorumshift.domain.rolling.memory import MOST_ITEMS, WAIT, DoneStep, Limits, Observation, Poll
-from quorumshift.domain.rolling.record import Record, Status
+from quorumshift.domain.rolling.record import Record, Services, Status
 from quorumshift.domain.rolling.rules import Rule
+from quorumshift.domain.rolling.services import ServiceState, primaries
 from quorumshift.domain.rolling.version import FROZEN
 from quorumshift.domain.text import one_line
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
     from quorumshift.domain.cluster.policy import Capabilities
+    from quorumshift.engines.rolling.fleet import Listings
     from quorumshift.engines.rolling.records import RollingDeployments
     from quorumshift.ports.deployments import AlarmReader, Evidence
-    from quorumshift.ports.system import Notifier, SentMessages
+    from quorumshift.ports.system import Notifier
     from quorumshift.usecases.observer import Observer
     from quorumshift.usecases.own_checks import OwnChecks
 
@@ -42,12 +45,14 @@ LONGEST_POLL = 80
 """Seconds; the function may run for 290, which leaves time for a last step or the checks."""
 PAUSE, IDLE = 1.0, 10.0
 """Seconds before the next observation: while a node is replaced, and while somebody is awaited."""
-_RETRY, _BAKING = 0.2, 5.0
-"""The same after Raft has refused a step, and during the bake."""
+_RETRY, _QUIET, _BAKING = 0.2, 2.0, 5.0
+"""The same after Raft has refused a step, when nothing has happened lately, and during the bake."""
 _SOON = 0.01
 """The shortest pause. None would keep a poll from ending with its news."""
 _FRESH_SECONDS = 5.0
 """No step is done on an older observation."""
+_WAITS_FOR_TIME = (Rule.STABILISING, Rule.BAKING, Rule.APPROVAL, Rule.FREEZE)
+"""While one of these holds, an invocation describes unchanged tasks only once."""
 _MOST_EARLY = 60
 """How many polls of an execution may end before their time."""
 _WAITS = (("Terraform", 20), ("CloudFormation", 180))
@@ -68,7 +73,6 @@ class Guard:
     evidence: Evidence
     own_checks: OwnChecks | None
     notifier: Notifier
-    sent: SentMessages
 
     def __post_init__(self) -> None:
         self.settings, self.clock = (settings := self.deployments.settings), self.deployments.clock
@@ -80,7 +84,8 @@ class Guard:
             self.observer.compares,
         )
         self._identity: Identity | None = None
-        self._renewed = False
+        self._read: Listings = {}
+        self._alarms_at, self._renewed = 0.0, False
 
     def poll(self, last: Poll, seconds: int) -> Poll:
         """Follow a deployment for ``seconds``, or until a node is done or the phase changes."""
@@ -102,51 +107,103 @@ class Guard:
                 return replace(poll, early=poll.early + 1)
             self.clock.sleep(pause)
 
-    def _iterate(self, last: Poll) -> tuple[Poll, float]:
-        own, newest = last.deployment.id, self.deployments.newest()
-        record = newest if newest and newest.id == own else self.deployments.find(own)
-        if not (record and newest) or (last.is_rollback and record.status is Status.RUNNING):
-            if self.clock.now() - last.memory.began >= last.deadline:
+    def _iterate(self, last: Poll, *, thorough: bool = False) -> tuple[Poll, float]:
+        """Observe, decide and act once. ``thorough``: list the tasks, whatever the cache has."""
+        fleet, now = self.deployments.fleet, self.clock.now()
+        services = fleet.services()
+        known = last.cache.unchanged(services, now) if last.cache else {}
+        thorough |= len(known) < len(services) or not last.cluster
+        thorough |= bool(last.steps) and now - last.steps[-1].at < PAUSE  # another one may follow
+        cache, checks = self._read_log(last, services, thorough=thorough)
+        if cache is None:
+            if now - last.memory.began >= last.deadline:
                 raise Transient("the deployment's record cannot be read from the evidence log")
             why = "The deployment's record is not readable yet."
             return replace(last, waits_for=why, meaning=WAIT), PAUSE
-        seen = self.observe(record, follows=True, judges=not last.is_rollback)
-        seen = replace(seen, later=newest.id if newest.id != own else "")
-        decision = decide(seen, last, self.limits)
-        if decision.record and decision.record != record:
-            self.deployments.save(decision.record)
-        return self.carry_out(seen, decision)
+        if thorough or not last.cluster:
+            read = fleet.listings([one.name for one in services], known)
+            cache = cache.after_listing(services, {n: one.arns for n, one in read.items()}, now)
+        elif not (read := self._read if last.rule in _WAITS_FOR_TIME else {}):
+            read = fleet.described(known, [node.task for node in last.cluster.nodes if node.task])
+        self._read = read
+        self._identity, record = cache.identity, cache.record
+        gates: dict[str, Any] = {"later": cache.later}
+        if not last.is_rollback:
+            watched = {one.name: one.primary for one in services} | dict(record.targets)
+            gates |= {
+                "alarms": () if record.ungated else self._alarms(last, thorough=thorough),
+                "checks": checks,
+                "failures": {n: fleet.failures_of({n: one}, read) for n, one in watched.items()},
+            }
+        seen = self._observe(record, services, read, follows=True, **gates)
+        decision = decide(seen, replace(last, cache=cache), self.limits)
+        if not (thorough or decision.only_waits(seen)):
+            last = replace(last, cache=cache, checks=decision.poll.checks)
+            return self._iterate(last, thorough=True)
+        if (record := decision.record or record) != cache.record:
+            self.deployments.save(record)
+        if decision.rolls_back:
+            record = self.deployments.roll_back(record)
+        poll, pause = self.carry_out(seen, decision)
+        return replace(poll, cache=replace(cache, record=record, identity=self._identity)), pause
 
-    def observe(
-        self, record: Record | None, *, follows: bool = False, judges: bool = False
-    ) -> Observation:
-        """Read everything for one decision. ``follows``: an execution follows ``record``, and needs
-        all services. ``judges``: it also needs what shows that the version is bad."""
-        fleet, settings = self.deployments.fleet, self.settings
+    def _read_log(
+        self, last: Poll, services: Services, *, thorough: bool
+    ) -> tuple[Cache | None, tuple[HookResult, ...]]:
+        """Return the cache with what others have written, and the answers to checks and approvals.
+        If the log does not answer, the deployment goes on by what ECS shows."""
+        cache, now, own = last.cache, self.clock.now(), last.deployment.id
+        urgent = thorough or last.rule is Rule.APPROVAL
+        if cache and not cache.needs_log(services, now, urgent=urgent):
+            return replace(cache, primaries=primaries(services)), ()
+        cache = cache and replace(cache, read_at=now, primaries=primaries(services))
+        with contextlib.suppress(*(Transient,) * bool(cache)):
+            newest = self.deployments.newest()
+            record = newest if newest and newest.id == own else self.deployments.find(own)
+            if record and newest and not (last.is_rollback and record.status is Status.RUNNING):
+                if cache is None or last.rule is Rule.CLUSTER_UNKNOWN:  # it may be accepted now
+                    identity = self.deployments.identity.read() or Identity()
+                    cache = Cache(record, identity, now, primaries=primaries(services))
+                cache = replace(cache, record=record, later=newest.id if newest.id != own else "")
+            return cache, () if last.is_rollback else self.evidence.read(own)
+        return cache, ()
+
+    def _alarms(self, last: Poll, *, thorough: bool) -> tuple[Alarm, ...]:
+        """``DescribeAlarms`` allows 9 calls a second, and no alarm's period is under ten."""
+        if not thorough and self.clock.now() - self._alarms_at < IDLE:
+            return last.alarms
+        self._alarms_at = self.clock.now()
+        return self.alarms.describe()
+
+    def observe(self, record: Record | None) -> Observation:
+        """Read everything for one decision without an execution."""
+        fleet = self.deployments.fleet
         if self._identity is None:  # before the nodes are asked, or their log could look shorter
             self._identity = self.deployments.identity.read() or Identity()
-        services, missing = (fleet.services(), ()) if follows else fleet.present()
-        gates: dict[str, Any] = {}
-        if record and judges:
-            gates = {
-                "alarms": () if record.ungated else self.alarms.describe(),
-                "checks": self.evidence.read(record.id),
-            }
+        services, missing = fleet.present()
         read = fleet.listings([one.name for one in services])
-        if record and judges:
-            watched = {one.name: one.primary for one in services} | dict(record.targets)
-            gates["failures"] = {
-                name: fleet.failures_of({name: one}, read) for name, one in watched.items()
-            }
+        return self._observe(record, services, read, follows=False, missing=missing)
+
+    def _observe(
+        self,
+        record: Record | None,
+        services: tuple[ServiceState, ...],
+        read: Listings,
+        *,
+        follows: bool,
+        **more: Any,
+    ) -> Observation:
+        """Ask the nodes. ``follows``: an execution follows ``record``. ``more``: further fields."""
+        fleet, settings = self.deployments.fleet, self.settings
         roster, each = fleet.tasks(services, deploying=follows, read=read)
         cluster = self.observer.of_roster(roster)
         if not (follows or any(one.outdated for one in each)):
             cluster = wait_after_scale_in(cluster, roster.scaled_in, settings.policy)
         facts = derive_facts(cluster, self.dialect, settings.policy)
         static = () if settings.manages_members else each
-        facts = replace(facts, observation=recognised(facts, self._identity, static))
+        facts = replace(facts, observation=recognised(facts, self._identity or Identity(), static))
         frozen = why_frozen(settings.freezes, settings.freeze_time_zone, self.clock.now())
-        return Observation(facts, services, each, record, missing, frozen=frozen, **gates)
+        return Observation(facts, services, each, record, frozen=frozen, **more)
 
     def sweep(
         self, record: Record | None, failed: list[str], *, acts: bool = True
@@ -208,8 +265,6 @@ class Guard:
             return replace(poll, memory=replace(poll.memory, copies=compared)), 0
         self.remember(seen)
         if record and poll.deployment.id:
-            if decision.rolls_back:
-                self.deployments.roll_back(record)
             if decision.check:
                 return self._check(poll, record, decision.check), 0
             if decision.ask:
@@ -217,7 +272,7 @@ class Guard:
             if poll.rule is Rule.FREEZE:
                 text = f"{seen.frozen}. It goes on afterwards."
                 poll = self._notify_once(poll, FROZEN, "paused", text)
-            self._warn_of_waits(poll, record)
+            poll = self._warn_of_waits(poll, record)
         return poll, self._pause(poll, at_rest=move.at_rest)
 
     def act(self, poll: Poll, step: Step, seen: Observation) -> tuple[Poll, float]:
@@ -244,6 +299,9 @@ class Guard:
             return min(_BAKING, max(_SOON, memory.bake.since + self.limits.bake_seconds - now))
         if at_rest and poll.rule in (Rule.APPROVAL, Rule.FREEZE):
             return IDLE
+        changed = (poll.cache.changed_at if poll.cache else now, *(s.at for s in poll.steps[-1:]))
+        if now - max(changed) >= IDLE:
+            return _QUIET
         return self._pause_after(poll.steps[-1]) if poll.steps else PAUSE
 
     def _pause_after(self, step: DoneStep) -> float:
@@ -272,40 +330,36 @@ class Guard:
         self.evidence.write(deployment, asking)
         # Whoever follows the execution answers at once, and `approve` reads only the log.
         until = self.clock.now() + IDLE
-        while not approval_of(self.evidence.read(deployment), pause).question:
-            if self.clock.now() >= until:
-                break
-            self.clock.sleep(PAUSE)
+        with contextlib.suppress(Transient):
+            while not approval_of(self.evidence.read(deployment), pause).question:
+                if self.clock.now() >= until:
+                    break
+                self.clock.sleep(PAUSE)
         return replace(poll, checks=(*poll.checks, asking))
 
-    def _warn_of_waits(self, poll: Poll, record: Record) -> None:
+    def _warn_of_waits(self, poll: Poll, record: Record) -> Poll:
         """Notify before the tool that may have started the deployment stops waiting for it."""
         memory = poll.memory
         if not record.foreign or not memory.left or poll.is_rollback:
-            return
+            return poll
         taken = poll.at - min((one.at for one in record.targets.values()), default=record.began)
         baked = min(self.limits.bake_seconds, poll.at - memory.bake.since) if memory.bake else 0
         needed = taken + (taken - baked) * memory.left / len(memory.checked or [0])
         for tool, minutes in _WAITS:
-            cause, limit = f"{record.id}-{tool}", minutes * 60
-            late = max(needed if memory.checked else 0, taken / 0.75) >= limit > taken
-            if late and not self.sent.was_sent(cause):
+            if max(needed if memory.checked else 0, taken / 0.75) >= minutes * 60 > taken:
                 text = (
                     f"If {tool} started it, {tool} may stop waiting in {minutes - taken / 60:.0f} "
                     f"minutes, and {memory.left} nodes are left. The quorum is guarded all the "
                     "same, also in a rollback."
                 )
-                self._notify(poll, "takes long", text)
-                self.sent.claim(cause)
+                poll = self._notify_once(poll, tool, "takes long", text)
+        return poll
 
     def _notify_once(
         self, poll: Poll, key: str, title: str, text: str, pause: Pause | None = None
     ) -> Poll:
         if key in poll.memory.notified:
             return poll
-        self._notify(poll, title, text, pause)
-        return replace(poll, memory=replace(poll.memory, notified=(*poll.memory.notified, key)))
-
-    def _notify(self, poll: Poll, title: str, text: str, pause: Pause | None = None) -> None:
         found = waits_between_nodes(self.settings.service, poll.deployment.id, title, text, pause)
         self.notifier.publish(found.subject, found.message)
+        return replace(poll, memory=replace(poll.memory, notified=(*poll.memory.notified, key)))

@@ -5,7 +5,7 @@ The services are the team's, so nothing is stored on them. Each change is one li
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
@@ -13,11 +13,12 @@ from typing import TYPE_CHECKING, Any
 from quorumshift.adapters.aws.streams import Stream
 from quorumshift.domain.deployment.progress import Deployment, EndedBy, Progress
 from quorumshift.domain.deployment.serving import Deployed
+from quorumshift.domain.errors import DeploymentRefused
 from quorumshift.domain.rolling.identity import Identity
 from quorumshift.domain.rolling.record import BACK, Record, Status, id_for
 from quorumshift.domain.rolling.services import UNFOLLOWED, ServiceState, unsettled
 from quorumshift.engines.rolling.fitness import safer_percentages
-from quorumshift.engines.rolling.fleet import Fleet
+from quorumshift.engines.rolling.fleet import TOO_MANY, Fleet
 from quorumshift.ports.deployments import OwnDeployment
 from quorumshift.ports.system import Clock
 
@@ -164,7 +165,17 @@ class RollingDeployments:
         for one in services:
             unsafe = one.replaced and percentages[one.name]
             if one in twins or unsafe or not record.is_back(one):
-                self.fleet.deploy(one.name, before[one.name], percentages[one.name])
+                self._deploy_or_abandon(one.name, before[one.name], percentages[one.name])
             elif one.replaced and one.primary.id in record.bad:  # of the same revision
                 self.fleet.abandon(one.name)
         return record
+
+    def _deploy_or_abandon(self, service: str, revision: str, changes: Mapping[str, Any]) -> None:
+        """ECS's own rollback needs no further deployment. If that does not lead to ``revision``,
+        the polls try again."""
+        try:
+            self.fleet.deploy(service, revision, changes)
+        except DeploymentRefused as error:
+            if TOO_MANY not in str(error):
+                raise
+            self.fleet.abandon(service)

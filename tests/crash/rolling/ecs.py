@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+from botocore.exceptions import ClientError
+
 from tests.crash.aws import Aws, Operation, when
 from tests.crash.rolling.scheduler import CRASHED, DRAINED, SCALED, Scheduler
 from tests.crash.service import Task, TaskSet
@@ -58,6 +60,9 @@ class RollingAws(Aws):
         return found
 
     def _update(self, service: str, taskDefinition: str, **more: Any) -> dict[str, Any]:
+        if self._service.is_full(service):
+            said = "5 active deployments exist, unable to create new deployment."
+            raise ClientError({"Error": {"Code": "InvalidParameterException", "Message": said}}, "")
         if given := more.get("deploymentConfiguration"):
             self._service.percent[service] = given["minimumHealthyPercent"], given["maximumPercent"]
         self._service.update(service, taskDefinition)

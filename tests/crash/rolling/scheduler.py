@@ -92,6 +92,8 @@ class Scheduler(Service):
         self.votes_for = 0.0
         """Seconds from its vote until a task crashes or hangs as a voter."""
         self.renews = True
+        self.most_deployments = 5
+        """aws/containers-roadmap 2836"""
         self.flawed: Callable[[Task], None] = lambda task: None
         """Is told of each task that its version is about to take down."""
         self.turned_at = 0.0
@@ -145,8 +147,14 @@ class Scheduler(Service):
         """There is no load balancer."""
         return [task for task in self.tasks if task.healthy]
 
+    def is_full(self, name: str) -> bool:
+        """Whether a service has as many unfinished deployments as ECS allows."""
+        return sum(one.group == name for one in self.sets) >= self.most_deployments
+
     def update(self, name: str, revision: str) -> None:
-        """Begin a new deployment of a service."""
+        """Begin a new deployment of a service, unless it is full."""
+        if self.is_full(name):
+            return
         before = self.primaries[name]
         one = self._add(name, revision, self.hub.now)
         if revision < before.revision or (revision == before.revision and before in self.rollbacks):

@@ -172,6 +172,13 @@ class TaskLocks:
             found = self._ecs.describe_tasks(cluster=self._cluster, tasks=some, include=["TAGS"])
             yield from found["tasks"]
 
+    def listings(
+        self, each: Sequence[Collection[str]], locks: Mapping[str, float]
+    ) -> list[TaskListing]:
+        """Describe the tasks of each service, by their ARNs."""
+        found = list(self.described([*chain(*each)]))
+        return [TaskListing([t for t in found if t["taskArn"] in arns], locks) for arns in each]
+
 
 class TaskListing(NamedTuple):
     """The running and the stopped tasks of a service. ``locks``: ARN → end of the protection."""
@@ -180,24 +187,33 @@ class TaskListing(NamedTuple):
     locks: Mapping[str, float]
 
     @property
+    def arns(self) -> tuple[str, ...]:
+        """Of all."""
+        return tuple(task["taskArn"] for task in self.tasks)
+
+    @property
     def stopped(self) -> list[dict[str, Any]]:
         """Those that have stopped, or are stopping."""
         return [task for task in self.tasks if task.get("desiredStatus") == _STOPPED]
 
 
-def list_tasks(ecs: Any, cluster: str, services: Sequence[str]) -> list[TaskListing]:
+def list_tasks(
+    ecs: Any,
+    cluster: str,
+    services: Sequence[str],
+    known: Mapping[str, Sequence[str]] | None = None,
+) -> list[TaskListing]:
     """Read the tasks of each service. All share the calls that describe them: ECS throttles the
-    reads of an account."""
-    reader = TaskLocks(ecs, cluster)
+    reads of an account. ``known``: service → all its tasks, if none has stopped since."""
+    reader, known = TaskLocks(ecs, cluster), known or {}
     running = [_listed(ecs, cluster, one, "RUNNING") for one in services]
     locks = reader.protected_until([*chain(*running)])
     # Listed last, so that a task that begins to stop meanwhile is in at least one list.
     each = [
-        dict.fromkeys([*arns, *_listed(ecs, cluster, one, _STOPPED)])
+        dict.fromkeys([*arns, *(known.get(one) or _listed(ecs, cluster, one, _STOPPED))])
         for one, arns in zip(services, running, strict=True)
     ]
-    found = list(reader.described([*chain(*each)]))
-    return [TaskListing([one for one in found if one["taskArn"] in arns], locks) for arns in each]
+    return reader.listings(each, locks)
 
 
 def _listed(ecs: Any, cluster: str, service: str, desired: str) -> list[str]:
