@@ -22,6 +22,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     state, records = DeployState.read(event), deployments()
     last = state.optional(Poll, "observation")
     record, newest = records.find(state.deployment.id), records.newest()
+    if record is None and last and last.cache:  # the log does not show it yet
+        record = newest = last.cache.record
     if record is None or newest is None:
         raise DeploymentHeld(f"the record of {state.deployment.id} cannot be read")
     if newest.id != record.id or (last and last.deployment.replaced_by):

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
+from quorumshift.adapters.aws.streams import READABLE_SECONDS
 from quorumshift.domain.cluster.matching import wait_after_scale_in
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
 from quorumshift.domain.deployment.approval import Pause, approval_of
@@ -100,6 +101,8 @@ class Guard:
                 pause = IDLE
                 self.keep_locked()
             news = (poll.memory.left, poll.checks, poll.phase)
+            if poll.meaning != WAIT and poll.cache:  # the next states read the record from the log
+                self.clock.sleep(max(0, poll.cache.record.began + READABLE_SECONDS - poll.at))
             if poll.meaning != WAIT or self.clock.now() >= until:
                 return poll
             is_news = news != (last.memory.left, last.checks, last.phase)

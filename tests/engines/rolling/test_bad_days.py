@@ -96,12 +96,13 @@ def test_a_node_whose_data_has_no_other_place_goes_last(cluster):
 def test_the_first_node_leads_for_five_minutes_while_the_old_ones_are_a_quorum(cluster, shape):
     at = cluster(shape)
     first, began = until_it_bakes(at), at.world.hub.now
+    at.wait(40)  # a poll has ended since it took the leadership
     progress = at.json(0, "status")["execution"]["nodeByNode"]
     assert (progress["phase"], progress["rule"]) == ("baking", "baking")
     assert {(one["due"], one["rule"]) for one in progress["due"]} == {("outdated", "baking")}
     assert "phase baking now baking: " in at.run(0, "status")
     assert re.search(r"baking: \S+ must vote .* waits \S+ \(baking\)", at.run(0, "plan"))
-    at.wait(280)
+    at.wait(240)
     assert at.world.cluster.leader == node(at, first).raft_id
     assert 2 * len(voters(at, ":11")) > len(at.world.cluster.voters())
     at.until_ended()
