@@ -37,6 +37,7 @@ _OUTPUTS = {
 """The stack's output → the name and description of the module's output."""
 
 _MAIN = Template("""$header
+# Call it without depends_on: Terraform would pass create_before_destroy on to those resources.
 
 terraform {
   required_providers {

@@ -1,30 +1,57 @@
-"""Called by CloudFormation: releases every vote lock when the guard's stack is deleted."""
+"""Called by CloudFormation: checks a first installation, and releases every vote lock when the
+guard's stack is deleted."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 from quorumshift.adapters.aws import custom_resource
+from quorumshift.domain.data import table
 from quorumshift.domain.text import one_line
 from tasks.wiring import answers_ping, patience, wiring
+
+_OBSERVE_SECONDS = 70
+"""Longer than ``Observe`` may run."""
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """A custom resource's request → ``{"released"}``: the tasks that had a lock of ours. Whatever
     happens, CloudFormation gets an answer, because without one it waits."""
-    released, failure = [], ""
+    released, failure, given = [], "", table(event, "ResourceProperties")
     try:
-        if event["RequestType"] == "Delete":
+        if "Observe" in given:
+            failure = _check(event, given)
+        elif event["RequestType"] == "Delete":
             released = patience(context).call(lambda: _release(event["StackId"]))
     except Exception as error:  # noqa: BLE001 # it becomes the reason in the stack's events
+        said = one_line(str(error))[:500]
         failure = (
-            f"The vote locks were not released: {one_line(str(error))[:500]}. Delete the stack "
-            "again. If you retain this resource instead, they expire after raft.lock_minutes."
+            f"The installation could not be checked: {said}. Create the stack again."
+            if "Observe" in given
+            else f"The vote locks were not released: {said}. Delete the stack again. If you retain "
+            "this resource instead, they expire after raft.lock_minutes."
         )
     print(one_line(failure or f"released {len(released)} locks"))
     custom_resource.answer(event, failure)
     return {"released": released}
+
+
+def _check(event: Mapping[str, Any], given: Mapping[str, Any]) -> str:
+    """An update never fails for the cluster's health, not even one that adds this resource."""
+    from quorumshift.engines.rolling.installing import why_unreached
+
+    w = wiring()
+    if event["RequestType"] != "Create":
+        return ""
+    if not custom_resource.is_being_created(w.client("cloudformation"), event["StackId"]):
+        return ""
+    lambdas, nodes = w.client("lambda", _OBSERVE_SECONDS), given["Nodes"] == "running"
+    why = one_line(
+        why_unreached(lambdas, given["Observe"], w.clock, int(given["Seconds"]), nodes=nodes)
+    )
+    return why and f"{why}. `quorumshift doctor` names the fix. Then create the stack again."
 
 
 def _release(stack: str) -> list[str]:

@@ -33,8 +33,11 @@ from infra.permissions.grants import Arns
 from infra.resources import NetworkResources, ServiceResources, TrafficResources, stack_properties
 from quorumshift.config import Configuration
 from quorumshift.names import KEEP, RECONCILE, RELEASE_LOCKS, SLACK
+from quorumshift.states import OBSERVE
 
 _SERVICE_EVENTS = (SERVICE_ACTION, "ECS Deployment State Change")
+_REACH_SECONDS = 200
+"""New rules and roles need a moment, and a new cluster its bootstrap."""
 _RELEASE_SECONDS = 1200
 """Lambda tries a function that dies three times."""
 
@@ -97,6 +100,8 @@ class GuardStack(Stack):
         # schedules"). The queue's policy names the rules, so they cannot wait for it.
         for trigger in (rules, maintenance, schedules):
             trigger.node.add_dependency(*(one for one in needed if one != undelivered.node.scope))
+        if configuration.adopt.vpc:
+            self._check_installation(configuration, functions)
         self._release_on_deletion(functions, service)
         Dashboard(self, names, arns, None)
         OperatingAlarms(
@@ -124,6 +129,23 @@ class GuardStack(Stack):
         group: ec2.ISecurityGroup = SecurityGroups(self, configuration, vpc, (), ()).functions
         CfnOutput(self, "FunctionsSecurityGroup", value=group.security_group_id)
         return group.security_group_id
+
+    def _check_installation(self, configuration: Configuration, functions: Functions) -> None:
+        """Create the resource that fails a first installation if the functions cannot reach ECS or
+        the nodes. It comes after the schedule, which may have to bootstrap the cluster."""
+        before = self.node.children
+        CfnResource(
+            self,
+            "Reachable",
+            type="AWS::CloudFormation::CustomResource",
+            properties={
+                "ServiceToken": functions.by_name[RELEASE_LOCKS].function_arn,
+                "ServiceTimeout": _RELEASE_SECONDS,
+                "Observe": configuration.names.function(OBSERVE),
+                "Nodes": "running" if configuration.adopt.service else "new",
+                "Seconds": _REACH_SECONDS,
+            },
+        ).node.add_dependency(*before)
 
     def _release_on_deletion(self, functions: Functions, service: ServiceResources) -> None:
         """Create the resource whose deletion releases every vote lock.

@@ -43,6 +43,7 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "elasticloadbalancing:DescribeListeners DescribeRules DescribeTargetHealth",
         ("watch", "verify"),
     ),
+    ("wait",): Needs("ecs:DescribeServices logs:GetLogEvents", ("watch",)),
     ("deploy", "rollback", "resume"): Needs(
         "states:StartExecution codedeploy:GetDeploymentConfig cloudwatch:DescribeAlarms "
         "ecs:ListTaskDefinitions ecr:DescribeImages DescribeRepositories BatchGetImage",

@@ -429,12 +429,19 @@ class _Left(TypedDict):
     left: list[Left]
 
 
+class _Unchanged(TypedDict):
+    """``unchanged``: ECS has deployed nothing."""
+
+    unchanged: bool
+
+
 _EXECUTION = Annotated[dict[str, Any], Together((Record, _Followed))]
 DOCUMENTS: Mapping[str, Any] = {
     "doctor": Diagnosis,
     "deploy": _EXECUTION | Declined,
     "status": Status,
     "watch": _EXECUTION,
+    "wait": _EXECUTION | _Unchanged,
     "report": Written,
     "approve": Answer,
     "reject": Answer,

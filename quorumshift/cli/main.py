@@ -22,6 +22,7 @@ COMMANDS = {
     "deploy": "deploy an image, a commit or a task definition, and follow it",
     "status": "show what serves, the running deployment, and the cluster",
     "watch": "follow a deployment to its end",
+    "wait": "run your own deployment, and end with the guard's verdict",
     "report": "write what happened in a deployment as one HTML page",
     "approve": "approve a waiting deployment",
     "reject": "roll back a deployment that waits for an approval",
@@ -59,7 +60,6 @@ _ELSEWHERE = {
     "logs": "report",
     "promote": "approve",
     "undo": "rollback",
-    "wait": "watch",
 }
 """A command of other tools (Argo Rollouts, ecspresso, Terraform) → our equivalent."""
 _WEAKENING = frozenset(

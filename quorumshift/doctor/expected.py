@@ -45,8 +45,6 @@ class EngineNeeds:
     """Queries of the engine's further resources in the deployment stack."""
     subjects: tuple[ModuleType, ...] = ()
     """The modules with checks that only some engines need."""
-    unused_endpoints: frozenset[str] = frozenset()
-    """The VPC endpoints that its functions never call."""
     roles: tuple[str, ...] = ()
     """The roles that the deployment stack makes for ``principal``."""
     judged: tuple[str, ...] = ("health",)

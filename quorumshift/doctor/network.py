@@ -13,6 +13,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.adapters.aws.client import every
+from quorumshift.config import Configuration
+from quorumshift.config.keys import MANAGED
 from quorumshift.doctor.checks import (
     REDEPLOY,
     Checklist,
@@ -28,17 +30,14 @@ from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.service import Placement, read_service
 from quorumshift.doctor.traffic import read_balancer
+from quorumshift.function_specs import specs_of
 
 LEAST_ZONES = 3
 """With three zones, no zone has a majority of three voters that are spread evenly."""
-ENDPOINTS = frozenset(
-    {
-        *("application-autoscaling", "codebuild", "codedeploy", "ecr.api", "ecr.dkr", "ecs"),
-        *("elasticloadbalancing", "logs", "monitoring", "s3", "secretsmanager", "sns", "states"),
-    }
-)
-"""The VPC endpoints that tasks (image, secrets, log) and functions need without a route to the
-internet."""
+_OF_TASKS = frozenset({"ecr.api", "ecr.dkr", "logs", "s3", "secretsmanager"})
+"""The VPC endpoints for a task's image, log and secrets."""
+_ENDPOINT_NAMES = {"cloudwatch": "monitoring", "ecr": "ecr.api"}
+_HTTPS = 443
 _INTERNET_GATEWAY = "igw-"
 _TASKS, _FUNCTIONS, _BALANCER = "tasks", "functions", "load balancer"
 _CONNECTIONS = (
@@ -110,6 +109,14 @@ class SecurityGroup:
 
 
 @dataclass(frozen=True, slots=True)
+class Endpoint:
+    """A VPC endpoint. A gateway has no security groups, and needs no private DNS."""
+
+    private_dns: bool = True
+    groups: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True, slots=True)
 class Side:
     """One end of a connection: its security groups, and the address ranges that it may have."""
 
@@ -149,6 +156,7 @@ def read_security_groups(aws: Aws) -> Mapping[str, SecurityGroup] | None:
     ids = {
         *aws.expected.adopt.security_groups,
         *(one for at in _placements(aws) for one in at.groups),
+        *(one for at in (aws[read_endpoints].value or {}).values() for one in at.groups),
     }
     return {
         str(one["GroupId"]): SecurityGroup(
@@ -162,12 +170,20 @@ def read_security_groups(aws: Aws) -> Mapping[str, SecurityGroup] | None:
 
 
 @query("ec2:DescribeVpcEndpoints")
-def read_endpoints(aws: Aws) -> frozenset[str]:
+def read_endpoints(aws: Aws) -> Mapping[str, Endpoint]:
     """Read the available VPC endpoints: ``com.amazonaws.us-east-1.ecr.api`` → ``ecr.api``."""
     vpcs = {one.vpc for one in (aws[read_subnets].value or {}).values()} | {aws.expected.adopt.vpc}
     found = _describe(aws, "describe_vpc_endpoints", "VpcEndpoints", "vpc-id", vpcs - {""})
     available = (one for one in found if str(one.get("State")).lower() == "available")
-    return frozenset(name[1] for one in available if (name := _SERVICE.search(one["ServiceName"])))
+    return {
+        name[1]: Endpoint(
+            one.get("VpcEndpointType") != "Interface" or bool(one.get("PrivateDnsEnabled")),
+            frozenset(group["GroupId"] for group in one.get("Groups") or ()),
+        )
+        # S3 may have both kinds. Then the gateway counts.
+        for one in sorted(available, key=lambda one: one.get("VpcEndpointType") == "Gateway")
+        if (name := _SERVICE.search(one["ServiceName"]))
+    }
 
 
 def _placements(aws: Aws) -> list[Placement]:
@@ -396,19 +412,50 @@ def _route_to_aws(
     if endpoints.unknown:
         checks.skip(endpoints.unknown, name)
         return
-    of_checks = {"lambda"} if expected.configuration.functions_of_checks else set()
-    of_bootstrap = {"dynamodb"} if expected.raft.bootstrap_port else set()
-    usual = ENDPOINTS - expected.engine.unused_endpoints
-    lacking = (usual | of_checks | of_bootstrap) - (endpoints.value or frozenset())
-    checks.require(
-        not lacking,
-        name,
-        "through the VPC's endpoints"
-        if not lacking
-        else f"{listed(without)} has no route to AWS, and no endpoint for {listed(lacking)}",
-        "route 0.0.0.0/0 of these subnets to a NAT gateway, or add the VPC endpoints; an internet "
-        "gateway only serves tasks with a public address",
+    needed = _OF_TASKS if who == _TASKS else endpoints_of_functions(expected.configuration)
+    found, groups = endpoints.value or {}, facts[read_security_groups].value or {}
+    if lacking := needed - found.keys():
+        checks.fail(
+            name,
+            f"{listed(without)} has no route to AWS, and no endpoint for {listed(lacking)}",
+            "route 0.0.0.0/0 of these subnets to a NAT gateway, or add the VPC endpoints; an "
+            "internet gateway only serves tasks with a public address",
+        )
+        return
+    unnamed = listed(one for one in needed if not found[one].private_dns)
+    shut = listed(
+        group
+        for one in needed
+        if (its := found[one].groups) <= groups.keys()
+        if not allows([r for g in its for r in groups[g].inbound], side(place, subnets), _HTTPS)
+        for group in its
     )
+    wrong = {
+        f"the endpoint for {unnamed} has no private DNS": unnamed
+        and "enable it: `aws ec2 modify-vpc-endpoint --vpc-endpoint-id ID --private-dns-enabled`",
+        f"the endpoints' {shut} does not admit the {who}": shut
+        and f"allow TCP {_HTTPS} into {shut} from {listed(side(place, subnets).cidrs)}",
+    }
+    seen = "; ".join(text for text, fix in wrong.items() if fix)
+    fixes = "; ".join(filter(None, wrong.values()))
+    checks.require(not seen, name, seen or "through the VPC's endpoints", fixes)
+
+
+def endpoints_of_functions(configuration: Configuration) -> frozenset[str]:
+    """Return the VPC endpoints of the APIs that the functions in the VPC call."""
+    inside = [spec for spec in specs_of(configuration).values() if spec.reaches_nodes]
+    called = {action.partition(":")[0] for spec in inside for action in spec.actions}
+    one_service = configuration.membership == MANAGED and not configuration.cluster.services
+    only_if = {
+        "application-autoscaling": one_service,
+        "cloudwatch": configuration.alarms.own or configuration.compares_metrics,
+        "dynamodb": configuration.raft.bootstrap_port,
+        "lambda": configuration.functions_of_checks,
+        "s3": configuration.raft.snapshot_days,
+        "secretsmanager": configuration.secrets_of_functions,
+    }
+    called |= {api for api, applies in only_if.items() if applies}
+    return frozenset(_ENDPOINT_NAMES.get(api, api) for api in called - {"iam"})
 
 
 def _connections(

@@ -151,6 +151,9 @@ class NodeByNode(Protocol):
     def is_deploying(self) -> bool:
         """Whether ECS has outdated tasks to replace."""
 
+    def given_up_since(self, at: float) -> str:
+        """Why ECS has given up a deployment since then (epoch seconds); empty: it has not."""
+
     def services(self) -> tuple[ServiceTasks, ...]:
         """Each service with its tasks."""
 

@@ -18,7 +18,7 @@ from quorumshift_rehearsal.programs import images
 from quorumshift_rehearsal.rolling.services import NodeServices, create_network
 from quorumshift_rehearsal.stock import stock_server
 from quorumshift_rehearsal.waiting import wait_for
-from tests.clients.tofu import Tofu
+from tests.clients.tofu import PROGRAM, Tofu
 
 NODES = 3
 SECONDS = 600
@@ -98,22 +98,35 @@ class Team:
 
     def apply(self, tag, percentages=(None, None)):
         """Push a version, and apply it. By default the code names no percentages."""
+        self._push(tag, percentages)
+        self.tofu.apply()
+
+    def apply_and_wait(self, tag, percentages=(None, None)):
+        """The same as a pipeline does it. Returns the exit code."""
+        self._push(tag, percentages)
+        ran = self._run(("wait", "--", PROGRAM, "apply", "-auto-approve"), self.tofu.environment)
+        assert ran.returncode in (0, 3), ran.stdout + ran.stderr
+        return ran.returncode
+
+    def _push(self, tag, percentages):
         self.digests[tag] = self.push(tag).partition("@")[2]
         self.tofu.set(image=f"{registry()}/{self.server}:{tag}", percentages=percentages)
-        self.tofu.apply()
 
     def run(self, *words):
         """Run a command of quorumshift that must exit with 0, and return its output."""
-        ran = subprocess.run(
+        ran = self._run(words, {})
+        assert ran.returncode == 0, ran.stdout + ran.stderr
+        return ran.stdout
+
+    def _run(self, words, more):
+        return subprocess.run(
             [Path(sys.executable).with_name("quorumshift"), *words],
             cwd=self.folder,
-            env={**os.environ, **NO_ACCOUNT, **self.stage.variables},
+            env={**os.environ, **NO_ACCOUNT, **self.stage.variables, **more},
             capture_output=True,
             text=True,
             check=False,
         )
-        assert ran.returncode == 0, ran.stdout + ran.stderr
-        return ran.stdout
 
     def wait(self, holds, what):
         wait_for(self.world, holds, what, SECONDS)

@@ -45,11 +45,12 @@ def test_a_good_version_a_late_crash_and_the_default_percentages_lose_nothing(se
 def deploy(team, tag, *percentages):
     """Apply, and wait until all is at rest. Returns the last message, which must be true."""
     before, began = set(team.tasks()), team.world.events.now()
-    team.apply(tag, *percentages)
+    code = team.apply_and_wait(tag, *percentages)
     team.wait(lambda: set(team.tasks()) != before and team.is_at_rest(), f"the end of {tag}")
     last = [one for one in team.world.events.all("notification") if one.at > began][-1]
     message = " ".join(f"{last.text}\n{last.data['message']}".split())
     print(message)
+    assert (code == 0) == ("deployed" in last.text), (code, last.text)
     runs = {task.task_definition["taskDefinitionArn"].rpartition("/")[2] for task in team.tasks()}
     named = re.search(r"Now running: (.*?)\. ", message)
     assert set(re.findall(r"[\w-]+:\d+", named[1])) == runs, (message, runs)

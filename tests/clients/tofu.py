@@ -27,7 +27,7 @@ class Tofu:
             f'  filesystem_mirror {{ path = "{INSTALLED / "plugins"}" }}\n'
             "}\n"
         )
-        self._environment = {
+        self.environment = {
             **NO_ACCOUNT,
             **CREDENTIALS,
             "AWS_REGION": REGION,
@@ -54,7 +54,7 @@ class Tofu:
         ran = subprocess.run(
             [PROGRAM, command, "-no-color", *arguments],
             cwd=self.folder,
-            env=self._environment,
+            env=self.environment,
             capture_output=True,
             text=True,
             check=False,

@@ -20,7 +20,7 @@ from quorumshift.doctor.deployment import DeploymentSetup, Function
 from quorumshift.doctor.diagnose import diagnose
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.images import Repository
-from quorumshift.doctor.network import ENDPOINTS
+from quorumshift.doctor.network import Endpoint
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import InvalidRequest
 from tests.adapters.aws.api import Api
@@ -46,6 +46,8 @@ from tests.domain.cluster_builder import cluster
 Found = dict[str, Check]
 
 
+_APIS = "application-autoscaling codebuild codedeploy ecr.api ecr.dkr ecs elasticloadbalancing logs"
+ENDPOINTS = dict.fromkeys(f"{_APIS} monitoring s3 secretsmanager sns states".split(), Endpoint())
 PRIVATE = routed(gateway="") | {"endpoints": Fact(ENDPOINTS)}
 
 
@@ -210,8 +212,22 @@ def test_a_service_moves_to_ecs_only_if_a_listener_names_each_target_group() -> 
 
 def test_endpoints_stand_in_for_a_way_out() -> None:
     assert not of(CheckState.FAIL, fit(**PRIVATE))
-    fewer = replace(fit(**PRIVATE), endpoints=Fact(ENDPOINTS - {"ecr.dkr"}))
+    fewer = replace(fit(**PRIVATE), endpoints=Fact({"ecs": Endpoint()}))
     assert "ecr.dkr" in found(fewer)["network/way out of tasks"].seen
+    assert "ecr.dkr" not in found(fewer)["network/way out of functions"].seen
+
+
+@pytest.mark.parametrize(
+    ("endpoint", "seen", "fix"),
+    [
+        (Endpoint(private_dns=False), "ecs has no private DNS", "--private-dns-enabled"),
+        (Endpoint(groups=frozenset({"sg-fn"})), "sg-fn does not admit the", "443 into sg-fn from"),
+    ],
+)
+def test_an_endpoint_needs_its_name_and_an_open_port(endpoint, seen, fix) -> None:
+    facts = replace(fit(**PRIVATE), endpoints=Fact(ENDPOINTS | {"ecs": endpoint}))
+    check = found(facts)["network/way out of functions"]
+    assert (check.state, seen in check.seen, fix in check.fix) == (CheckState.FAIL, True, True)
 
 
 def test_a_function_that_a_check_names_must_be_there_and_be_reached() -> None:

@@ -2,14 +2,23 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from typing import Any
 
 import pytest
 
+from quorumshift.config import load
 from quorumshift.doctor.checks import NOT_YET, CheckState, Fact, PendingStacks
 from quorumshift.doctor.diagnose import diagnose, diagnose_group
-from quorumshift.doctor.network import ENDPOINTS, SecurityGroupRule, Side, allows, closed, side
+from quorumshift.doctor.network import (
+    SecurityGroupRule,
+    Side,
+    allows,
+    closed,
+    endpoints_of_functions,
+    side,
+)
 from quorumshift.doctor.notifications import Canary, Topic
 from quorumshift.doctor.roles import Role, hook_callers
 from quorumshift.doctor.service import Placement
@@ -17,7 +26,6 @@ from quorumshift.doctor.traffic import listener_on
 from quorumshift.domain.cluster.observation import ClusterObservation, Membership
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.engines.ecs.doctor import required_hooks
-from quorumshift.function_specs import READ_SECRET
 from tests.doctor.accounts import (
     BALANCER,
     BLUE,
@@ -49,7 +57,8 @@ from tests.doctor.spoilt import (
     task_set,
 )
 from tests.domain.cluster_builder import cluster
-from tests.sample import EVERY_SPEC
+from tests.infra.template import stacks
+from tests.synthesized import ETCD, ROLLING, synthesized
 
 
 def test_the_file_is_named_with_what_it_adopts() -> None:
@@ -119,12 +128,22 @@ def test_each_side_must_reach_aws_and_the_others() -> None:
     compare("network", cases | adopted_networks())
 
 
-def test_there_must_be_an_endpoint_for_all_that_is_called_from_inside_the_vpc() -> None:
-    inside = [spec for spec in EVERY_SPEC if spec.reaches_nodes]
-    called = {one.partition(":")[0] for spec in inside for one in (*spec.actions, *READ_SECRET)}
-    other_names = {"cloudwatch": "monitoring", "ecr": "ecr.api"}
-    to_pull_images = {"ecr.dkr", "s3"}
-    assert {other_names.get(one, one) for one in called} | to_pull_images == ENDPOINTS
+@pytest.mark.parametrize("file", [ETCD, ROLLING], ids=["blue-green", "rolling"])
+def test_there_must_be_an_endpoint_for_just_what_the_functions_in_the_vpc_may_call(file) -> None:
+    resources = [stack["Resources"] for stack in stacks(synthesized(file)).values()]
+    policies = [
+        its[one["Properties"]["Role"]["Fn::GetAtt"][0]]["Properties"]["Policies"]
+        for its in resources
+        for one in its.values()
+        if one["Type"] == "AWS::Lambda::Function" and "VpcConfig" in one["Properties"]
+    ]
+    statements = [s for its in policies for one in its for s in one["PolicyDocument"]["Statement"]]
+    allowed = set(re.findall(r"'([a-z0-9-]+):", str([one["Action"] for one in statements])))
+    by_lambda = {"ec2", "iam", "lambda", "sqs", "xray"}  # also for its destinations
+    names = {"cloudwatch": "monitoring", "ecr": "ecr.api"}
+    assert endpoints_of_functions(load(file)) == {
+        names.get(one, one) for one in allowed - by_lambda
+    }
 
 
 @pytest.mark.parametrize(

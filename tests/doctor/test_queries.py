@@ -534,7 +534,7 @@ def test_pages_follow_each_other_and_endpoints_are_called_by_their_service() -> 
 
     ec2 = Api("ec2", describe_vpc_endpoints=describe, describe_vpcs={"Vpcs": [{"VpcId": "vpc-1"}]})
     found = network_of(answering(ec2=ec2), Placement(), vpc="vpc-1")
-    assert found[read_endpoints].required == {"ecr.api", "ecr.dkr"}
+    assert found[read_endpoints].required.keys() == {"ecr.api", "ecr.dkr"}
 
 
 def test_who_may_take_a_role_is_read_from_its_trust(clients: Any) -> None:

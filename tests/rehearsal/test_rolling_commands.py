@@ -70,6 +70,8 @@ def while_nothing_runs(stage: Stage) -> None:
     assert "no deployment is held" in stage.run(4, "resume", "--yes")[1]
     stage.run(0, "resume", "--accept-cluster", "--yes")
     assert stage.run(0, "verify")[0].startswith("Healthy")
+    where = ("--region", REGION, "--profile", "stage", "--debug")
+    assert stage.json(0, "wait", *where, "true") == {"unchanged": True}
 
 
 def a_held_deployment_is_stopped(stage: Stage) -> None:
@@ -121,7 +123,10 @@ def the_action_deploys(stage: Stage) -> None:
 
 
 STEPS = (
-    Step(while_nothing_runs, uses=("resume --accept-cluster",)),
+    Step(
+        while_nothing_runs,
+        uses=("resume --accept-cluster", "wait --config --region --profile --debug --output"),
+    ),
     Step(a_held_deployment_is_stopped),
     Step(
         a_held_deployment_is_resumed,

@@ -15,8 +15,17 @@ _DELETING = ("DELETE_IN_PROGRESS", "ROLLBACK_IN_PROGRESS")
 def is_being_deleted(cloudformation: Any, stack: str) -> bool:
     """Whether the whole stack goes. A resource also gets a ``Delete`` from an update that removes
     it, and from the rollback of an update that added it."""
+    return _status(cloudformation, stack) in _DELETING
+
+
+def is_being_created(cloudformation: Any, stack: str) -> bool:
+    """Whether the whole stack is new. An update that adds a resource sends ``Create`` too."""
+    return _status(cloudformation, stack) == "CREATE_IN_PROGRESS"
+
+
+def _status(cloudformation: Any, stack: str) -> str:
     (found,) = cloudformation.describe_stacks(StackName=stack)["Stacks"]
-    return found["StackStatus"] in _DELETING
+    return str(found["StackStatus"])
 
 
 def answer(request: Mapping[str, Any], failure: str) -> None:

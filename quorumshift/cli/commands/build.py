@@ -9,7 +9,9 @@ from typing import Any
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.installation import CODES, run_module
 from quorumshift.cli.output import put_out
-from quorumshift.cli.service import default_configuration
+from quorumshift.cli.service import default_configuration, tell
+from quorumshift.domain.text import and_list
+from quorumshift.files import read_text
 
 _FOLDERS = {"cdk": Path("cdk.out"), "terraform": Path("quorumshift-guard")}
 """Each format of ``synth`` → its default folder."""
@@ -61,8 +63,17 @@ def _synth(options: argparse.Namespace) -> int:
     where = ("--format", options.format, "--output", str(output))
     code = run_module("synth", "infra", *described, *where, *libraries)
     if code == ExitCode.DEPLOYED:
+        for file in files:
+            _warn_of_open_points(file)
         put_out(f"written to {output}; {_next_step(options.format, output)}")
     return code
+
+
+def _warn_of_open_points(file: Path) -> None:
+    """``init`` marks what it could not settle."""
+    lines = enumerate(read_text(file).splitlines(), 1)
+    if marked := [str(number) for number, line in lines if line.lstrip().startswith("# TO DO")]:
+        tell(f"{file} still has a TO DO in line {and_list(marked)}; settle it before you install")
 
 
 def _next_step(format_: str, output: Path) -> str:
@@ -71,7 +82,10 @@ def _next_step(format_: str, output: Path) -> str:
     # Terraform takes a source that does not begin with a dot for a registry's address.
     source = output.as_posix() if output.is_absolute() else f"./{output.as_posix()}"
     block = f'module "guard" {{ source = "{source}" }}'
-    return f"add `{block}` to your Terraform files, then run `terraform init` and `terraform apply`"
+    return (
+        f"add `{block}` to your Terraform files, without depends_on, then run `terraform init` and "
+        "`terraform apply`. It needs the AWS provider 5.0 or later"
+    )
 
 
 def add_package(command: Any) -> None:

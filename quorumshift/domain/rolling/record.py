@@ -157,8 +157,8 @@ class Record:
         """The record after a service has got another primary deployment than ``target``."""
         primary, before = service.primary, self.before[service.name]
         failed = service.why_failed(target.id)
-        undone = target.revision != before or primary.at < target.at or failed
-        if primary.revision != before or not undone:
+        undone = primary.revision == before and (target.revision != before or failed)
+        if not (undone or primary.at < target.at):  # only ECS makes an older one primary again
             return self.superseded(primary.name)
         why = f"the service {service.name} was rolled back: {failed or 'by ECS or its owner'}"
         return replace(self, ended_by=EndedBy.ENGINE, message=why).rolling_back()

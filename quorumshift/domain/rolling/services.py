@@ -11,6 +11,7 @@ from quorumshift.domain.rolling.rules import Due
 
 UNFOLLOWED = "ecs-svc-"
 """How the id of a deployment begins while no execution follows it."""
+_FAILED = ") deployment failed: "
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,9 +103,14 @@ class ServiceState:
                 failed = one.get("rolloutState") == "FAILED"
                 return str(one.get("rolloutStateReason") or "ECS gave no reason") if failed else ""
         # It is not listed once it has no tasks, but the service's events still name it.
-        mark = f"(deployment {deployment}) deployment failed: "
+        mark = f"(deployment {deployment}{_FAILED}"
         events = (str(one.get("message")) for one in self.described.get("events") or ())
         return next((text.partition(mark)[2] for text in events if mark in text), "")
+
+    def given_up_since(self, at: float) -> str:
+        """The event with which ECS has given up a deployment since then; empty: there is none."""
+        events = (one for one in self.described.get("events") or () if _FAILED in one["message"])
+        return next((one["message"] for one in events if one["createdAt"].timestamp() >= at), "")
 
     def has_known(self, target: Target) -> bool:
         """Whether this description is from after the start of that deployment."""

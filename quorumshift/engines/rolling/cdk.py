@@ -17,6 +17,7 @@ from infra.deployment.guard import GuardStack
 from infra.permissions.grants import allow
 from quorumshift.engines.rolling import functions
 from quorumshift.function_specs import action_of
+from quorumshift.states import OBSERVE
 
 
 class Resources(EngineResources):
@@ -40,6 +41,7 @@ class Resources(EngineResources):
             functions.START_DEPLOY: [arns.state_machine(deploy)],
             functions.LIST_DEPLOYS: [arns.state_machine(deploy)],
             functions.READ_STACK: [Aws.STACK_ID],
+            functions.ASK_OBSERVE: [arns.function(OBSERVE)],
             "ecs:ListServiceDeployments": arns.services(),
             "ecs:StopServiceDeployment": arns.services(),
             functions.STOP_A_DEPLOYMENT: list(deployments),

@@ -91,6 +91,9 @@ class FleetReader:
     def is_deploying(self) -> bool:
         return bool(unsettled(self._fleet.services()))
 
+    def given_up_since(self, at: float) -> str:
+        return next(filter(None, (one.given_up_since(at) for one in self._fleet.services())), "")
+
     def services(self) -> tuple[ServiceTasks, ...]:
         services, record = self._fleet.services(), self._deployments.newest()
         _, each = self._fleet.tasks(services, deploying=False)

@@ -22,7 +22,6 @@ _WAIT = "fargateTaskRetirementWaitPeriod"
 
 
 class RollingNeeds(EngineNeeds):
-    unused_endpoints = frozenset({"codedeploy", "elasticloadbalancing"})
     without_cdk = "Terraform"
 
     def judge_cluster(

@@ -40,6 +40,7 @@ LIST_DEPLOYS = "states:ListExecutions#deploy"
 STOP_A_DEPLOYMENT = "ecs:StopServiceDeployment#deployment"
 """Without ``#deployment``: on the services. Apart, so that a policy lists the services once."""
 READ_STACK = "cloudformation:DescribeStacks"
+ASK_OBSERVE = "lambda:InvokeFunction#observe"
 
 _READ_DEPLOYMENT = ("ecs:DescribeServices", "logs:GetLogEvents")
 _OBSERVE = (*_READ_DEPLOYMENT, *READ_TASKS)
@@ -123,7 +124,7 @@ _RELEASE_LOCKS = FunctionSpec(
     # It has its own role, and stays outside the VPC: it runs when all else has been deleted.
     RELEASE_LOCKS,
     (*LOCK_TASKS, "ecs:ListTasks", READ_STACK),
-    "Releases every vote lock when CloudFormation deletes this stack",
+    "Checks a first installation, and releases every vote lock when this stack is deleted",
     timeout_seconds=290,
 )
 
@@ -163,6 +164,8 @@ def extra_actions(configuration: Configuration) -> dict[str, tuple[str, ...]]:
         extra["PollBuild"] = ("codebuild:BatchGetBuilds",)
         verbs = ("BatchGetBuilds", "ListBuildsForProject", "StopBuild")
         extra["NotifyFailed"] = tuple(f"codebuild:{verb}" for verb in verbs)
+    if configuration.adopt.vpc:  # its routes are not ours
+        extra[RELEASE_LOCKS] = (ASK_OBSERVE,)
     if configuration.alarms.own:
         for name in ("CreateDeployment", "PollDeployment", "NotifyFailed"):
             extra[name] += ("cloudwatch:DescribeAlarms",)

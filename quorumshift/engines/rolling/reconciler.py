@@ -291,7 +291,10 @@ class Reconciler:
             text = " ".join((_health(seen), *alarms(cluster)))
             found = notice.health_changed(self.guard.settings.service, text, well=count is None)
             self.guard.notifier.publish(found.subject, found.message)
-            now = Reported(healthy, count, seen.at)
+            now = replace(now, told=count, told_at=seen.at)
+        revisions = {one.name: one.primary.revision for one in seen.services}
+        if revisions != last.revisions and not unsettled(seen.services):
+            now = replace(now, revisions=revisions, revisions_at=seen.at)
         if now != last:
             stream.write(now)
 

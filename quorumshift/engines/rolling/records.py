@@ -6,7 +6,7 @@ The services are the team's, so nothing is stored on them. Each change is one li
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
@@ -36,6 +36,10 @@ class Reported:
     told: int | None = None
     """How many were healthy by its last message; ``None``: nothing was wrong."""
     told_at: float = 0.0
+    revisions: Mapping[str, str] = field(default_factory=dict)
+    """Service → ARN of its revision, when none was being deployed."""
+    revisions_at: float = 0.0
+    """When those were first seen."""
 
 
 class RollingDeployments:

@@ -3,6 +3,7 @@ record that it begins with."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from datetime import datetime
@@ -14,7 +15,7 @@ from quorumshift.domain.deployment.marks import mark_for
 from quorumshift.domain.errors import DeploymentActive
 from quorumshift.domain.maintenance.plan import DUE
 from quorumshift.domain.request.request import CURRENT, PREVIOUS, REPLACE, Request
-from quorumshift.domain.rolling.record import Record, Services, id_for
+from quorumshift.domain.rolling.record import LAG_SECONDS, Record, Services, id_for
 from quorumshift.domain.rolling.rules import Due
 from quorumshift.domain.rolling.services import unsettled
 from quorumshift.domain.text import and_list
@@ -113,6 +114,8 @@ def new_record(
     request, revision, foreign = state.request, state.revision, bool(state.data.get(FOLLOW))
     open_ = last if last and not last.is_finished and unsettled(services) else None
     before = {one.name: one.serving for one in services} | dict(open_.before if open_ else {})
+    if foreign and not open_:
+        before |= _replaced_unseen(deployments, services, last)
     bad = open_.bad if open_ and is_automatic(state) else ()
     moving = unsettled(services) if foreign else {}
     targets = {name: one for name, one in moving.items() if one.id not in bad}
@@ -161,6 +164,19 @@ def new_record(
     return (
         record.superseded("a later deployment") if foreign and vanished and not restores else record
     )
+
+
+def _replaced_unseen(
+    deployments: RollingDeployments, services: Services, last: Record | None
+) -> dict[str, str]:
+    """Service → its revision from before, if it was updated with the others and ECS has finished
+    that already. Its task had stopped, and no event had told us of the deployment."""
+    since = min((one.at for one in unsettled(services).values()), default=math.inf) - LAG_SECONDS
+    done = [one for one in services if not one.replaced and one.primary.at >= since]
+    known = deployments.reported.read() if done else None
+    if not known or (last and last.began > known.revisions_at):
+        return {}
+    return {one.name: known.revisions.get(one.name, one.serving) for one in done}
 
 
 def _unproven(

@@ -87,7 +87,10 @@ class RollingAws(Aws):
                 "deploymentCircuitBreaker": breaker,
             },
             "events": [
-                {"message": f"(service {name}) (deployment {one.id}) deployment failed: {WHY}"}
+                {
+                    "message": f"(service {name}) (deployment {one.id}) deployment failed: {WHY}",
+                    "createdAt": when(scheduler.broken[one]),
+                }
                 for one in scheduler.made
                 if one in scheduler.broken and one.group == name
             ],

@@ -11,7 +11,13 @@ from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.deployment.budgets import ROOM_SECONDS
 from tests.crash.invariants import Watcher
 from tests.crash.machines import DEPLOY, Execution
-from tests.crash.rolling.scheduler import SCALED
+from tests.crash.rolling.scheduler import (
+    CRASHES,
+    CRASHES_AS_VOTER,
+    HANGS_AS_VOTER,
+    NEVER_JOINS,
+    SCALED,
+)
 from tests.crash.service import MEASURED_SECONDS, Task, TaskSet
 from tests.crash.verdict import (
     TELL_AN_END,
@@ -31,6 +37,7 @@ FINAL = ("deployed", "restored", "rolled back", "failed", "held", "superseded")
 BEYOND_TOLERANCE = "a bad version and more failures than are tolerated beside it"
 UNLOCKED = "ECS stopped a voter that it had no slot or no time to protect, beside a failure"
 UNSEEN = "a crashing version took votes by itself while no function could act"
+FAIL_AS_VOTERS = (CRASHES_AS_VOTER, HANGS_AS_VOTER)
 RETRY_SECONDS = 60.0
 """From the end of an outage until Lambda or Step Functions tries again."""
 OLD = f"{DEFINITION}11"
@@ -64,6 +71,8 @@ class RollingWatcher(Watcher):
         self._flaws: list[float] = []
         self._released: set[str] = set()
         self._voted: dict[Task, float] = {}
+        self._voting: list[Task] = []
+        self._baked: set[str] = set()
 
     def was_checked(self, task: Task, *, passed: bool) -> None:
         """The task has answered the team's check."""
@@ -146,7 +155,13 @@ class RollingWatcher(Watcher):
         self._voted = {
             task: self._voted.get(task, world.hub.now) for task in (*self._voted, *voting)
         }
-        if len(voting) == len(world.cluster.voters()) >= world.size and self.kept() >= {*voting}:
+        for task in self._voting:
+            if world.hub.now - self._voted[task] >= world.settings.node_bake_seconds:
+                self._baked.add(task.set.revision)
+        self._voting = voting
+        # A voter whose version is going to take it down spends the tolerance already.
+        sound = {t for t in self.kept() if service.flaws.get(t) not in FAIL_AS_VOTERS}
+        if len(voting) == len(world.cluster.voters()) >= world.size and sound >= {*voting}:
             self.failures, self._flaws = 0, []
         if not world.cluster.has_quorum() and not self.is_lost:
             self.is_lost, self.forced = True, self._why_forced()
@@ -215,12 +230,13 @@ class RollingWatcher(Watcher):
             one for one in self.kept() if service.is_current(one) and one.set.made >= world.began
         ]
         now = world.hub.now
-        served = {OLD}.union(*(revisions for _, _, revisions in self.settled))
+        served = {OLD, *self._baked}.union(*(revisions for _, _, revisions in self.settled))
         tenures = [now - self._voted.get(one, now) for one in new if one.set.revision not in served]
         early = begun and not service.shape.joins
         if len(tenures) > early and max(tenures) < world.settings.node_bake_seconds:
             self.say("unbaked", f"{did} when the new version had voted for {max(tenures):.0f} s")
-        unchecked = [one.address for one in new if one not in self._passed]
+        forward = (one for one in new if one.set not in service.rollbacks)
+        unchecked = [one.address for one in forward if one not in self._passed]
         if world.settings.checks and len(unchecked) > begun:
             self.say("unchecked", f"{did} before {unchecked} had passed the checks")
 
@@ -249,8 +265,18 @@ class RollingWatcher(Watcher):
         return f"the members are {members}, of which {voting} vote, and the tasks are {tasks}"
 
     def may_run(self, one: Execution) -> bool:
-        """The repair loop runs for as long as a version that votes by itself is held."""
-        return self.world.service.shape.joins and self.is_held()
+        """The repair loop runs for as long as a version that votes by itself is held, or as ECS starts
+        tasks that cannot join."""
+        return (self.world.service.shape.joins and self.is_held()) or self._cannot_be_whole()
+
+    def _cannot_be_whole(self) -> bool:
+        """Whether a version has turned bad after it was deployed, and the operator was told that a
+        voter is missing."""
+        service = self.world.service
+        flawed = (one for one in service.completed.values() if one in service.primaries.values())
+        fails = any(service.bad.get(one.revision) in (CRASHES, NEVER_JOINS) for one in flawed)
+        last = self.world.aws.messages[-1:] if fails else ()
+        return any("voters are healthy" in " ".join(text.split()) for _, _, text in last)
 
     def _executes(self) -> bool:
         running = (one for one in self.world.machines.all.values() if one.status == "RUNNING")
@@ -265,7 +291,7 @@ class RollingWatcher(Watcher):
     def astray(self) -> str:
         """What a deployment has left, in words."""
         service, now = self.world.service, self.world.hub.now
-        if not self.is_held():
+        if not (self.is_held() or self._cannot_be_whole()):
             if not all(map(service.is_current, service.tasks)):
                 return "outdated tasks run, and nobody was told of a hold"
             if len(service.tasks) != service.desired:

@@ -101,7 +101,8 @@ class Scheduler(Service):
         self.deployed: Callable[[TaskSet, str], None] = lambda one, event: None
         self.primaries: dict[str, TaskSet] = {}
         self.completed: dict[str, TaskSet] = {}
-        self.broken: set[TaskSet] = set()
+        self.broken: dict[TaskSet, float] = {}
+        """The deployments that ECS has given up, and when."""
         self._due = False
         self.made: list[TaskSet] = []
         tasks, self.sets = self.tasks, []
@@ -167,7 +168,7 @@ class Scheduler(Service):
         failed, back = self.primaries[name], self.completed[name]
         if failed is back:
             return
-        self.broken.add(failed)
+        self.broken[failed] = self.hub.now
         self.rollbacks.add(back)
         self.primaries[name], self.turned_at = back, self.hub.now
         if back not in self.sets:

@@ -141,6 +141,15 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
         ("static", "bad:check@0 closed@60+14400", 3, "RolledBack"),
         # After a new voter had crashed, its successor let the next node begin.
         ("static,outside", "bad:voter@0+25", 5, "RolledBack"),
+        # ECS's rollback to a revision that only some services had was called a later deployment.
+        (
+            "each-stop-first,outside",
+            "update@406 stop:deployment@434.8#3",
+            3,
+            "Superseded Superseded RolledBack",
+        ),
+        # A service that ECS had finished before any function came kept the bad version.
+        ("static,outside,deaf", "bad:check@0 checks@0 task@5", 3, "RolledBack"),
         # Two successors had no lock when the version was reverted.
         (
             "static,outside,deaf",

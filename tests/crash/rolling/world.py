@@ -15,18 +15,21 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from email.utils import format_datetime
+from types import SimpleNamespace
 from typing import Any
 from urllib.parse import urlsplit
 
 from quorumshift import registry
+from quorumshift.adapters.aws.logs import append
 from quorumshift.config.checks import OwnCheck
 from quorumshift.config.keys import MANAGED, STATIC
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import RaftView
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.data import key_at
+from quorumshift.domain.data import key_at, to_json
 from quorumshift.domain.handover.lock_record import MOST_MINUTES, TAG, LockRecord
 from quorumshift.domain.rolling.record import id_for
+from quorumshift.engines.rolling.records import Reported
 from tests.crash.aws import ALARM
 from tests.crash.deeds import Deeds
 from tests.crash.faults import Fault, Schedule
@@ -187,6 +190,9 @@ class RollingWorld(World):
         for task in self.service.tasks:
             task.tags[key_at(TAG, BEGAN)] = LockRecord(until).text()
             self.service.lock(task, until)
+        seen = Reported(revisions=dict.fromkeys(self.service.counts, OLD), revisions_at=BEGAN - 600)
+        logs = SimpleNamespace(**self.aws.operations["logs"])
+        append(logs, self.settings.evidence_group, "health", json.dumps(to_json(seen)), BEGAN - 600)
 
     def _make_service(self) -> Scheduler:
         return Scheduler(self.hub, self.cluster, self.size, OLD, self._shape)

@@ -1,4 +1,4 @@
-"""Removing the guard releases every lock: the real template and function, in the embedded AWS."""
+"""Installing and removing the guard: the real template and function, in the embedded AWS."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import shutil
 import pytest
 from botocore.exceptions import ClientError
 
-from awsstage.cloudformation.provision import provision
+from awsstage.cloudformation.provision import ProvisionFailed, provision
 from awsstage.testing.service import engine, stage, until
 from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
 from quorumshift.adapters.clock import SystemClock
@@ -23,9 +23,10 @@ SERVICES = ("zk-1", "zk-2", "zk-3")
 
 
 class Guarded:
-    """Three services and their guard. We lock two tasks, and the owner protects the third."""
+    """Three services and their guard. We lock two tasks, and the owner protects the third. The
+    tasks are no nodes, so an installation that expects ``nodes`` to be running fails."""
 
-    def __init__(self, aws, engine, folder):
+    def __init__(self, aws, engine, folder, nodes="new"):
         self.world, self.stage = aws.world, stage(aws.world, engine)
         self.name, self.ecs = self.stage.name, self.stage.ecs
         self.stacks, self.stack = self.world.client("cloudformation"), f"{self.name}-deployment"
@@ -44,7 +45,7 @@ class Guarded:
         self.tasks = self.ecs.list_tasks(cluster=self.name)["taskArns"]
         aws.schedules.hold(f"{self.name}-keeper")
         self.assembly = shutil.copytree(assembly(ROLLING, {}, print), folder / "assembly")
-        self._adapt()
+        self._adapt(nodes)
         provision(self.world, self.assembly)
         EcsTaskProtection(self.ecs, self.name, SystemClock()).lock(self.tasks[:2], 2880)
         self.stage.protect(self.tasks[2:])
@@ -52,7 +53,7 @@ class Guarded:
     def _is_steady(self, service):
         return any("steady state" in one["message"] for one in service["events"])
 
-    def _adapt(self):
+    def _adapt(self, nodes):
         """Put in the names and ids that the stage has chosen."""
         first, second = self.stage.subnets()
         theirs = {
@@ -64,6 +65,8 @@ class Guarded:
             "subnet-0123456789abcdef0": first["SubnetId"],
             "subnet-0123456789abcdef1": second["SubnetId"],
             "sg-0123456789abcdef0": self.group,
+            '"running"': f'"{nodes}"',
+            '"Seconds": 200': '"Seconds": 0',
         }
         for file in list(self.assembly.glob("*.json")):
             text = file.read_text()
@@ -111,6 +114,21 @@ def test_deleting_the_stack_releases_our_locks_and_leaves_the_services_as_they_w
     assert groups["SecurityGroups"][0]["IpPermissions"] == []
 
 
+def test_a_first_installation_fails_unless_the_nodes_answer(aws, engine, tmp_path):
+    with pytest.raises(ProvisionFailed, match=r"get no answer from 127\..* security group admits"):
+        Guarded(aws, engine, tmp_path, "running")
+
+
+def test_an_update_does_not_ask_the_nodes_even_if_it_adds_the_check(guarded):
+    def add(resources):
+        resources["Again"] = json.loads(json.dumps(resources["Reachable"]))
+        for name in ("Again", "Reachable"):
+            resources[name]["Properties"]["Nodes"] = "running"
+
+    guarded.update(add)
+    assert guarded.protected() == [True, True, True]
+
+
 def test_no_update_releases_a_lock_even_if_it_removes_the_resource(guarded):
     def change(resources):
         resources["VoteLocks"]["Properties"]["Service"] = "another"
@@ -125,7 +143,7 @@ def test_no_update_releases_a_lock_even_if_it_removes_the_resource(guarded):
         assert guarded.protected() == [True, True, True]
     group = f"/aws/lambda/{guarded.name}-release-locks"
     said = guarded.world.client("logs").filter_log_events(logGroupName=group)["events"]
-    assert sum("released 0 locks" in one["message"] for one in said) == 3
+    assert sum("released 0 locks" in one["message"] for one in said) == 4  # and one check
 
 
 def test_a_refused_release_fails_the_deletion_which_can_be_repeated(guarded):

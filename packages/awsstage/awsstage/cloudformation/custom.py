@@ -23,11 +23,11 @@ class CustomFailed(Exception):
     """The function has failed the request, or has not answered it."""
 
 
-def create(world: World, logical_id: str, properties: Json) -> str:
-    """Return the physical id. Raises :class:`CustomFailed`."""
-    answer = _ask(world, logical_id, "Create", ResourceProperties=properties)
+def create(world: World, stack: str, logical_id: str, properties: Json) -> str:
+    """Return the physical id. ``stack``: its id. Raises :class:`CustomFailed`."""
+    answer = _ask(world, logical_id, "Create", StackId=stack, ResourceProperties=properties)
     if answer["Status"] != "SUCCESS":
-        undo = {"PhysicalResourceId": answer["PhysicalResourceId"]}
+        undo = {"StackId": stack, "PhysicalResourceId": answer["PhysicalResourceId"]}
         _fail(answer, _ask(world, logical_id, "Delete", ResourceProperties=properties, **undo))
     return str(answer["PhysicalResourceId"])
 

@@ -95,7 +95,7 @@ def _model(world: World) -> type[Any]:
         ) -> Made:
             properties = cloudformation_json.get("Properties", {})
             if cls.type_name == custom.TYPE:
-                return cls(custom.create(world, more["LogicalId"], properties), {})
+                return cls(custom.create(world, more["StackId"], more["LogicalId"], properties), {})
             if cls.kind is None:
                 return cls(resource_name, {})
             return cls(*_make(world, cls.kind, resource_name, properties))

@@ -1,0 +1,60 @@
+"""Fails a first installation whose functions cannot reach ECS or the nodes: it would lock nothing.
+
+A function without a route to AWS could not even answer CloudFormation. So one outside the VPC asks
+``Observe``, which is inside.
+"""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from botocore.exceptions import ClientError
+
+from quorumshift.adapters.aws.client import message
+from quorumshift.adapters.aws.functions import error
+from quorumshift.domain.cluster.observation import quorum
+from quorumshift.domain.cluster.state import parse_cluster_state
+from quorumshift.domain.errors import Transient
+from quorumshift.domain.handover.steps import HandoverInput
+from quorumshift.domain.text import and_list
+from quorumshift.ports.system import Clock
+
+_PAUSE_SECONDS = 5.0
+_NO_ROUTE = (Transient.__name__, "Sandbox.Timedout", error(None)[0])
+
+
+def why_unreached(lambdas: Any, function: str, clock: Clock, seconds: int, *, nodes: bool) -> str:
+    """Say what ``function`` cannot reach in time; empty: it reaches all. ``nodes``: they run
+    already, so a majority must answer. One that is down must not leave the others unguarded."""
+    until = clock.now() + seconds
+    while (why := _ask(lambdas, function, nodes=nodes)) and clock.now() < until:
+        clock.sleep(_PAUSE_SECONDS)
+    return why
+
+
+def _ask(lambdas: Any, function: str, *, nodes: bool) -> str:
+    try:
+        answer = lambdas.invoke(FunctionName=function, Payload=HandoverInput("").text().encode())
+    except (ClientError, Transient) as refusal:
+        said = message(refusal) if isinstance(refusal, ClientError) else refusal
+        return f"Lambda did not run {function}: {said}"
+    response = json.loads(answer["Payload"].read())
+    if answer.get("FunctionError"):
+        kind, text = error(response)
+        if kind in _NO_ROUTE:
+            return (
+                f"The guard's functions cannot reach AWS ({text[:300]}). They have no public "
+                "address, so give adopt.private_subnets a NAT gateway, or VPC endpoints"
+            )
+        return f"The guard cannot read the cluster: {text[:400]}" if nodes else ""
+    tasks = [node for node in parse_cluster_state(response).cluster.nodes if node.task]
+    silent = [node.address for node in tasks if not node.report]
+    if not nodes or len(tasks) - len(silent) >= quorum(len(tasks)):
+        return ""
+    if not tasks:
+        return "The guard finds no running task, and so no node to reach"
+    return (
+        f"The guard's functions get no answer from {and_list(silent)}. Check raft.port, the "
+        "credentials, and that the tasks' security group admits the functions"
+    )
