@@ -169,7 +169,8 @@ class Guard:
                     cache = Cache(record, identity, now, primaries=primaries(services))
                 cache = replace(cache, record=record, later=newest.id if newest.id != own else "")
             return cache, () if last.is_rollback else self.evidence.read(own)
-        return cache, ()
+        # A call that gets no answer takes many seconds, so the next steps do without.
+        return cache and replace(cache, read_at=self.clock.now() + LONGEST_POLL), ()
 
     def _alarms(self, last: Poll, *, thorough: bool) -> tuple[Alarm, ...]:
         """``DescribeAlarms`` allows 9 calls a second, and no alarm's period is under ten."""
@@ -239,6 +240,12 @@ class Guard:
             self.deployments.identity.write(found)
             self._identity = found
 
+    def _loses_identity(self, step: Step, seen: Observation) -> bool:
+        """Whether the step removes the last member by which the cluster is recognised."""
+        known = self._identity.members if self._identity else ()
+        left = {node.raft_id for node in seen.facts.observation.voters if node.raft_id in known}
+        return step.kind is StepKind.REMOVE and left == {step.raft_id}
+
     def renew(self, seen: Observation) -> None:
         """Renew the locks that have run for a while, once in an invocation. A refusal must hold up
         no step: the decision sees that the locks run out."""
@@ -261,6 +268,8 @@ class Guard:
         if poll.meaning != WAIT:
             return poll, 0
         if move.step:
+            if self._loses_identity(move.step, seen):
+                self.remember(seen)
             return self.act(poll, move.step, seen)
         self.renew(seen)
         if move.compare and (found := self.observer.compare(seen.facts.observation)):

@@ -185,7 +185,8 @@ class Reconciler:
             record = deployments.abandon(record, why, urgent=True)
             text = f"Deployment {record.id} was held, and is rolled back now: {why}."
             found, services = replace(found, messages=(text,)), deployments.fleet.services()
-        if (last := self.deploys.last()).running:
+        # One that was refused or skipped may be newer than one that runs.
+        if (last := self.deploys.last()).running or self.deploys.last("RUNNING").running:
             return found
         recent = self.guard.clock.now() - (last.stopped or 0.0) < LAG_SECONDS
         if record and record.is_open and not (recent and _has_closed(last, record)):

@@ -119,11 +119,18 @@ class RollingWatcher(Watcher):
         stopped = {at for _, at, why in service.ended if why == SCALED} & down
         if self.failures + bool(self._flaws) >= tolerance and stopped - self._released:
             return UNLOCKED
+        # A released member that nobody could remove has spent the tolerance like a crash.
+        unremoved = service.shape.joins and down & self._released and self._is_out()
+        if unremoved and stopped - self._released:
+            return UNLOCKED
         dead_since = self._flaws[-1] if self._flaws else 0
         dead_since = max((at for at in self._flaws if at < dead_since), default=dead_since)
         if service.shape.joins and self._flaws and not self._could_act_since(dead_since):
             return UNSEEN
         return ""
+
+    def _is_out(self) -> bool:
+        return any(map(self.world.calls.out, ("lambda", "ecs", "raft")))
 
     def _could_act_since(self, at: float) -> bool:
         """Whether a function knew of the deployment, and reached ECS and the nodes."""
@@ -265,8 +272,8 @@ class RollingWatcher(Watcher):
         return f"the members are {members}, of which {voting} vote, and the tasks are {tasks}"
 
     def may_run(self, one: Execution) -> bool:
-        """The repair loop runs for as long as a version that votes by itself is held, or as ECS starts
-        tasks that cannot join."""
+        """The repair loop runs for as long as a version that votes by itself is held, or ECS
+        starts tasks that cannot join."""
         return (self.world.service.shape.joins and self.is_held()) or self._cannot_be_whole()
 
     def _cannot_be_whole(self) -> bool:

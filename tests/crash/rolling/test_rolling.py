@@ -150,6 +150,15 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
         ),
         # A service that ECS had finished before any function came kept the bad version.
         ("static,outside,deaf", "bad:check@0 checks@0 task@5", 3, "RolledBack"),
+        # A skipped execution hid the one that ran, which then got a second one beside it.
+        (
+            "one-more",
+            "bad:check@0 checks@0 second@286.2#5 skip@286.4",
+            4,
+            "RolledBack Deployed Skipped",
+        ),
+        # All members were replaced while the log was down, and then taken for another cluster.
+        ("double,deaf", "nospace@39+10#2 outage:logs@40+400", 5, "RolledBack"),
         # Two successors had no lock when the version was reverted.
         (
             "static,outside,deaf",
