@@ -40,7 +40,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 
 def _check(event: Mapping[str, Any], given: Mapping[str, Any]) -> str:
     """An update never fails for the cluster's health, not even one that adds this resource."""
-    from quorumshift.engines.rolling.installing import why_unreached
+    from quorumshift.adapters.aws.installation import why_unreached
 
     w = wiring()
     if event["RequestType"] != "Create":

@@ -194,8 +194,8 @@ def test_one_execution_pings_every_function_that_may_be_idle():
 @ADOPTED
 def test_whatever_can_lock_is_deleted_before_the_locks_are_released(keys):
     template = guard(keys)
-    (locks,) = template.of(CUSTOM)
-    releases = template.target(template.one(CUSTOM)["ServiceToken"])
+    locks = "VoteLocks"
+    releases = template.target(template.of(CUSTOM)[locks]["ServiceToken"])
     kept = {releases, template.target(template.of(FUNCTION)[releases]["Role"])}
     assert "VpcConfig" not in template.of(FUNCTION)[releases]
     kinds = (FUNCTION, MACHINE, "AWS::Events::Rule", "AWS::Scheduler::Schedule")

@@ -21,7 +21,7 @@ from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rolling.copies import current
 from quorumshift.domain.rolling.memory import Limits, Memory, Observation, Poll, Trouble
 from quorumshift.domain.rolling.record import LAG_SECONDS, Record
-from quorumshift.domain.rolling.services import Target, why_twins
+from quorumshift.domain.rolling.services import ServiceState, why_twins
 from quorumshift.domain.text import comma_list
 
 HELD, FROZEN = "DeploymentHeld", "DeploymentsFrozen"
@@ -44,10 +44,12 @@ def updated(seen: Observation, record: Record) -> frozenset[str]:
     began: their tasks had no lock, or an earlier execution has replaced them."""
     since = min((one.at for one in record.targets.values()), default=seen.at) - LAG_SECONDS
 
-    def is_early(primary: Target) -> bool:
-        return not record.bad if primary.id in record.unproven else primary.at >= since
+    def is_early(service: ServiceState) -> bool:
+        if (primary := service.primary).id not in record.unproven:
+            return primary.at >= since
+        return not record.bad or not (record.is_back(service) or primary.id in record.bad)
 
-    early = (one.name for one in seen.services if record.foreign and is_early(one.primary))
+    early = (one.name for one in seen.services if record.foreign and is_early(one))
     return frozenset((*record.targets, *early))
 
 

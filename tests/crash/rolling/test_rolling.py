@@ -159,6 +159,13 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
         ),
         # All members were replaced while the log was down, and then taken for another cluster.
         ("double,deaf", "nospace@39+10#2 outage:logs@40+400", 5, "RolledBack"),
+        # After a rollback was superseded, the first node of the next version did not bake.
+        (
+            "each-joining",
+            "bad:voter@0+8 breaker@0 update@58.1 nospace@43.3+400",
+            4,
+            "Superseded Superseded Deployed",
+        ),
         # Two successors had no lock when the version was reverted.
         (
             "static,outside,deaf",

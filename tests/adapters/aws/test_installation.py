@@ -1,12 +1,13 @@
-"""What a first installation says if its functions fail. ``test_removal.py`` has the real ends."""
+"""What a first installation says if its functions fail. ``tests/engines/rolling/test_removal.py``
+has the real ends."""
 
 import json
 from unittest.mock import Mock
 
 import pytest
 
+from quorumshift.adapters.aws.installation import why_unreached
 from quorumshift.domain.errors import Transient
-from quorumshift.engines.rolling.installing import why_unreached
 
 
 @pytest.mark.parametrize(
