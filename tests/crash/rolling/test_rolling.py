@@ -178,7 +178,7 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
             "each-stop-first,outside",
             "bad:check@185.8 update@174.2 checks@0 throttled@1211",
             5,
-            "Superseded Superseded Deployed",
+            "Superseded Superseded Superseded Deployed",
         ),
         # A voter crashed later than the stabilisation, and the next node was released.
         (
