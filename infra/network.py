@@ -140,6 +140,8 @@ class SecurityGroups(Construct):
             for port in kind.more_peer_ports(configuration):
                 self.tasks.connections.allow_internally(ec2.Port.udp(port), "gossip between tasks")
         self._allow(self.functions, self.tasks, raft.port, "Raft observation and handover")
+        if (ports := configuration.adopt.host_range) and self._is_made(self.functions):
+            self.tasks.add_ingress_rule(self.functions, ec2.Port.tcp_range(*ports), "host ports")
         for port in configuration.snapshot_ports:
             self._allow(self.functions, self.tasks, port, "snapshots")
         for port in raft.recovery_ports:

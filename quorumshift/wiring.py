@@ -457,6 +457,8 @@ class Wiring:
     @cached_property
     def periodic_reconciler(self) -> PeriodicReconciler:
         from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsFollowers
+        from quorumshift.domain.handover.facts import derive_facts
+        from quorumshift.usecases.maintenance import deploy_again
         from quorumshift.usecases.periodic import PeriodicReconciler
 
         steps, settings = self.client("stepfunctions"), self.settings
@@ -478,6 +480,9 @@ class Wiring:
             clock=self.clock,
             policy=self.policy,
             bootstrapper=self.bootstrapper,
+            maintain=lambda cluster, busy: self.maintainer.run(
+                derive_facts(cluster, self.dialect, self.policy), deploy_again, busy=busy
+            ),
         )
 
     @cached_property

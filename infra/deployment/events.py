@@ -138,10 +138,17 @@ class ReconcileRules(Construct):
 
 class MaintenanceRules(Construct):
     """Invokes ``Reconcile`` when AWS announces that it will stop tasks. A notice names its services
-    in several forms, so the function decides whether it is for these."""
+    in several forms, so the function decides whether it is for these. ``draining``: also for an
+    instance; the periodic reconciler finds that anyway."""
 
     def __init__(
-        self, scope: Construct, arns: Arns, function: lambda_.IFunction, undelivered: sqs.IQueue
+        self,
+        scope: Construct,
+        arns: Arns,
+        function: lambda_.IFunction,
+        undelivered: sqs.IQueue,
+        *,
+        draining: bool = True,
     ) -> None:
         super().__init__(scope, "Maintenance")
         root, target = (
@@ -158,6 +165,8 @@ class MaintenanceRules(Construct):
             ),
             targets=[target],
         )
+        if not draining:
+            return
         events.Rule(
             self,
             "Draining",

@@ -245,6 +245,7 @@ class Functions(Construct):
             deploy = self._names.deploy
             statements.append(allow("states:ListExecutions", arns.state_machine(deploy)))
             statements.append(allow("states:DescribeExecution", arns.executions(deploy)))
+            statements.append(allow("states:StartExecution", arns.state_machine(deploy)))
         if bucket := self._snapshots:
             # If somebody deletes the bucket, another account could make one with the same name.
             ours = {"StringEquals": {"aws:ResourceAccount": Aws.ACCOUNT_ID}}

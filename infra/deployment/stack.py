@@ -12,6 +12,7 @@ from constructs import Construct, IDependable
 from infra.deployment.engine import EngineResources, resources_of
 from infra.deployment.events import (
     CanarySchedule,
+    MaintenanceRules,
     PeriodicSchedule,
     PingSchedules,
     ReconcileRules,
@@ -109,6 +110,8 @@ class DeploymentStack(Stack):
         raft, rules = self._configuration.raft, []
         if raft.reconcile or raft.bootstrap_port:
             rules = [ReconcileRules(self, arns, by_name[RECONCILE], undelivered, raft.reconcile)]
+        notices = MaintenanceRules(self, arns, by_name[RECONCILE], undelivered, draining=False)
+        notices.node.add_dependency(*needed)
         periodic = PeriodicSchedule(self, arns, by_name[KEEP], undelivered)
         # The schedule fires as soon as it exists (EventBridge Scheduler User Guide, "Rate-based
         # schedules"), and reports what it misses.

@@ -40,7 +40,8 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
     ("status", "plan"): Needs(
         "codedeploy:ListDeployments BatchGetDeployments GetDeployment GetDeploymentTarget "
         "GetDeploymentGroup ecs:DescribeServices DescribeTaskDefinition ListTasks DescribeTasks "
-        "elasticloadbalancing:DescribeListeners DescribeRules DescribeTargetHealth",
+        "elasticloadbalancing:DescribeListeners DescribeRules DescribeTargetHealth "
+        "logs:GetLogEvents",
         ("watch", "verify"),
     ),
     ("wait",): Needs("ecs:DescribeServices logs:GetLogEvents", ("watch",)),
@@ -77,7 +78,8 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "so grant it to few.",
     ),
     ("init",): Needs(
-        "ecs:DescribeServices DescribeTaskDefinition ListServices ec2:DescribeSubnets "
+        "ecs:DescribeServices DescribeTaskDefinition ListServices ListTasks DescribeTasks "
+        "DescribeContainerInstances ec2:DescribeSubnets DescribeInstances "
         "elasticloadbalancing:DescribeTargetGroups DescribeLoadBalancers DescribeListeners "
         "DescribeRules codedeploy:ListApplications ListDeploymentGroups GetDeploymentGroup "
         "GetDeploymentConfig GetApplicationRevision cloudformation:DescribeStacks",
@@ -104,8 +106,9 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         "ecs:RegisterTaskDefinition DeregisterTaskDefinition DeleteTaskDefinitions CreateService "
         "UpdateService DeleteService StopServiceDeployment UpdateTaskProtection StopTask "
         "DescribeServices ListServiceDeployments DescribeServiceDeployments ListTasks "
-        "DescribeTasks ListTaskDefinitions",
-        note="It changes only what is named `quorumshift-probe-*`.",
+        "DescribeTasks ListTaskDefinitions ListContainerInstances DescribeContainerInstances "
+        "UpdateContainerInstancesState",
+        note="It changes only what is named `quorumshift-probe-*`, and `--instance`.",
     ),
 }
 """Commands → what they need with CodeDeploy."""
@@ -121,7 +124,8 @@ BY_ECS = Needs(
 ROLLING = Needs(
     "ecs:DescribeServices DescribeTaskDefinition ListTaskDefinitions RegisterTaskDefinition "
     "TagResource UpdateService ListServiceDeployments StopServiceDeployment iam:PassRole "
-    "logs:GetLogEvents states:ListExecutions DescribeExecution",
+    "logs:GetLogEvents states:ListExecutions DescribeExecution ecs:DescribeContainerInstances "
+    "ec2:DescribeInstances",
     note="On all services, their roles, `<name>-deploy` and the evidence log group. Only `stop`, "
     "which starts the rollback itself, needs those that change something. With a service for each "
     "node, `replace` needs those of `deploy` instead of its own.",

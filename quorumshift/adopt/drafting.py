@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator, Mapping
 
 from quorumshift import registry
+from quorumshift.adapters.aws.ecs.instances import FIRST_DYNAMIC, LAST_DYNAMIC
 from quorumshift.adopt.obstacles import SECRETS_MANAGER, to_do
 from quorumshift.adopt.running_service import RunningService
 from quorumshift.config.deployment import LONGEST_DEADLINE, OWN_ALARMS, Deployment
@@ -127,6 +128,8 @@ def _adopt(seen: RunningService) -> Iterator[str]:
             yield _key(name, value)
     if seen.security_groups:
         yield _key("tasks_security_group", seen.security_groups[0])
+    if ports := _host_ports(seen):
+        yield _key("host_ports", ports)
     yield _key("cluster", True)
     if seen.balancer:
         yield _key("load_balancer", seen.balancer)
@@ -153,6 +156,15 @@ def _adopt(seen: RunningService) -> Iterator[str]:
             yield _key("other_roles", tuple(sorted(others)))
         if roles := {role for _, role in seen.safeguards.hook_roles}:
             yield _key("hook_roles", tuple(sorted(roles)))
+
+
+def _host_ports(seen: RunningService) -> str:
+    """The instances' ports that lead to the server's, unless they are the same."""
+    port = registry.server_kind(seen.dialect).own_keys.defaults.get("raft.port", Raft().port)
+    bound = {one.host_ports[port] for one in seen.services if port in one.host_ports} - {port}
+    if 0 in bound:
+        bound = bound - {0} | {FIRST_DYNAMIC, LAST_DYNAMIC}
+    return "-".join(map(str, sorted({min(bound), max(bound)}))) if bound else ""
 
 
 def _secrets_to_copy(seen: RunningService) -> Mapping[str, str]:

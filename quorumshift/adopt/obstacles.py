@@ -56,7 +56,7 @@ def _unsupported(seen: RunningService) -> Iterator[str]:
         )
     if seen.daemon:
         yield "it is a daemon service, whose tasks come and go with the instances"
-    if seen.network_mode not in ("", "awsvpc"):
+    if seen.network_mode not in ("", "awsvpc", *("host", "bridge") * seen.rolls):
         yield (
             f"its network mode is {seen.network_mode}, and only awsvpc gives each node an address "
             "of its own"

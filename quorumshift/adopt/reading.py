@@ -11,6 +11,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from quorumshift import registry
 from quorumshift.adapters.aws.client import chunks, code, every
+from quorumshift.adapters.aws.ecs.instances import EcsInstances, host_ports
 from quorumshift.adapters.aws.ecs.service import capacity_of, on_demand_base
 from quorumshift.adapters.aws.listeners import weights
 from quorumshift.adopt.running_service import (
@@ -93,9 +94,14 @@ class ServiceReader:
             return str(found["Subnets"][0]["VpcId"])
 
         has = _safeguards(service.get("deploymentConfiguration") or {})
+        seen = self._with_definition(seen, service, target)
+        if seen.network_mode in ("host", "bridge"):
+            seen = self._with_instances(seen)
         return replace(
-            self._with_definition(seen, service, target),
-            vpc=self.attempt("adopt.vpc: the VPC of its tasks", vpc, ""),
+            seen,
+            vpc=self.attempt("adopt.vpc: the VPC of its tasks", vpc, "")
+            if seen.subnets or target
+            else "",
             safeguards=Safeguards(alarms=has.alarms, alarms_off=has.alarms_off),
         )
 
@@ -128,6 +134,18 @@ class ServiceReader:
             )
         return dict(found["services"][0])
 
+    def _with_instances(self, seen: RunningService) -> RunningService:
+        """Its tasks have the network of their instances."""
+        instances = EcsInstances(self.ask("ecs"), self.ask("ec2"), self._cluster)
+        found = self.attempt("its instances", lambda: instances.of_service(seen.service), [])
+        if not found:
+            self.unseen.append("[adopt]: no task runs, so name the network of its instances")
+        return replace(
+            seen,
+            subnets=tuple(dict.fromkeys(one.subnet for one in found)),
+            security_groups=tuple(dict.fromkeys(each for one in found for each in one.groups)),
+        )
+
     def _with_definition(self, seen: RunningService, live: Json, target: Json) -> RunningService:
         def read() -> Json:
             asked = self.ask("ecs").describe_task_definition(taskDefinition=live["taskDefinition"])
@@ -139,6 +157,7 @@ class ServiceReader:
             seen,
             family=str(found.get("family") or ""),
             network_mode=str(found.get("networkMode") or "bridge") if found else "",
+            host_ports=host_ports(found),
             cpu=_number(found.get("cpu")),
             memory=_number(found.get("memory")),
             task_role=str(found.get("taskRoleArn") or ""),

@@ -126,6 +126,7 @@ class RunningService:
     ``deploying``: a deployment is running.
     ``family``: of its task definitions.
     ``network_mode``: of its task definition.
+    ``host_ports``: port of a container → that of the instance, 0 for a dynamic one.
     ``cpu``: of a task, in units of 1/1,024 vCPU.
     ``memory``: of a task, in MiB.
     ``task_role``: ARN.
@@ -179,6 +180,7 @@ class RunningService:
     deploying: bool = False
     family: str = ""
     network_mode: str = ""
+    host_ports: Mapping[int, int] = field(default_factory=dict)
     cpu: int = 0
     memory: int = 0
     task_role: str = ""

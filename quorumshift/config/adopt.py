@@ -23,6 +23,7 @@ _NEEDS = {
     "outgoing_addresses": ("vpc",),
     "tasks_security_group": ("vpc",),
     "functions_security_group": ("vpc",),
+    "host_ports": ("service",),
     "load_balancer": ("vpc", "load_balancer_dns_name", "load_balancer_security_group"),
     "load_balancer_dns_name": ("load_balancer",),
     "load_balancer_security_group": ("load_balancer",),
@@ -105,6 +106,10 @@ class Adopt:
     """For the tasks."""
     functions_security_group: str = _optional(**_id("sg"))
     """For the functions that query nodes."""
+    host_ports: str = _optional(
+        pattern=r"\d{1,5}(-\d{1,5})?", allowed="a port or a range, as 32768-65535"
+    )
+    """With bridge networking: the instances' ports that lead to ``raft.port``, if they differ."""
     cluster: bool = key(False)
     """The ECS cluster ``names.cluster`` exists."""
     load_balancer: str = _elastic(
@@ -163,6 +168,12 @@ class Adopt:
     def subnets(self) -> tuple[str, ...]:
         """All subnets."""
         return (*self.private_subnets, *self.public_subnets)
+
+    @property
+    def host_range(self) -> tuple[int, ...]:
+        """The first and the last of ``host_ports``; empty: there are none."""
+        ports = [int(one) for one in self.host_ports.split("-") if one]
+        return (min(ports), min(max(ports), 65535)) if ports else ()
 
     @property
     def security_groups(self) -> tuple[str, ...]:

@@ -134,7 +134,7 @@ class Deployment:
     """With ``rolling``: whether a bad deployment that somebody else started is rolled back or held.
     Without the key it is held, and rolled back only before its locks run out."""
     replace_due_nodes: bool = keyword(True)
-    """With ``rolling``: whether the voters that AWS is going to stop are replaced in time.
+    """Whether the voters that AWS is going to stop are replaced in time.
     Otherwise you only get a message."""
     options: Any = field(default=None, kw_only=True)
     """The engine's own table, ``[deployment.<engine>]``, if it has one."""

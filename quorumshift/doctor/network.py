@@ -28,7 +28,7 @@ from quorumshift.doctor.checks import (
 from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query
-from quorumshift.doctor.service import Placement, read_service
+from quorumshift.doctor.service import Placement, placement_of, read_instances, read_service
 from quorumshift.doctor.traffic import read_balancer
 from quorumshift.function_specs import specs_of
 
@@ -192,7 +192,8 @@ def _placements(aws: Aws) -> list[Placement]:
     observe = aws[read_functions].get(aws.expected.observe, Fact())
     balancer = aws[read_balancer].value
     placed = (*(each for one in services if one for each in one.sets), balancer, observe.value)
-    return [one.placement for one in placed if one and one.placement]
+    instances = (one[read_instances].value for one in aws.services)
+    return [*(one.placement for one in placed if one and one.placement), *filter(None, instances)]
 
 
 def _describe(aws: Aws, operation: str, key: str, by: str, ids: set[str]) -> list[Any]:
@@ -310,8 +311,8 @@ def _places(expected: Expected, facts: Facts) -> dict[str, Placement]:
             (_FUNCTIONS, adopt.functions_security_group),
         ):
             places[name] = Placement(adopt.private_subnets, (group,) if group else ())
-    if (service := facts[read_service].value) and service.primary:
-        places[_TASKS] = service.primary.placement
+    if placement := placement_of(facts):
+        places[_TASKS] = placement
     observe = facts[read_functions].get(expected.observe)
     if observe is not None and observe.value and observe.value.placement:
         places[_FUNCTIONS] = observe.value.placement
@@ -322,9 +323,8 @@ def _places(expected: Expected, facts: Facts) -> dict[str, Placement]:
 
 def _peers(facts: Facts) -> list[Placement]:
     """Where the tasks of each of ``cluster.services`` are; empty unless all are known."""
-    services = [its[read_service].value for its in facts.services.values()]
-    found = [one.primary.placement for one in services if one and one.primary]
-    return found if len(found) == len(services) else []
+    found = list(filter(None, map(placement_of, facts.services.values())))
+    return found if len(found) == len(facts.services) else []
 
 
 def _needed_connections(expected: Expected) -> list[tuple[str, str, str]]:
@@ -413,6 +413,8 @@ def _route_to_aws(
         checks.skip(endpoints.unknown, name)
         return
     needed = _OF_TASKS if who == _TASKS else endpoints_of_functions(expected.configuration)
+    if who == _FUNCTIONS and facts[read_instances].value:
+        needed |= {"ec2"}
     found, groups = endpoints.value or {}, facts[read_security_groups].value or {}
     if lacking := needed - found.keys():
         checks.fail(
@@ -467,7 +469,7 @@ def _connections(
     only_peers = expected.in_place and not raft.launcher
     ports = {
         "load balancer → tasks": served,
-        "functions → tasks": {*served, *called, raft.port},
+        "functions → tasks": {*served, *called, *(expected.adopt.host_range or (raft.port,))},
         "tasks ↔ tasks": {
             *expected.configuration.peer_ports,
             *(() if only_peers else (raft.port,)),

@@ -266,6 +266,16 @@ def _zones(checks: Checklist, facts: Facts, pending: PendingStacks) -> None:
         f"the loss of {listed(crowded)} would cost the quorum: give the tasks subnets in three "
         "zones, and replace one of these voters (`quorumshift replace`), or deploy again",
     )
+    if instances := Counter(node.instance for node in placed if node.instance):
+        crowded = [one for one, count in instances.items() if len(placed) - count < needed]
+        checks.require(
+            not crowded,
+            "instances",
+            f"{len(placed)} voters on {len(instances)}",
+            f"the loss of {listed(crowded)} would cost the quorum: add an instance, and replace "
+            "one of these voters (`quorumshift replace`). The placement constraint "
+            "distinctInstance keeps a service's tasks apart",
+        )
 
 
 def _spot(checks: Checklist, expected: Expected, found: ServiceFacts) -> None:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from quorumshift.adapters.aws.ecs import service as active_service
+from quorumshift.adapters.aws.ecs.instances import EcsInstances
 from quorumshift.adapters.aws.ecs.service import capacity_of, on_demand_base, record_of_replacement
 from quorumshift.config.service import looks_secret
 from quorumshift.doctor.checks import (
@@ -182,6 +183,33 @@ def read_service(aws: Aws) -> ServiceFacts | None:
     cluster, name = aws.expected.names.cluster, aws.expected.ecs_service
     found = active_service.find(aws("ecs"), cluster, name, include=["TAGS"])
     return _parse_service(found) if found else None
+
+
+@query(
+    "ecs:ListTasks",
+    "ecs:DescribeTasks",
+    "ecs:DescribeContainerInstances",
+    "ec2:DescribeInstances",
+    per_service=True,
+)
+def read_instances(aws: Aws) -> Placement | None:
+    """Read the network of the instances, if the tasks have none of their own."""
+    service = aws[read_service].value
+    if not (service and service.primary) or service.primary.placement.subnets:
+        return None
+    instances = EcsInstances(aws("ecs"), aws("ec2"), aws.expected.names.cluster)
+    found = instances.of_service(aws.expected.ecs_service)
+    subnets, groups = {one.subnet for one in found}, {g for one in found for g in one.groups}
+    return Placement(tuple(sorted(subnets)), tuple(sorted(groups))) if found else None
+
+
+def placement_of(facts: Facts) -> Placement | None:
+    """Return where the service's tasks are; ``None``: that is not known."""
+    service = facts[read_service].value
+    if not (service and service.primary):
+        return None
+    own = service.primary.placement
+    return own if own.subnets else facts[read_instances].value
 
 
 @query("ecs:DescribeTaskDefinition", absent=["ClientException"], per_service=True)
@@ -430,12 +458,13 @@ def _definition(checks: Checklist, expected: Expected, facts: Facts) -> None:
     has_family = found.short.partition(":")[0]
     first = expected.ecs_service == expected.configuration.ecs_services[0]
     family = expected.names.family if first else has_family
+    modes = ("awsvpc", "host", "bridge") if expected.in_place else ("awsvpc",)
     checks.require(
-        found.network_mode == "awsvpc" and has_family == family,
+        found.network_mode in modes and has_family == family,
         name,
         f"{found.short}, network mode {found.network_mode}",
-        f"it must be of the family {family}, in network mode awsvpc: correct names.family, or "
-        "register and deploy such a revision",
+        f"it must be of the family {family}, in network mode {' or '.join(modes)}: correct "
+        "names.family, or register and deploy such a revision",
     )
     wanted, container = expected.service.container, found.deployed(expected)
     has = listed(one.name for one in found.containers)

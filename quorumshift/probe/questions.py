@@ -266,6 +266,21 @@ ROLLING_HOOKS = Question(
         Meaning("all", "Hooks of later stages run too, but not between two nodes."),
     ),
 )
+PROTECTS_DRAINING = Question(
+    "protects_draining",
+    "An instance is drained, and a task on it is protected. Does the task stay? Name an empty "
+    "instance with --instance.",
+    "We replace the voters of draining instances one at a time. Only their locks make ECS wait for "
+    "that.",
+    (
+        Meaning("true", "Several instances may be drained at once."),
+        Meaning(
+            "false",
+            "Only the percentages of each service hold a drain back. With a service for each node, "
+            "drain one instance at a time.",
+        ),
+    ),
+)
 ROLLING = {
     each.name: each
     for each in (
@@ -275,6 +290,7 @@ ROLLING = {
         COUNTS_STOPPING,
         KEEPS_TASKS,
         ROLLING_HOOKS,
+        PROTECTS_DRAINING,
     )
 }
 """The questions about rolling deployments."""

@@ -9,6 +9,7 @@ from quorumshift.probe.account import HELD_SECONDS, AccountProbes
 from quorumshift.probe.questions import (
     COUNTS_STOPPING,
     KEEPS_TASKS,
+    PROTECTS_DRAINING,
     PROTECTS_OUTDATED,
     ROLLED_BACK,
     ROLLING_HOOKS,
@@ -43,7 +44,19 @@ class RollingProbes(AccountProbes):
             ROLLING_HOOKS.name: self._hooks,
             SUPERSEDED.name: self._superseded,
             KEEPS_TASKS.name: self._keeps_tasks,
+            PROTECTS_DRAINING.name: self._protects_draining,
         }
+
+    def _protects_draining(self) -> str:
+        kept, other = sorted(self._sandbox.tasks())
+        self._protect(kept)
+        deployment = self._sandbox.drain_instance()
+        self._note(f"protected 1 of {TASKS} tasks, and drained their instance")
+        self._follow(deployment, lambda _: self._is_gone(other))
+        self._watch(deployment, lambda _: self._is_gone(kept), HELD_SECONDS)
+        stays = not self._is_gone(kept)
+        self._release(kept)
+        return str(stays).lower()
 
     def _protects_outdated(self) -> str:
         old, deployment, _ = self._held(TASKS)

@@ -45,6 +45,16 @@ def may_make_a_node_due(event: Mapping[str, Any]) -> bool:
     return ended or event.get("source") == HEALTH or event.get("detail-type") == INSTANCE_CHANGED
 
 
+def deploy_again(plan: DuePlan) -> dict[str, object]:
+    """Return the request of blue/green: the revision that serves. The plan has waited for a freeze
+    or an approval for as long as it could."""
+    return {
+        "approval": False,
+        "overrideFreeze": "AWS is going to stop the nodes",
+        "whenBusy": "skip",
+    }
+
+
 @dataclass(frozen=True, slots=True)
 class Maintainer:
     """``name``: of the cluster, for messages. ``plans``: what ``status`` shows. ``deploys``: the
@@ -87,9 +97,14 @@ class Maintainer:
         if not plan_due(facts, placements, notices, given).nodes:
             return ""
         last = self.deploys.last()
-        failed = last.name.startswith(f"{DUE}-") and not last.succeeded
-        failed_at, busy = last.stopped if failed else None, busy or last.running
-        given = replace(given, busy=busy, held=held and not last.running, failed_at=failed_at)
+        ended = last.stopped if last.name.startswith(f"{DUE}-") else None
+        given = replace(
+            given,
+            busy=busy or last.running or self.deploys.last("RUNNING").running,
+            held=held and not last.running,
+            failed_at=None if last.succeeded else ended,
+            replaced_at=ended if last.succeeded else None,
+        )
         plan, name = plan_due(facts, placements, notices, given), ""
         if plan.rule is None:
             about = {"description": due_text(plan.first)[:LONGEST_DESCRIPTION], "initiator": "AWS"}

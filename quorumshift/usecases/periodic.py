@@ -85,6 +85,8 @@ class PeriodicReconciler:
     clock: Clock
     policy: Policy
     bootstrapper: Bootstrapper | None = None
+    maintain: Callable[[ClusterObservation, bool], str] = lambda cluster, busy: ""
+    """Starts a deployment for the nodes that AWS is going to stop. Returns its execution's name."""
 
     def run(self) -> PeriodicResult:
         """Observe, act, and notify the operator of the gaps that are left.
@@ -113,7 +115,13 @@ class PeriodicReconciler:
         handed_on = why or facts.moving or PeriodicAction.RECONCILE in result.actions
         if not handed_on and any(gap.code == QUORUM_LOST for gap in result.gaps):
             self.alerter.report_unreconciled(facts.cluster, "")
-        return replace(result, failed=(*result.failed, f"bootstrap: {why}")) if why else result
+        if why:
+            return replace(result, failed=(*result.failed, f"bootstrap: {why}"))
+        # During a deployment every task is replaced anyway.
+        started = "" if facts.under_way else self.maintain(facts.cluster, facts.moving)
+        return (
+            replace(result, actions=(*result.actions, f"started {started}")) if started else result
+        )
 
     def observe(self) -> PeriodicObservation:
         """Observe everything that the periodic reconciler decides from. Raises ``Transient``."""

@@ -4,6 +4,7 @@ there, and leaves nothing behind."""
 from __future__ import annotations
 
 import itertools
+import json
 import re
 import shlex
 import time
@@ -181,7 +182,7 @@ def test_the_probes_of_the_guard_see_what_the_other_settings_do_to_it(account: A
         assert removals.carry_out() == ()
 
 
-@pytest.mark.parametrize("name", ROLLING)
+@pytest.mark.parametrize("name", [one for one in ROLLING if one != "protects_draining"])
 def test_each_probe_of_rolling_deployments_reports_its_setting(
     account: Account, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
@@ -211,7 +212,11 @@ def test_each_probe_of_rolling_deployments_reports_its_setting(
 
 
 def command(
-    account: Account, monkeypatch: pytest.MonkeyPatch, clock: Hurried, name: str = "protected"
+    account: Account,
+    monkeypatch: pytest.MonkeyPatch,
+    clock: Hurried,
+    name: str = "protected",
+    *more: str,
 ) -> int:
     monkeypatch.setenv("AWS_ENDPOINT_URL", account.world.endpoint)
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "a")
@@ -219,7 +224,25 @@ def command(
     monkeypatch.setattr("quorumshift.adapters.clock.SystemClock", lambda: clock)
     where = ("--cluster", account.cluster, "--subnets", ",".join(account.subnets))
     which = ("--config", str(ETCD.configuration), "--region", REGION, "--output", "json")
-    return main(["probe", name, "--yes", *where, *which])
+    return main(["probe", name, "--yes", *where, *which, *more])
+
+
+@pytest.mark.parametrize("protects", [True, False])
+def test_the_command_drains_an_empty_instance_and_makes_it_active_again(
+    aws, account: Account, monkeypatch: pytest.MonkeyPatch, capsys, protects: bool
+) -> None:
+    engine = next(one for one in aws.engines if isinstance(one, EcsEngine))
+    instance = engine.add_instance(account.cluster, account.subnets[0])
+    account.uncertain.protects_draining = protects
+    asking = (account, monkeypatch, Hurried(), "protects_draining", "--instance")
+    assert command(*asking, "i-0123") == 2
+    assert "that runs no task" in capsys.readouterr().err
+    assert command(*asking, instance.id) == 0
+    assert json.loads(capsys.readouterr().out)["answer"] == str(protects).lower()
+    which = {"cluster": account.cluster, "containerInstances": [instance.arn]}
+    (found,) = account.ask("ecs").describe_container_instances(**which)["containerInstances"]
+    assert (found["status"], account.left()) == ("ACTIVE", [])
+    engine.terminate(instance)
 
 
 def test_the_command_answers_and_removes_what_it_made(

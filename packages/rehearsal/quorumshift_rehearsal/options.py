@@ -19,6 +19,7 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.analysis import BALANCER, parse_metric
 from quorumshift.files import BadFile, read_text, read_toml
 from quorumshift_rehearsal import ECS, ROLLING
+from quorumshift_rehearsal.between.scenarios import SCENARIOS, Trigger
 from quorumshift_rehearsal.counting.protocols import KV
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.deploying.ways import QUORUMSHIFT, SCHEDULED, VERSION_2, Way
@@ -30,6 +31,7 @@ from quorumshift_rehearsal.programs.choice import Program, choose
 from quorumshift_rehearsal.rolling.deploying import OUTSIDE
 from quorumshift_rehearsal.rolling.faults import check_fault
 from quorumshift_rehearsal.rolling.shapes import (
+    AWSVPC,
     SERVICE_PER_NODE,
     Network,
     for_blue_green,
@@ -63,7 +65,7 @@ class Options:
     """What the command line asked for, checked. ``writes``: percent of the requests.
     ``functions``: name and code of the team's own. ``command``: their own program.
     ``free_processors``: from which ``rate`` was chosen; ``None``: it was given. ``shape``,
-    ``network``, ``bakes``: of a rolling deployment."""
+    ``network``, ``bakes``, ``ec2`` (the network mode on instances): of a rolling deployment."""
 
     nodes: int
     rate: int
@@ -84,6 +86,7 @@ class Options:
     shape: str | None = None
     network: Network = field(default_factory=Network)
     bakes: bool = True
+    ec2: str | None = None
 
     @property
     def rolls(self) -> bool:
@@ -292,6 +295,10 @@ class Options:
         if not self.rolls:
             if self.shape or self.way is OUTSIDE:
                 raise CannotStart(f"--shape and --deployed-by outside need --engine {ROLLING}")
+            if self.ec2 or not self.way.guarded:
+                raise CannotStart(
+                    f"--ec2, --between draining and its --baseline need --engine {ROLLING}"
+                )
             return
         if sample.database or (self.per_node and not sample.stock and sample is not ETCD):
             which = f"--shape {SERVICE_PER_NODE}" if self.per_node else f"--engine {ROLLING}"
@@ -300,8 +307,17 @@ class Options:
             raise CannotStart(
                 f"--shape {SERVICE_PER_NODE} runs a stock server; leave --command out"
             )
-        if self.way.scenario or self.strategy:
-            raise CannotStart(f"--engine {ROLLING} takes neither --between nor --strategy")
+        if self.strategy or (self.way.scenario and not self.way.scenario.is_maintenance):
+            raise CannotStart(
+                f"--engine {ROLLING} takes no --strategy, and of --between only "
+                + " and ".join(name for name, one in SCENARIOS.items() if one.is_maintenance)
+            )
+        if self.ec2 not in (None, AWSVPC) and not self.per_node:
+            raise CannotStart(
+                f"--ec2 {self.ec2} needs --shape {SERVICE_PER_NODE}: the launcher needs awsvpc"
+            )
+        if self.ec2 and self.way.scenario and self.way.scenario.trigger is Trigger.RETIRE_ALL:
+            raise CannotStart("AWS retires only tasks on Fargate; leave --ec2 out")
         if self.fault:
             check_fault(self.fault, per_node=self.per_node)
 

@@ -63,6 +63,7 @@ from quorumshift_rehearsal.result import (
 )
 from quorumshift_rehearsal.rolling.deploying import GUARDED, WITH_TWINS
 from quorumshift_rehearsal.rolling.faults import RollingInjector
+from quorumshift_rehearsal.rolling.instances import add_instances_for, with_launch_type_ec2
 from quorumshift_rehearsal.rolling.services import NodeServices, create_network
 from quorumshift_rehearsal.running import RunningService
 from quorumshift_rehearsal.service.node import CLIENT_PORT
@@ -220,7 +221,7 @@ class Rehearsal:
             provide_database(world, self.configuration, database)
         if folder:
             say("stage", f"provisioning {self.configuration.names.service} from its templates")
-            self.outputs = provision(world, folder)
+            self._provision(folder)
             self._set_up_server()
         else:
             self._adopt_node_services()
@@ -235,8 +236,8 @@ class Rehearsal:
         self._wait_until(self._is_up, "the service to come up")
         if options.rolls and (options.way.guarded or not options.per_node):
             self._wait_until(self.is_guarded, "a lock for each voter")
-        if options.way.self_joining:  # the cluster is bootstrapped
-            self.remove_guard()
+        if options.way.self_joining or not (options.way.guarded or options.per_node):
+            self.remove_guard()  # it has bootstrapped the cluster
         self._calls_before = aws.calls.count()
         alarms.release()
         described = functools.partial(self.options.described, world.directory)
@@ -253,10 +254,17 @@ class Rehearsal:
     @property
     def _bake(self) -> Bake | None:
         """The bake of a guarded rolling deployment; ``None``: there is none."""
-        seconds = self.configuration.deployment.node_bake_seconds
-        if not (self.options.rolls and self.options.way.guarded and seconds):
+        seconds, way = self.configuration.deployment.node_bake_seconds, self.options.way
+        if not (self.options.rolls and way.guarded and seconds) or way.scenario:
             return None
         return Bake(seconds, load(self.options.configuration).deployment.node_bake_seconds)
+
+    def _provision(self, folder: Path) -> None:
+        names, on_ec2 = self.configuration.names, self.options.ec2
+        folder = with_launch_type_ec2(folder, self.world.directory) if on_ec2 else folder
+        self.outputs = provision(self.world, folder)
+        if on_ec2:
+            add_instances_for(self.ecs, names.cluster, names.service, self.options.nodes)
 
     def _adopt_node_services(self) -> None:
         """Create the team's network, and configure the guard for their services."""
@@ -273,6 +281,7 @@ class Rehearsal:
             f"{service.name}.internal",
             service.container,
             self.program.server,
+            self.options.ec2,
         )
         self.install(self.services, f"{registry()}/{names.repository}:{service.image_tag}")
 
@@ -281,7 +290,7 @@ class Rehearsal:
         world = self.world
         folder = self._assembly({}) if self.options.way.guarded else None
         world.events.say("stage", f"the team creates {', '.join(services.names)}")
-        services.create(image)
+        services.create(image, self.ecs)
 
         def runs() -> bool:
             check_first_tasks(world, self.ecs)

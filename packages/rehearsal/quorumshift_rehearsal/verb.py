@@ -77,7 +77,8 @@ def add_to(verb: Any) -> None:
         action="store_true",
         help="deploy first without quorumshift (green joins and votes by itself, CodeDeploy ends "
         "blue at once; a rolling deployment has no locks), then with it, and print both side by "
-        "side; not together with --fault, --start, --keep or --web",
+        "side; also with --between retirement-of-all or draining; not together with --fault, "
+        "--start, --keep or --web",
     )
     add_debug(verb)
     verb.set_defaults(run=run, document=_document)
@@ -125,7 +126,7 @@ def _without_deployment(options: argparse.Namespace) -> str:
     given = {
         "--fault": options.fault,
         "--start": options.start != Start.COMMAND,
-        "--baseline": options.baseline,
+        "--baseline": options.baseline and not options.between.is_maintenance,
         "--build": options.build,
         "--nodes": options.nodes,
     }

@@ -55,6 +55,12 @@ def add_to(verb: Any) -> None:
         help="subnets in two zones, from which tasks can reach public.ecr.aws (default: those of "
         "the service)",
     )
+    verb.add_argument(
+        "--instance",
+        metavar="ID",
+        help="for protects_draining: an empty EC2 instance of the cluster, which is drained and "
+        "then made active again",
+    )
     add_options(verb)
     verb.set_defaults(run=run)
 
@@ -103,7 +109,7 @@ def _ask(
 
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.probe.account import AccountProbes
-    from quorumshift.probe.questions import CODEDEPLOY_PROTECTS, ROLLING
+    from quorumshift.probe.questions import CODEDEPLOY_PROTECTS, PROTECTS_DRAINING, ROLLING
     from quorumshift.probe.report import left_as_text
     from quorumshift.probe.rolling import RollingProbes
     from quorumshift.probe.sandbox.codedeploy import CodeDeploySandbox
@@ -123,6 +129,8 @@ def _ask(
             else (kind, AccountProbes)
         )
         sandbox = kind(ask, cluster, name, removals, clock)
+        if isinstance(sandbox, RollingSandbox) and options.question == PROTECTS_DRAINING.name:
+            sandbox.run_on(options.instance or "")
         named = options.subnets.split(",") if options.subnets else None
         first = service.configuration.ecs_services[0]
         subnets = named or sandbox.subnets_of(service.names.cluster, first)

@@ -65,11 +65,11 @@ def _status(service: Service, options: argparse.Namespace) -> int:
         "deployment": _deployment(service, deployment),
         "execution": running,
         "last": None if running else record,
+        "due": to_json(_due(service, nodes)),
         **cluster,
     }
     if fleet:
         found["hold"] = to_json(hold)
-        found["due"] = to_json(_due(service, nodes))
         holds = [] if service.settings.roll_back_others else [RISK_OF_HOLDS]
         found["risk"] = " ".join([*(f"{one}." for one in fleet.risks()), *holds])
     if found["deployment"] and hold:
@@ -82,7 +82,16 @@ def _due(service: Service, nodes: Sequence[NodeRow]) -> DuePlan | None:
     """Return the reconciler's last plan, without the nodes that are gone."""
     from dataclasses import replace
 
-    plan = next(service.due_plans.newest_first(), None)
+    from botocore.exceptions import ClientError
+
+    from quorumshift.adapters.aws.account import missing_action
+
+    try:
+        plan = next(service.due_plans.newest_first(), None)
+    except ClientError as error:
+        if not missing_action(error):  # the policy of an earlier release's blue/green lacks it
+            raise
+        return None
     if plan is None or not plan.is_recent(time.time()):
         return None
     left = tuple(one for one in plan.nodes if any(row.task == one.task for row in nodes))

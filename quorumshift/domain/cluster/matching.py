@@ -137,6 +137,7 @@ def _node(
         spot=task.spot if task else False,
         leaving=task.leaving if task else False,
         stopping=stopping,
+        instance=task.instance if task else "",
     )
 
 

@@ -179,6 +179,8 @@ class Task:
     successor: bool = False
     """Whether it reuses the address of a stopped task, and has never been locked. Between
     deployments every voter is locked, so an unreachable voter at this address is not this task."""
+    instance: str = ""
+    """The id of its container instance; empty: it runs on Fargate."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -220,6 +222,8 @@ class Node:
     stopping: bool = False
     """Whether AWS has begun to stop its task, as at a Spot interruption. It may still answer for
     two minutes at most, and counts as a member without a task."""
+    instance: str = ""
+    """The id of its task's container instance; empty: it has none."""
 
 
 @dataclass(frozen=True, slots=True)

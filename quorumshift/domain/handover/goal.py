@@ -122,8 +122,8 @@ def choose_voters(nodes: Iterable[Node], size: int, at: float) -> list[str]:
 
     One node after another is chosen. Nodes that answer, or are ready to be asked, come first. Among
     them come those that do not run on Fargate Spot, whose capacity AWS takes back; then the leader,
-    because a move of leadership stops the writes for a moment; then a node of the zone with the
-    fewest voters so far, so that the loss of a zone costs few votes; then one that votes already.
+    because a move of leadership stops the writes for a moment; then a node of the instance, and of
+    the zone, with the fewest voters so far, so that its loss costs few votes; then one that votes.
     So the choice stays the same from iteration to iteration until something happens to the nodes.
 
     ``at``: the time of the observation, in epoch seconds.
@@ -133,7 +133,7 @@ def choose_voters(nodes: Iterable[Node], size: int, at: float) -> list[str]:
     chosen = []
     while left and len(chosen) < size:
         best = min(left, key=lambda node: _order(node, zones, at))
-        zones[best.zone] += 1
+        zones.update((best.zone, *filter(None, [best.instance])))
         chosen.append(best.address)
         left.remove(best)
     return chosen
@@ -141,11 +141,12 @@ def choose_voters(nodes: Iterable[Node], size: int, at: float) -> list[str]:
 
 def _order(
     node: Node, zones: Mapping[str, int], at: float
-) -> tuple[int, bool, bool, int, int, bool]:
+) -> tuple[int, bool, bool, tuple[int, int], int, bool]:
     rank = _rank(node)
     leads = node.report is not None and node.report.leader == node.raft_id
     usable = _VOTES if rank <= _READY else rank
-    return usable, node.spot, not leads, zones.get(node.zone, 0), rank, not is_locked(node, at)
+    crowd = zones.get(node.instance, 0) if node.instance else 0, zones.get(node.zone, 0)
+    return usable, node.spot, not leads, crowd, rank, not is_locked(node, at)
 
 
 def _rank(node: Node) -> int:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
+from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.cluster.replacement import task_id
 from quorumshift.domain.handover.facts import Facts
 from quorumshift.domain.maintenance.notices import Retirement, retirements_of
@@ -25,12 +27,14 @@ _BACKOFF_SECONDS = {False: 24 * 3600.0, True: 3600.0}
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """A running task (its ARN). ``created``: epoch seconds. ``draining``: its instance is."""
+    """A running task (its ARN). ``created``: epoch seconds. ``draining``: its instance is.
+    ``unbalanced``: ECS says that protected tasks keep it from rebalancing the service."""
 
     task: str
     service: str
     created: float
     draining: bool = False
+    unbalanced: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,12 +48,14 @@ class DueVoter:
     service: str
     """The ECS service of its task."""
     due: Due
-    """Why: ``retiring`` or ``draining``."""
+    """Why: ``retiring``, ``draining`` or ``wrong-zone``."""
     deadline: float | None
-    """From when AWS stops it, in epoch seconds; ``None``: at any time."""
+    """From when AWS stops it, in epoch seconds; ``None``: at any time, or never."""
 
     def is_urgent(self, now: float) -> bool:
         """Whether its deadline allows no more waiting."""
+        if self.due is Due.WRONG_ZONE:
+            return False
         return self.deadline is None or self.deadline - now <= URGENT_SECONDS
 
 
@@ -68,6 +74,8 @@ class Circumstances:
     needs_approval: bool = False
     failed_at: float | None = None
     """When the last execution ended, if it was to replace due nodes and did not succeed."""
+    replaced_at: float | None = None
+    """The same if it did."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +123,7 @@ class DuePlan:
 
 def plan_due(
     facts: Facts,
-    placements: Iterable[Placement],
+    placements: Sequence[Placement],
     notices: Sequence[Retirement],
     circumstances: Circumstances,
 ) -> DuePlan:
@@ -123,7 +131,7 @@ def plan_due(
     now, health = facts.observation.at, facts.health
     healthy, leader = {node.task for node in health.healthy}, health.leader and health.leader.task
     nodes = sorted(
-        _due_voters(facts, placements, notices),
+        [*_due_voters(facts, placements, notices)] or _in_wrong_zone(facts, placements),
         key=lambda one: (one.task in healthy, one.deadline or 0, one.task == leader, one.address),
     )
     gate = _gate(facts, nodes, circumstances) if nodes else None
@@ -145,6 +153,18 @@ def _due_voters(
             yield DueVoter(voters[one.task], one.task, one.service, Due.RETIRING, deadline)
 
 
+def _in_wrong_zone(facts: Facts, placements: Iterable[Placement]) -> list[DueVoter]:
+    """The voters of a zone whose loss would cost the quorum. A deployment spreads the new tasks."""
+    voters, blocked = facts.observation.voters, {p.task: p for p in placements if p.unbalanced}
+    zones = Counter(node.zone for node in voters if node.zone)
+    return [
+        DueVoter(node.address, one.task, one.service, Due.WRONG_ZONE, None)
+        for node in voters
+        if (one := blocked.get(str(node.task)))
+        if len(voters) - zones[node.zone] < quorum(len(voters))
+    ]
+
+
 def _gate(facts: Facts, nodes: Sequence[DueVoter], given: Circumstances) -> Gate | None:
     seen, urgent = facts.observation, any(one.is_urgent(facts.observation.at) for one in nodes)
     if not given.enabled:
@@ -157,6 +177,8 @@ def _gate(facts: Facts, nodes: Sequence[DueVoter], given: Circumstances) -> Gate
     if given.failed_at and seen.at < (again := given.failed_at + _BACKOFF_SECONDS[urgent]):
         why = f"The last replacement did not succeed, and is tried again by {_moment(again)}."
         return Gate(Rule.BACKOFF, f"{why} `quorumshift report` shows its cause.")
+    if nodes[0].due is Due.WRONG_ZONE and (gate := _gate_without_deadline(seen.at, given)):
+        return gate
     if not urgent and (given.needs_approval or given.frozen):
         latest = _moment(min(one.deadline or 0 for one in nodes) - URGENT_SECONDS)
         if given.needs_approval:
@@ -172,6 +194,14 @@ def _gate(facts: Facts, nodes: Sequence[DueVoter], given: Circumstances) -> Gate
     return None
 
 
+def _gate_without_deadline(now: float, given: Circumstances) -> Gate | None:
+    if given.replaced_at and now < (again := given.replaced_at + _BACKOFF_SECONDS[False]):
+        return Gate(Rule.BACKOFF, f"The nodes were just replaced, and stay until {_moment(again)}.")
+    if given.needs_approval:
+        return Gate(Rule.APPROVAL, "deployment.approve is set, so run `quorumshift deploy`.")
+    return Gate(Rule.FREEZE, "The replacement begins after the freeze.") if given.frozen else None
+
+
 def due_text(nodes: Iterable[DueVoter]) -> str:
     """Say which nodes are due, why, and by when."""
     groups: dict[tuple[Due, float | None], list[str]] = {}
@@ -181,6 +211,8 @@ def due_text(nodes: Iterable[DueVoter]) -> str:
 
 
 def _sentence(due: Due, deadline: float | None, addresses: list[str]) -> str:
+    if due is Due.WRONG_ZONE:
+        return f"{and_list(addresses)} share a zone, and their locks keep ECS from rebalancing."
     when = "at any time" if deadline is None else f"from {_moment(deadline)}"
     why = "retires" if due is Due.RETIRING else "drains the instance of"
     return f"AWS {why} {and_list(addresses)}, and may stop {_them(addresses)} {when}."

@@ -199,6 +199,7 @@ class _Cluster:
             node.task not in service.unproven,
             service.due.get(str(node.task)) is not Due.DRAINING,  # it may end at any time
             bool(node.report and node.report.cannot_leave),
+            -self._on_instance(node),
             -self._crowd[node.zone],  # a new voter takes the place of the old one in its zone
             node is self.facts.health.leader,
             node.address,
@@ -210,6 +211,11 @@ class _Cluster:
         spares = [] if self.surplus else [n for one in self.services for n in self._spares(one)]
         coming = {node.zone for node in self.learners or spares}
         return Counter([*(node.zone for node in self.live), *coming])
+
+    def _on_instance(self, node: Node) -> int:
+        """How many other voters and learners end with its instance."""
+        others = (one for one in (*self.live, *self.learners) if one is not node)
+        return sum(one.instance == node.instance for one in others) if node.instance else 0
 
     # The rules
 
@@ -445,12 +451,20 @@ class _Cluster:
             short = (one for one in self.services if self._voters_of(one) < one.desired)
             spares = [node for one in short for node in self._spares(one)]
             zones = Counter(node.zone for node in self.live)
-            spares.sort(key=lambda n: (n not in self.learners, n.spot, zones[n.zone]))
+            spares.sort(
+                key=lambda n: (n not in self.learners, n.spot, self._on_instance(n), zones[n.zone])
+            )
             # etcd admits nobody beside a voter that does not answer.
             hung = [n for n in self.queue[:1] if spares and not n.report and self._may_drop(n)]
             keep = [*(node for node in keep if node not in hung), *spares[:1]]
         elif victim and (spares := self._spares(self._service(victim))):
-            spare = min(spares, key=lambda n: (n not in self.learners, n.zone != victim.zone))
+
+            def crowds(node: Node) -> bool:
+                return self._on_instance(node) > (node.instance == victim.instance)
+
+            spare = min(
+                spares, key=lambda n: (n not in self.learners, crowds(n), n.zone != victim.zone)
+            )
             stays = self._cannot_hand_over(victim)  # it is stopped once its successor votes
             keep = [spare, *(node for node in keep if stays or node is not victim)]
         return [node.address for node in keep]

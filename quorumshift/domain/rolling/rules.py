@@ -24,6 +24,8 @@ class Due(StrEnum):
     """AWS has announced that it retires its task."""
     DRAINING = "draining"
     """Its instance is drained."""
+    WRONG_ZONE = "wrong-zone"
+    """Its zone has too many voters, and the locks keep ECS from rebalancing them."""
 
 
 class Rule(StrEnum):

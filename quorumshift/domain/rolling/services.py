@@ -149,7 +149,7 @@ class ServiceTasks:
     tasks: frozenset[str]
     outdated: frozenset[str]
     surges: bool
-    """Whether ``maximumPercent`` lets ECS start a task before it stops one."""
+    """Whether ``maximumPercent`` and the host ports let ECS start a task before it stops one."""
     may_retire: bool = True
     """Whether its current tasks may take votes. Not if their version is known as bad."""
     unproven: frozenset[str] = frozenset()

@@ -49,11 +49,18 @@ class Rolling(Engine):
             raise ValueError("must be left out: a rolling deployment shifts no traffic")
 
     def discovery(self, context: Context) -> Fleet:
+        from quorumshift.adapters.aws.ecs.instances import EcsInstances
         from quorumshift.engines.rolling.fleet import Fleet
 
-        settings = context.settings
-        containers = (settings.container, *settings.other_containers)
-        return Fleet(context.client("ecs"), settings.cluster, settings.ecs_services, *containers)
+        settings, ecs = context.settings, context.client("ecs")
+        instances = EcsInstances(ecs, context.client("ec2"), settings.cluster)
+        return Fleet(
+            ecs,
+            settings.cluster,
+            settings.ecs_services,
+            *(settings.container, *settings.other_containers),
+            locate=lambda task: instances.address(task, settings.raft_port),
+        )
 
     def raft(self, context: Context, client: RaftControl) -> RaftControl:
         from quorumshift.engines.rolling.fleet import NamedMembers

@@ -41,6 +41,7 @@ class Resources(EngineResources):
             functions.START_DEPLOY: [arns.state_machine(deploy)],
             functions.LIST_DEPLOYS: [arns.state_machine(deploy)],
             functions.READ_STACK: [Aws.STACK_ID],
+            "ec2:DescribeInstances": ["*"],  # it takes no resource
             functions.ASK_OBSERVE: [arns.function(OBSERVE)],
             "ecs:ListServiceDeployments": arns.services(),
             "ecs:StopServiceDeployment": arns.services(),

@@ -137,7 +137,6 @@ KEYS = OwnKeys(
         "deployment.node_minutes": "only it replaces one node at a time",
         "deployment.node_bake_seconds": "only it replaces one node at a time",
         "deployment.roll_back_others": "only it follows other people's deployments",
-        "deployment.replace_due_nodes": "only it replaces nodes ahead of AWS's maintenance",
     },
     defaults=_DEFAULTS,
     check=_check,

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
+from quorumshift.adapters.aws.ecs.instances import host_ports
 from quorumshift.config.keys import STATIC
 from quorumshift.domain.cluster.policy import Finding
 from quorumshift.domain.deployment.percentages import Percentages
@@ -48,6 +49,8 @@ def judge(
     found = [_percentages(settings, service, votes_by_itself).judge()] if desired else []
     if definition and settings.membership == STATIC:
         found.append(_disk(kind.name, kind.rejoins_on_empty_disk, definition, node))
+    if definition and (definition.get("networkMode") or "bridge") != "awsvpc":
+        found += _host_ports(settings, service, definition)
     if node:
         found += kind.judge_container(node, _node(settings, serving or {}) or node)
     return tuple(found)
@@ -64,9 +67,35 @@ def _obstacles(service: Json, definition: Json | None) -> Iterator[Finding]:
     if service.get("schedulingStrategy") == "DAEMON":
         why = "its tasks come and go with the instances, whatever their protection"
         yield Finding("scheduling", "it is a daemon service", f"{why}; {_SECOND_SERVICE}")
-    if definition and (mode := definition.get("networkMode") or "bridge") != "awsvpc":
-        why = "only awsvpc gives each node an address of its own"
-        yield Finding(NETWORK_MODE, mode, f"{why}; {_SECOND_SERVICE}")
+    if definition and definition.get("networkMode") == "none":
+        yield Finding(NETWORK_MODE, "none", f"nothing can reach its nodes; {_SECOND_SERVICE}")
+
+
+def _host_ports(settings: Settings, service: Json, definition: Json) -> Iterator[Finding]:
+    """Whether the nodes can be found and replaced at their instances' ports."""
+    name, ports, port = "host ports", host_ports(definition), settings.raft_port
+    if definition.get("networkMode") != "host" and port not in ports:
+        yield Finding(
+            name, f"no container maps {port}", "add that port mapping, or correct raft.port"
+        )
+        return
+    if settings.membership == STATIC:
+        return
+    if moved := [one for one in (port, settings.raft_peer_port) if ports.get(one, one) != one]:
+        fix = 'give it the same hostPort, or set cluster.membership = "static"'
+        yield Finding(
+            name,
+            f"{moved[0]} has another port on the instance, so a new member's would be wrong",
+            fix,
+        )
+        return
+    desired = int(service["desiredCount"])
+    low = (service.get("deploymentConfiguration") or {}).get("minimumHealthyPercent", 100)
+    if desired and -(-desired * low // 100) >= desired:
+        seen = "a new task needs an instance without one, because no old task may stop first"
+        enough = 100 * (desired - 1) // desired
+        fix = f"keep a spare instance, or set minimumHealthyPercent to {enough}"
+        yield Finding(name, seen, fix, unsure=True)
 
 
 def controller_fix(controller: str) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -12,7 +12,9 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of
 from quorumshift.adapters.aws.client import chunks, code, every, message
+from quorumshift.adapters.aws.ecs.instances import has_static_port
 from quorumshift.adapters.aws.ecs.service import EcsService, TaskListing, TaskLocks, list_tasks
+from quorumshift.adapters.connection import endpoint
 from quorumshift.domain.cluster.observation import Colour, RaftView
 from quorumshift.domain.deployment.progress import Alarm, TaskFailure
 from quorumshift.domain.errors import DeploymentRefused, MissingResource, Transient
@@ -45,12 +47,19 @@ class Fleet:
     """
 
     def __init__(
-        self, ecs: Any, cluster: str, services: Sequence[str], container: str, *aliases: str
+        self,
+        ecs: Any,
+        cluster: str,
+        services: Sequence[str],
+        container: str,
+        *aliases: str,
+        locate: Callable[[Mapping[str, Any]], str] = lambda task: "",
     ) -> None:
-        """``aliases``: the names that ``container`` has in other services."""
+        """``aliases``, ``locate``: see :class:`EcsService`."""
         self._ecs, self._cluster = ecs, cluster
         self._each = {
-            one: EcsService(ecs, cluster, one, container, _task_sets, aliases) for one in services
+            one: EcsService(ecs, cluster, one, container, _task_sets, aliases, locate)
+            for one in services
         }
         self._first = self._each[services[0]]
 
@@ -105,7 +114,7 @@ class Fleet:
                 desired=roster.desired,
                 tasks=frozenset(task.arn for task in roster.tasks),
                 outdated=frozenset(t.arn for t in roster.tasks if t.colour is not Colour.BLUE),
-                surges=service.surges,
+                surges=service.surges and not any(map(has_static_port, read[service.name].tasks)),
                 started_by={
                     t["taskArn"]: str(t.get("startedBy")) for t in read[service.name].tasks
                 },
@@ -255,7 +264,7 @@ class NamedMembers:
 
 def _is_ip(address: str) -> bool:
     try:
-        ipaddress.ip_address(address)
+        ipaddress.ip_address(endpoint(address)[0])
     except ValueError:
         return False
     return True

@@ -164,6 +164,11 @@ def extra_actions(configuration: Configuration) -> dict[str, tuple[str, ...]]:
         extra["PollBuild"] = ("codebuild:BatchGetBuilds",)
         verbs = ("BatchGetBuilds", "ListBuildsForProject", "StopBuild")
         extra["NotifyFailed"] = tuple(f"codebuild:{verb}" for verb in verbs)
+    if configuration.adopt.service:  # it may have host or bridge networking
+        for role in _ROLES.values():
+            if "ecs:ListTasks" in role.actions and "RegisterTaskDefinition" not in role.functions:
+                for name in role.functions:
+                    extra[name] += (READ_INSTANCES, "ec2:DescribeInstances")
     if configuration.adopt.vpc:  # its routes are not ours
         extra[RELEASE_LOCKS] = (ASK_OBSERVE,)
     if configuration.alarms.own:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence, Set
+import functools
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import replace
+from types import MappingProxyType
 from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.client import code, message
+from quorumshift.adapters.aws.client import chunks, code, every, message
+from quorumshift.domain.errors import InvalidRequest
 from quorumshift.probe.questions import Seen
 from quorumshift.probe.sandbox.service import PROTECTED_MINUTES, EcsSandbox
 from quorumshift.probe.sandbox.surroundings import Builder
@@ -22,13 +25,56 @@ class RollingSandbox(EcsSandbox):
     """A service of two tasks. Its load balancer only keeps a stopping task alive for a while."""
 
     _hooked: Sequence[str] = ()
+    _instance = ""
+    """ARN of the container instance that it runs on; empty: Fargate."""
+    _launch: Mapping[str, Any] = MappingProxyType({})
+
+    def run_on(self, instance: str) -> None:
+        """Run on this EC2 instance (its id). Raises ``InvalidRequest`` unless it is an active and
+        empty one of the cluster: it will be drained."""
+        cluster: dict[str, Any] = {"cluster": self._which["cluster"]}
+        arns = every(self._ecs.list_container_instances, "containerInstanceArns", **cluster)
+        for some in chunks(list(arns), 100):
+            found = self._ecs.describe_container_instances(containerInstances=some, **cluster)
+            for one in found["containerInstances"]:
+                busy = one.get("runningTasksCount") or one.get("pendingTasksCount")
+                if one["ec2InstanceId"] == instance and one["status"] == "ACTIVE" and not busy:
+                    self._instance = one["containerInstanceArn"]
+        if not self._instance:
+            raise InvalidRequest(
+                f"--instance: name an active instance of {cluster['cluster']} that runs no task, "
+                "because the probe drains it"
+            )
+        only = {"type": "memberOf", "expression": f"ec2InstanceId == {instance}"}
+        self._launch = {"launchType": "EC2", "placementConstraints": [only]}
+
+    def drain_instance(self) -> str:
+        """Drain it until the sandbox is removed. Returns the ARN of the service's deployment."""
+        which = {"cluster": self._which["cluster"], "containerInstances": [self._instance]}
+        change = functools.partial(self._ecs.update_container_instances_state, **which)
+        command = (
+            f"aws ecs update-container-instances-state --cluster {which['cluster']} "
+            f"--container-instances {self._instance} --status ACTIVE"
+        )
+        self._removals.made(
+            "the drain of the instance",
+            command,
+            lambda: change(status="ACTIVE"),
+            lambda: change(status="DRAINING"),
+        )
+        return self._deployment
 
     def build(self, subnets: Sequence[str]) -> None:
         """Create everything, and wait until the service is steady. Raises ``ObservationFailed``."""
         builder = Builder(self._ask, self._name, self._removals, self._clock, self._port)
         self._around = builder.build(subnets)
         configuration = self._configuration(0, alarmed=False)
-        self._create(builder, {}, desiredCount=TASKS, deploymentConfiguration=configuration)
+        if self._instance:  # ECS drains within the percentages, and EC2 gives no public address
+            configuration |= {"minimumHealthyPercent": 0, "maximumPercent": 100}
+            self._around.network.pop("assignPublicIp")
+        self._create(
+            builder, {}, desiredCount=TASKS, deploymentConfiguration=configuration, **self._launch
+        )
         self._await_start(self._newest_but(""))
 
     def deploy_with_hook(self, stages: Sequence[str]) -> str:

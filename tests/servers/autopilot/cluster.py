@@ -105,8 +105,14 @@ class AutopilotBench:
 
     def wait_ready(self):
         if self._authority and self.name == "nomad":
-            body = {"BootstrapSecret": MANAGEMENT}
-            until(self, "ACLs", lambda: self.call(self.voters[0], "POST", "acl/bootstrap", body))
+            body, first = {"BootstrapSecret": MANAGEMENT}, self.voters[0]
+
+            def bootstrapped():
+                """It succeeds only once, and that answer may have come too late."""
+                self.call(first, "POST", "acl/bootstrap", body)
+                return self.call(first, "GET", "acl/tokens")
+
+            until(self, "ACLs", bootstrapped)
         self.wait_whole(self.voters)
 
     def wait_whole(self, addresses):

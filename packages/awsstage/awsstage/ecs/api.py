@@ -22,7 +22,7 @@ from awsstage.ecs.deployments import routes
 from awsstage.ecs.deployments.models import ServiceDeployment, shown
 from awsstage.ecs.deployments.revisions import Revision, revised
 from awsstage.ecs.scheduler import Scheduler
-from awsstage.ecs.services import Service
+from awsstage.ecs.services import MOST_DEPLOYMENTS, Service
 from awsstage.ecs.task_sets import PRIMARY
 from awsstage.ecs.tasks import protection
 from awsstage.ecs.tasks.record import RUNNING, USER, TaskRecord
@@ -273,6 +273,9 @@ class DeploymentResponses(TaskResponses):
             record.launch = self._launch()
         changed = current is None or revised(record) != current.made_of
         if changed or self._get_bool_param("forceNewDeployment"):
+            if service.is_full:
+                said = "active deployments exist, unable to create new deployment."
+                raise refuse("InvalidParameterException", f"{MOST_DEPLOYMENTS} {said}")
             self.scheduler.deployments.begin(service, current)
 
     def _launch(self) -> dict[str, Any]:
@@ -335,6 +338,7 @@ _KEPT = (
     "enableECSManagedTags",
     "enableExecuteCommand",
     "healthCheckGracePeriodSeconds",
+    "placementConstraints",
 )
 """What moto's record of a service lacks."""
 

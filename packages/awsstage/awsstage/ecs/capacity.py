@@ -13,6 +13,7 @@ from typing import Any
 from moto.ecs.exceptions import ECSException
 
 from awsstage.core.loud import NotStaged
+from awsstage.ecs.hosts import EC2
 from awsstage.ecs.tasks.record import TaskRecord
 
 ON_DEMAND = "FARGATE"
@@ -34,9 +35,9 @@ def launch(cluster: Any, strategy: Strategy | None, launch_type: str | None) -> 
     if chosen:
         _check(chosen, cluster.capacity_providers or [])
         return {"capacityProviderStrategy": [dict(entry) for entry in chosen]}
-    if launch_type != ON_DEMAND:
-        raise NotStaged(f"the launch type {launch_type or 'EC2'}, which is the default; FARGATE is")
-    return {"launchType": ON_DEMAND}
+    if launch_type not in (None, ON_DEMAND, EC2):
+        raise NotStaged(f"the launch type {launch_type}; {ON_DEMAND} and {EC2} are")
+    return {"launchType": launch_type or EC2}
 
 
 def next_provider(strategy: Strategy, tasks: Iterable[TaskRecord]) -> str:

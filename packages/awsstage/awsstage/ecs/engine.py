@@ -22,6 +22,7 @@ from awsstage.ecs.tasks.record import (
     FAILED_TO_START,
     INFRASTRUCTURE_HEALTH,
     SPOT_INTERRUPTION,
+    Instance,
     TaskRecord,
     now,
 )
@@ -62,6 +63,19 @@ class EcsEngine(Scheduler):
         """AWS Health announces that a task is retired, and after ``notice`` AWS's seconds ECS
         replaces it. Raises ``LookupError``."""
         retire(self.world, self._running(task_arn), notice)
+
+    def add_instance(self, cluster: str, subnet: str, *groups: str) -> Instance:
+        """Launch a container instance. UpdateContainerInstancesState drains it."""
+        return self.hosts.add(cluster, subnet, groups, self.world.block.task(self.next()))
+
+    def terminate(self, instance: Instance) -> None:
+        """The instance ends, and with it its tasks, whatever protects them."""
+        self.world.events.say("fault", f"the instance {instance.id} is terminated")
+        self.hosts.remove(instance)
+        for task in self.tasks():
+            if task.instance == instance:
+                task.end(f"Host EC2 (instance {instance.id}) terminated.", "TerminationNotice")
+                lose(task)
 
     def impair(self, task_arn: str) -> None:
         """ECS stops a task for the health of its infrastructure. Raises ``LookupError``."""

@@ -12,6 +12,7 @@ from moto.ecs.exceptions import ECSException
 from awsstage.cloudmap.registry import CloudMap
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.ecs.deployments.book import Deployments
+from awsstage.ecs.hosts import Hosts
 from awsstage.ecs.instances import Instances
 from awsstage.ecs.services import Service
 from awsstage.ecs.tasks.agent import Agent
@@ -43,6 +44,7 @@ class Scheduler:
         self.agent = Agent(world)
         self.cloud_map = CloudMap(world)
         self.reaper = Reaper()
+        self.hosts = Hosts(world)
         self._services: dict[int, Service] = {}
         self._instances: dict[str, Instances] = {}
         self._lock = threading.RLock()
@@ -164,6 +166,7 @@ class Scheduler:
     def _refresh(self) -> list[Service]:
         try:
             self.cloud_map.publish()  # of namespaces and instances that came by the API
+            self.hosts.drain(self.tasks, spares_protected=self.uncertain.protects_draining)
             return self.services()
         except Exception as error:  # noqa: BLE001 # as above: reported, and retried in the next pass
             self._broke("services", error)

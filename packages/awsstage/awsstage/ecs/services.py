@@ -12,10 +12,12 @@ from typing import Any, Protocol
 
 from moto.ecs.exceptions import ECSException
 
+from awsstage.core.loud import NotStaged
 from awsstage.core.world import ACCOUNT, REGION, World
 from awsstage.ecs import placement
 from awsstage.ecs.capacity import next_provider
 from awsstage.ecs.deployment_configuration import ROLLING, percentages, strategy
+from awsstage.ecs.hosts import AWSVPC, BRIDGE, EC2, Hosts, mode_of
 from awsstage.ecs.instances import Instances
 from awsstage.ecs.rolling import passes
 from awsstage.ecs.service_events import ServiceEvents
@@ -38,12 +40,14 @@ LEAST_REMEMBERED = 60.0
 """A stopped task stays describable for an hour; in real seconds at least for so many."""
 
 MOST_PERCENT = 200.0
+MOST_DEPLOYMENTS = 5
 
 
 class Fargate(Host, Protocol):
     """What tasks run on. ``lacking``: zones and capacity providers without capacity for more."""
 
     lacking: set[str]
+    hosts: Hosts
 
     @property
     def uncertain(self) -> Uncertain:
@@ -51,6 +55,9 @@ class Fargate(Host, Protocol):
 
     def next(self) -> int:
         """The number of the next task ever started: 0, 1, 2, …"""
+
+    def tasks(self) -> list[TaskRecord]:
+        """Those of all services."""
 
 
 class Deployment(Protocol):
@@ -131,6 +138,8 @@ class Service:
 
     def launch(self) -> dict[str, Any]:
         """How the service's tasks are launched, in the API's words."""
+        if self.record.launch.get("launchType") == EC2:
+            return dict(self.record.launch)
         return {**self.record.launch, "platformVersion": self.record.platform_version or "1.4.0"}
 
     def add_task_set(
@@ -147,15 +156,18 @@ class Service:
         """Add one; its tasks start in the next pass. Raises ``InvalidParameterException`` without a
         subnet, or if a load balancer names a port that its container does not map."""
         identity = new_id()
-        places = placement.places(self._world, network)
-        if not places:
+        places = placement.places(self._world, network or {})
+        described = self._world.client("ecs").describe_task_definition(
+            taskDefinition=task_definition
+        )
+        mode = mode_of(described["taskDefinition"]) if launch.get("launchType") == EC2 else AWSVPC
+        if mode == AWSVPC and not places:
             raise ECSException(
                 "InvalidParameterException",
                 "Network Configuration must be provided when networkMode 'awsvpc' is specified.",
             )
-        described = self._world.client("ecs").describe_task_definition(
-            taskDefinition=task_definition
-        )
+        if mode != AWSVPC and (balancers or self.record.service_registries):
+            raise NotStaged(f"load balancers and SRV records with the network mode {mode}")
         _check_containers(described["taskDefinition"], balancers)
         task_set = TaskSet(
             world=self._world,
@@ -214,6 +226,12 @@ class Service:
         task_set.rolls, task_set.cap, task_set.superseded = True, None, False
         task_set.scale_to(100)
         self.make_primary(task_set.id)
+
+    @property
+    def is_full(self) -> bool:
+        """Whether it has as many unfinished deployments as ECS allows
+        (https://github.com/aws/containers-roadmap/issues/2836)."""
+        return self.rolls and len(self.task_sets) >= MOST_DEPLOYMENTS
 
     def blocked(self, task: TaskRecord) -> str:
         """Why protecting the task fails with ``DEPLOYMENT_BLOCKED``; empty: it does not."""
@@ -319,6 +337,30 @@ class Service:
 
     def spawn(self, task_set: TaskSet) -> TaskLife | None:
         """Start one task, where the service has fewest; ``None`` where there is no capacity."""
+        on_ec2 = task_set.launch.get("launchType") == EC2
+        task = self._on_instance(task_set) if on_ec2 else self._on_fargate(task_set)
+        if task is None:
+            return None
+        life = TaskLife(
+            self._world, self._fargate, task, task_set.balancers, self.instances.path, self._changed
+        )
+        life.start()
+        self.events.started(task_set.id, task, rebalancing=self._balance.busy)
+        return life
+
+    def _on_instance(self, task_set: TaskSet) -> TaskRecord | None:
+        hosts, definition = self._fargate.hosts, task_set.task_definition
+        instance = hosts.choose(self.record, definition, task_set.places, self._fargate.tasks())
+        self.events.placed(task_set.id, "", is_placed=instance is not None)
+        if instance is None:
+            return None
+        task, mode = self._record(task_set, "", instance.place), mode_of(definition)
+        task.instance, task.ports = instance, hosts.bind(definition)
+        task.bridged = task.address if mode == BRIDGE else ""
+        task.address = task.address if mode == AWSVPC else instance.address
+        return task
+
+    def _on_fargate(self, task_set: TaskSet) -> TaskRecord | None:
         strategy = task_set.launch.get("capacityProviderStrategy")
         staying = [task for task in self.tasks() if task.wanted and not task.leaving]
         own = [task for task in staying if task.task_set == task_set.id]
@@ -331,13 +373,7 @@ class Service:
             places.sort(key=lambda place: sum(task.place.zone == place.zone for task in own))
         # Each capacity provider spreads its own tasks (developer guide, service rebalancing).
         alike = [task for task in staying if task.provider == provider]
-        task = self._record(task_set, provider, placement.emptiest(places, alike))
-        life = TaskLife(
-            self._world, self._fargate, task, task_set.balancers, self.instances.path, self._changed
-        )
-        life.start()
-        self.events.started(task_set.id, task, rebalancing=self._balance.busy)
-        return life
+        return self._record(task_set, provider, placement.emptiest(places, alike))
 
     def _record(self, task_set: TaskSet, provider: str, place: Place) -> TaskRecord:
         number = self._fargate.next()

@@ -77,6 +77,9 @@ class Uncertain:
     ``resets_weights``: a deployment that rolls back shows the weights as they are, or still those
     that it had asked for before.
 
+    ``protects_draining``: a protected task stays on a draining instance, as the guide says of
+    Managed Instances alone. Or it is replaced like any other.
+
     The rest are for the strategy ROLLING alone.
 
     ``stops_released``: the scheduler stops a surplus task as soon as its protection ends, or five
@@ -128,3 +131,4 @@ class Uncertain:
     superseded: Protected = "leave"
     rollback_keeps_tasks: bool = False
     protects_outdated: bool = True
+    protects_draining: bool = True

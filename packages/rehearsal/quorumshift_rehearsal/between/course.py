@@ -26,13 +26,16 @@ begins."""
 LOCKED_SECONDS = 900.0
 """AWS's seconds within which every vote should be locked, which are three runs of the periodic
 reconciler."""
+_UNGUARDED_MINUTES = 40
+"""By then ECS has replaced every task by itself."""
 
 
 class Course:
     """Nothing is deployed, so there are no states, no hooks, and nobody who asked for it."""
 
-    def __init__(self, scenario: Scenario, now: RunningService) -> None:
-        self._scenario = scenario
+    def __init__(self, scenario: Scenario, now: RunningService, *, guarded: bool = True) -> None:
+        self._scenario, self._guarded, self._ecs = scenario, guarded, now.ecs
+        self._deploy, self._known = now.configuration.names.deploy, set[str]()
         self._world = now.world
         self._handover = now.configuration.names.handover
         self._observer = now.observer
@@ -45,11 +48,17 @@ class Course:
 
     def start(self) -> None:
         """Let it happen, once the service stands as it should between deployments."""
-        self._wait_for_locks()
+        if self._guarded:
+            self._wait_for_locks()
+        self._known = {task.arn for task in self._ecs.tasks()}
         self._last = self._triggers.observe()
         self._before = len(self._last.voters)
-        self._triggers.happen(self._scenario)
-        self._deadline = time.time() + self._world.real(self._scenario.minutes * 60)
+        self._triggers.happen(self._scenario, guarded=self._guarded)
+        self._deadline = time.time() + self._world.real(self._minutes * 60)
+
+    @property
+    def _minutes(self) -> int:
+        return self._scenario.minutes if self._guarded else _UNGUARDED_MINUTES
 
     def _wait_for_locks(self) -> None:
         """The periodic reconciler locks the votes of a new service at its next call. If nobody
@@ -70,7 +79,9 @@ class Course:
         """Whether the expected end has come and lasted, or its time is over."""
         now = time.time()
         self._last = self._triggers.observe()
-        self._lacks = self._scenario.end.lacks(self._last)
+        self._lacks = self._scenario.end.lacks(self._last, locks=self._guarded)
+        if self._scenario.is_maintenance and not self._lacks and running(self._world, self._deploy):
+            self._lacks = "the replacement has not ended"
         if self._lacks:
             self._reached = None
             return now > self._deadline
@@ -82,9 +93,12 @@ class Course:
         wrong = []
         if self._reached is None:
             wrong.append(
-                f"after {self._scenario.minutes} of AWS's minutes the end is not the expected one "
+                f"after {self._minutes} of AWS's minutes the end is not the expected one "
                 f"({self._scenario.end}): {self._lacks}"
             )
+        started = sum(task.arn not in self._known for task in self._ecs.tasks())
+        if self._scenario.is_maintenance and started > self._scenario.tasks:
+            wrong.append(f"{started} tasks were started for {self._scenario.tasks} nodes")
         lost = self._observer.finish().quorum_lost_seconds
         if lost and not self._scenario.loses_quorum:
             wrong.append(f"the quorum was lost for {lost:.1f} s")
@@ -146,6 +160,13 @@ def without_deployment(scenario: Scenario) -> Way:
         lambda now: Course(scenario, now),
         scenario=scenario,
     )
+
+
+def without_guard(scenario: Scenario) -> Way:
+    """The same while nothing is locked, and nothing of ours acts."""
+    begin = functools.partial(Course, scenario, guarded=False)
+    about = f"{scenario.about}; nothing is locked"
+    return Way("baseline", about, False, 1.0, begin, scenario=scenario, guarded=False)
 
 
 # How the service stands now, as ECS and the cluster's observer see it.

@@ -57,11 +57,12 @@ class End:
             text = f"{self.tasks} tasks run, {self.voters} of them vote and are locked"
         return f"{text}; no zone's loss costs the quorum" if self.spread else text
 
-    def lacks(self, seen: Picture) -> str:
-        """What is not so yet, for the operator; empty: the end is reached."""
-        return "; ".join(self._lacks(seen))
+    def lacks(self, seen: Picture, *, locks: bool = True) -> str:
+        """What is not so yet, for the operator; empty: the end is reached. ``locks``: somebody
+        locks the votes."""
+        return "; ".join(self._lacks(seen, locks))
 
-    def _lacks(self, seen: Picture) -> Iterator[str]:
+    def _lacks(self, seen: Picture, locks: bool) -> Iterator[str]:
         if len(seen.tasks) != self.tasks:
             yield f"{len(seen.tasks)} tasks run instead of {self.tasks}"
         addresses = {task.address for task in seen.tasks}
@@ -79,7 +80,10 @@ class End:
             yield f"{_listed(idle)} is locked and does not vote"
         if silent := seen.silent & addresses:
             yield f"{_listed(silent)} does not answer"
-        if unlocked := {task.address for task in seen.tasks if not task.locked} & seen.voters:
+        if (
+            unlocked := {task.address for task in seen.tasks if locks and not task.locked}
+            & seen.voters
+        ):
             yield f"{_listed(unlocked)} votes and is not locked"
         if seen.leader is None:
             yield "nobody leads"

@@ -33,6 +33,8 @@ class Trigger(StrEnum):
     INTERRUPT_LEADER = "AWS takes the Spot capacity of the leader back"
     INTERRUPT_BOTH = "AWS takes the Spot capacity of the leader and of a follower back"
     RETIRE = "AWS retires the leader's task"
+    RETIRE_ALL = "AWS announces that it retires every task"
+    DRAIN = "every instance is drained, beside as many new ones"
     LOSE_ZONE = "the leader's zone is lost"
     REBALANCE = "a zone was lost, and is back"
     REPLACE = "a person replaces the leader"
@@ -68,6 +70,11 @@ class Scenario:
     loses_quorum: bool = False
     sample: str = ""
 
+    @property
+    def is_maintenance(self) -> bool:
+        """Whether AWS is going to stop all tasks, and the guard must deploy before that."""
+        return self.trigger in (Trigger.RETIRE_ALL, Trigger.DRAIN)
+
     def overrides(self, plain: Configuration) -> dict[str, Any]:
         """What to change in the service's configuration. Automatic scaling must allow every count
         that the operator sets: it would bring the service back between its limits."""
@@ -102,6 +109,22 @@ SCENARIOS = {
         _spot("spot-leader", "AWS interrupts the leader on Spot", Trigger.INTERRUPT_LEADER),
         _spot("spot-two-at-once", "AWS interrupts two of three tasks", Trigger.INTERRUPT_BOTH),
         Scenario("retirement", "AWS retires the leader's task", Trigger.RETIRE, 3, End(3)),
+        Scenario(
+            "retirement-of-all",
+            "AWS retires every task in a week",
+            Trigger.RETIRE_ALL,
+            3,
+            End(3),
+            minutes=480,
+        ),
+        Scenario(
+            "draining",
+            "all instances are drained; rolling only",
+            Trigger.DRAIN,
+            3,
+            End(3),
+            minutes=480,
+        ),
         Scenario("replace", "a person replaces the leader", Trigger.REPLACE, 3, End(3)),
         Scenario("zone-lost", "the leader's zone is lost", Trigger.LOSE_ZONE, 5, End(5)),
         Scenario(

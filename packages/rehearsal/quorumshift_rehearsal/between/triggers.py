@@ -28,6 +28,8 @@ PAUSE_SECONDS = 600.0
 """AWS's seconds between two changes of the desired count: some of the votes have moved by then."""
 NOTICE_SECONDS = 600.0
 """AWS's seconds from the notice of a retirement to the end of the task: AWS takes days."""
+WEEK_SECONDS = 7 * 86_400
+"""The usual notice."""
 LEADER_SECONDS = 10.0
 
 
@@ -52,9 +54,15 @@ class Triggers:
         """How the service stands now, and who was to end."""
         return dataclasses.replace(self._seen(), ending=self.ending)
 
-    def happen(self, scenario: Scenario) -> None:
-        """Return when all of it has happened. Raises ``NotSeen``."""
+    def happen(self, scenario: Scenario, *, guarded: bool = True) -> None:
+        """Return when all of it has happened. Raises ``NotSeen``. Without a guard nobody uses the
+        week before a retirement, so it is left out."""
         match scenario.trigger:
+            case Trigger.RETIRE_ALL:
+                for arn in self._end(list(self.observe().tasks)):
+                    self._ecs.retire(arn, WEEK_SECONDS if guarded else 0)
+            case Trigger.DRAIN:
+                self._drain()
             case Trigger.SCALE:
                 self._scale(scenario)
             case Trigger.SCALE_UNHEARD:
@@ -99,6 +107,20 @@ class Triggers:
         for arn in self._end(tasks):
             self._ecs.retire(arn, NOTICE_SECONDS)
         self._world.sleep(NOTICE_SECONDS)
+
+    def _drain(self) -> None:
+        """As an instance refresh of Auto Scaling does with managed draining."""
+        cluster, ec2 = self._configuration.names.cluster, self._world.client("ec2")
+        arns = self._end(list(self.observe().tasks))
+        old = {task.instance for task in self._ecs.tasks() if task.arn in arns and task.instance}
+        for one in sorted(old, key=lambda one: one.place.zone):
+            (found,) = ec2.describe_instances(InstanceIds=[one.id])["Reservations"][0]["Instances"]
+            groups = (group["GroupId"] for group in found["SecurityGroups"])
+            self._ecs.add_instance(cluster, one.place.subnet, *groups)
+        self._say(f"{len(old)} instances are drained")
+        self._world.client("ecs").update_container_instances_state(
+            cluster=cluster, containerInstances=[one.arn for one in old], status="DRAINING"
+        )
 
     def _replace(self, task: Task) -> None:
         """As ``quorumshift replace NODE --no-wait`` does: the periodic reconciler brings it to its

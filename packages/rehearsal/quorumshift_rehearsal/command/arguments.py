@@ -12,10 +12,10 @@ from typing import Any
 from quorumshift.cli.service import default_configuration
 from quorumshift.config import load
 from quorumshift_rehearsal import CODEDEPLOY, ENGINES, ROLLING
-from quorumshift_rehearsal.between.scenarios import Scenario, parse_scenario
+from quorumshift_rehearsal.between.scenarios import Scenario, Trigger, parse_scenario
 from quorumshift_rehearsal.faults.table import Fault, parse_fault
 from quorumshift_rehearsal.processors import LEAST_RATE, carried_rate, free_processors
-from quorumshift_rehearsal.rolling.shapes import DEPLOYERS, SHAPES
+from quorumshift_rehearsal.rolling.shapes import AWSVPC, DEPLOYERS, NETWORK_MODES, SHAPES
 from quorumshift_rehearsal.samples import CONTRACTS, SAMPLES, SNAKETRON, Contract, Sample, sample_of
 from quorumshift_rehearsal.service.node import EXTENDED
 
@@ -141,6 +141,12 @@ def _add_engine_to(verb: Any) -> None:
         "updates all services at once",
     )
     verb.add_argument(
+        "--ec2",
+        choices=NETWORK_MODES,
+        help="with the engine rolling: run the tasks on EC2 instances, with this network mode "
+        "(default: on Fargate)",
+    )
+    verb.add_argument(
         "--strategy",
         type=strategy,
         metavar="NAME",
@@ -245,6 +251,7 @@ def scale_of(
     sample = SAMPLES.get(options.service) or _stock_sample(options) or SNAKETRON
     nodes = options.nodes or max(nodes, sample.nodes)
     free = None if options.rate else free_processors()
+    played = getattr(options, "between", None)
     return {
         "nodes": nodes,
         "rate": options.rate if free is None else carried_rate(sample.rate, nodes, free),
@@ -260,6 +267,7 @@ def scale_of(
         "functions": tuple(options.function),
         "command": options.own_command,
         "shape": options.shape,
+        "ec2": options.ec2 or (AWSVPC if played and played.trigger is Trigger.DRAIN else None),
     }
 
 

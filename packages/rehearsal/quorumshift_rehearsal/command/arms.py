@@ -13,6 +13,7 @@ import shlex
 import signal
 import subprocess
 import sys
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from awsstage.core.processes import die_with_parent, environment_of_child
@@ -54,16 +55,23 @@ def compare(options: argparse.Namespace) -> int:
 
 def _ways(options: argparse.Namespace) -> dict[str, Way]:
     """The two arms, by name. Raises ``CannotStart``."""
+    from quorumshift_rehearsal.between.course import without_deployment, without_guard
     from quorumshift_rehearsal.deploying.ways import WAYS
     from quorumshift_rehearsal.options import Options
     from quorumshift_rehearsal.rolling import deploying
 
     guarded = deploying.OUTSIDE if options.deployed_by == OUTSIDE else deploying.GUARDED
-    what = Options(**arguments.scale_of(options), fault=None, way=guarded)
+    arms = None
+    if options.between:
+        arms = (
+            without_guard(options.between),
+            replace(without_deployment(options.between), name=guarded.name),
+        )
+    what = Options(**arguments.scale_of(options), fault=None, way=arms[0] if arms else guarded)
     what.check(what.program.sample)
     if not what.rolls:
         return WAYS
-    arms = deploying.baseline(per_node=what.per_node), guarded
+    arms = arms or (deploying.baseline(per_node=what.per_node), guarded)
     return {way.name: way for way in arms}
 
 
@@ -77,7 +85,8 @@ def _run(way: Way, options: argparse.Namespace) -> tuple[int, Result | None]:
     }
     scale["config"] = arguments.configuration_of(options)
     scale["contract"] = options.contract.name
-    scale |= {"shape": options.shape, "deployed-by": options.deployed_by}
+    scale |= {"shape": options.shape, "deployed-by": options.deployed_by, "ec2": options.ec2}
+    scale["between"] = options.between and options.between.name
     scale["engine"] = options.engine if options.engine == ROLLING else None
     command = [sys.executable, "-m", __name__, way.name]
     command += [f"--{name}={value}" for name, value in scale.items() if value is not None]
@@ -117,6 +126,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="quorumshift rehearse --baseline")
     parser.add_argument("way", choices=WAYS)
     arguments.add_scale_to(parser)
+    parser.add_argument("--between", type=arguments.scenario)
     add_debug(parser)
     options = parser.parse_args()
 

@@ -11,7 +11,9 @@ from dataclasses import dataclass
 from typing import Any
 
 from awsstage.core.world import REGION, World
-from quorumshift_rehearsal.rolling.shapes import Network
+from awsstage.ecs.engine import EcsEngine
+from quorumshift_rehearsal.rolling.instances import add_instances, point_names_at_instances
+from quorumshift_rehearsal.rolling.shapes import AWSVPC, Network
 from quorumshift_rehearsal.service.node import CLIENT_PORT, PEER_PORT
 from quorumshift_rehearsal.stock.base import StockServer
 
@@ -52,34 +54,45 @@ class NodeServices:
     container: str = "app"
     server: StockServer | None = None
     """``None``: etcd."""
+    ec2: str | None = None
+    """The network mode on instances; ``None``: Fargate."""
 
     @property
     def hosts(self) -> list[str]:
         """The DNS name of each node."""
         return [f"{name.lower()}.{self.namespace}" for name in self.names]
 
-    def create(self, image: str) -> None:
+    def create(self, image: str, engine: EcsEngine) -> None:
         """Create the cluster, the volume, the names and the services. The tasks start later."""
         ecs, network = self.world.client("ecs"), self.network
         ecs.create_cluster(clusterName=self.cluster)
         volume, registries = self.create_volume(), self.create_registries()
+        if self.ec2:
+            count = len(self.names)
+            add_instances(engine, self.cluster, network.subnets, network.security_group, count)
+        if not self._has_interfaces:
+            point_names_at_instances(self.world, engine, registries)
         for number, name in enumerate(self.names):
             revision = ecs.register_task_definition(**self.definition(name, image, volume))
+            subnet = network.subnets[number % len(network.subnets)]
+            where = {"subnets": [subnet], "securityGroups": [network.security_group]}
+            awsvpc = {
+                "serviceRegistries": [{"registryArn": registries[name]}],
+                "networkConfiguration": {"awsvpcConfiguration": where},
+            }
             ecs.create_service(
                 cluster=self.cluster,
                 serviceName=name,
                 taskDefinition=revision["taskDefinition"]["taskDefinitionArn"],
                 desiredCount=1,
-                launchType="FARGATE",
+                launchType="EC2" if self.ec2 else "FARGATE",
                 deploymentConfiguration={"minimumHealthyPercent": 0, "maximumPercent": 100},
-                serviceRegistries=[{"registryArn": registries[name]}],
-                networkConfiguration={
-                    "awsvpcConfiguration": {
-                        "subnets": [network.subnets[number % len(network.subnets)]],
-                        "securityGroups": [network.security_group],
-                    }
-                },
+                **(awsvpc if self._has_interfaces else {}),
             )
+
+    @property
+    def _has_interfaces(self) -> bool:
+        return self.ec2 in (None, AWSVPC)
 
     def create_volume(self) -> str:
         """Create the file system that all nodes share; return its id."""
@@ -109,14 +122,14 @@ class NodeServices:
             "name": self.container,
             "image": image,
             "essential": True,
-            "portMappings": [{"containerPort": port} for port in ports],
+            "portMappings": [{"containerPort": port, "hostPort": port} for port in ports],
             "environment": [{"name": key, "value": value} for key, value in variables.items()],
             "mountPoints": [{"sourceVolume": "data", "containerPath": _VOLUME}],
         }
         return {
             "family": name,
-            "networkMode": "awsvpc",
-            "requiresCompatibilities": ["FARGATE"],
+            "networkMode": self.ec2 or AWSVPC,
+            "requiresCompatibilities": ["EC2" if self.ec2 else "FARGATE"],
             "cpu": "256",
             "memory": "512",
             "executionRoleArn": self.network.execution_role,

@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 ONE_SERVICE, SERVICE_PER_NODE = SHAPES = ("one-service", "service-per-node")
 QUORUMSHIFT, OUTSIDE = DEPLOYERS = ("quorumshift", "outside")
+AWSVPC = "awsvpc"
+NETWORK_MODES = (AWSVPC, "host", "bridge")
 _LEAST_NODE_MINUTES = 2
 """A node takes real time, and a poll counts in it."""
 _LEAST_BAKE_SECONDS = 5

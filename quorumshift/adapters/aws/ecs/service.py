@@ -246,9 +246,11 @@ class EcsService:
         container: str,
         task_sets: Callable[[dict[str, Any]], list[dict[str, Any]]] | None = None,
         aliases: Collection[str] = (),
+        locate: Callable[[dict[str, Any]], str] = lambda task: "",
     ) -> None:
         """``task_sets``: derives them from DescribeServices' response, if that lists none.
-        ``aliases``: other names that ``container`` may have."""
+        ``aliases``: other names that ``container`` may have. ``locate``: returns the address of a
+        task that has none of its own."""
         self._ecs = ecs
         self._cluster = cluster
         self._service = service
@@ -257,6 +259,7 @@ class EcsService:
         self._locks = TaskLocks(ecs, cluster)
         self._checked: dict[str, frozenset[str]] = {}
         self._task_sets = task_sets or _listed_task_sets
+        self._address = lambda task: _address(task) or locate(task)
 
     def roster(self, deployment: str | None) -> Roster:
         """All tasks that run and have an address. Raises ``MissingResource`` if there is no such
@@ -271,7 +274,7 @@ class EcsService:
         """Like :meth:`roster`, from what has been read."""
         sets, (found, locks) = self._task_sets(service), listing
         colours = _colours(sets, deployment)
-        ended = {_address(task) for task in found if task.get("lastStatus") == _STOPPED}
+        ended = {self._address(task) for task in found if task.get("lastStatus") == _STOPPED}
         replacement = record_of_replacement(service)
         tasks = (
             Task(
@@ -282,6 +285,7 @@ class EcsService:
                 locked_until=(until := locks.get(str(task["taskArn"]))),
                 foreign_until=foreign_until(record_of(task), until),
                 zone=str(task.get("availabilityZone") or ""),
+                instance=task_id(task.get("containerInstanceArn") or ""),
                 spot=task.get("capacityProviderName") == SPOT,
                 successor=deployment is None
                 and address in ended
@@ -289,7 +293,7 @@ class EcsService:
                 and record_of(task) is None,
             )
             for task in found
-            if task.get("desiredStatus") != _STOPPED and (address := _address(task))
+            if task.get("desiredStatus") != _STOPPED and (address := self._address(task))
         )
         return Roster(
             # During a deployment all blue tasks leave, and the record waits.
@@ -303,7 +307,7 @@ class EcsService:
                 for task in found
                 if task.get("desiredStatus") == _STOPPED
                 and task.get("lastStatus") in _MAY_ANSWER
-                and (address := _address(task))
+                and (address := self._address(task))
             ),
             scaled_in=_scaled_in(
                 task for task in found if _colour_of(task, colours) is Colour.BLUE
@@ -345,7 +349,7 @@ class EcsService:
     def revisions(self) -> dict[str, str]:
         """Address of a running task → ARN of its task definition."""
         found = (
-            (_address(task), str(task["taskDefinitionArn"])) for task in self._tasks("RUNNING")
+            (self._address(task), str(task["taskDefinitionArn"])) for task in self._tasks("RUNNING")
         )
         return {address: revision for address, revision in found if address}
 

@@ -118,7 +118,7 @@ def _task(task: TaskRecord) -> dict[str, Any]:
         "PullStartedAt": task.times.get("pullStartedAt"),
         "PullStoppedAt": task.times.get("pullStoppedAt"),
         "AvailabilityZone": task.place.zone,
-        "LaunchType": "FARGATE",
+        "LaunchType": "EC2" if task.instance else "FARGATE",
         "Containers": [_container(task)],
     }
 
@@ -132,6 +132,7 @@ def _container(task: TaskRecord) -> dict[str, Any]:
         "task-definition-family": task.task_definition["family"],
         "task-definition-version": str(task.task_definition["revision"]),
     }
+    mode = task.task_definition.get("networkMode") or "bridge"
     started = task.times.get("startedAt", now())  # a program may ask before ECS has noted it
     return {
         "DockerId": described["runtimeId"],
@@ -146,7 +147,8 @@ def _container(task: TaskRecord) -> dict[str, Any]:
         "StartedAt": started,
         "Type": "NORMAL",
         "ContainerARN": described["containerArn"],
+        # With host networking AWS names no address. Here none may listen on all, so it needs one.
         "Networks": [
-            {"NetworkMode": "awsvpc", "IPv4Addresses": [task.address], "AttachmentIndex": 0}
+            {"NetworkMode": mode, "IPv4Addresses": [task.own_address], "AttachmentIndex": 0}
         ],
     }

@@ -59,7 +59,7 @@ def environment(
     variables |= resolver_variables(host.cloud_map.hosts, variables.get("PYTHONPATH", ""))
     if host.stage_variables:
         variables |= {
-            "AWSSTAGE_TASK_ADDRESS": task.address,
+            "AWSSTAGE_TASK_ADDRESS": task.own_address,
             "AWSSTAGE_TASK_ARN": task.arn,
             "AWSSTAGE_TASK_DIRECTORY": str(disk),
             "AWSSTAGE_INSTANCES": str(instances),

@@ -68,6 +68,7 @@ class TaskLife:
         self._folder = world.directory / "tasks"
         self._disk = self._folder / task.id
         self._process: subprocess.Popen[bytes] | None = None
+        self._bridge: subprocess.Popen[bytes] | None = None
         self._container: Container | None = None
         self._over = threading.Event()
         self._thread = threading.Thread(target=self._run, name=f"task-{task.number}", daemon=True)
@@ -113,6 +114,8 @@ class TaskLife:
         task.image_digest = image.digest
         if task.stopping.wait(world.real(PULLING_SECONDS)):
             return
+        if task.bridged:
+            self._start_bridge()
         self._container = Container(world, self._host.reaper, variables, self._disk, self.log)
         self._process = self._start(self._container, image)
         task.pid = self._process.pid
@@ -126,6 +129,20 @@ class TaskLife:
                 name=f"health-{task.number}",
                 daemon=True,
             ).start()
+
+    def _start_bridge(self) -> None:
+        task = self.task
+        pairs = (f"{port}:{own}" for own, port in task.ports.items())
+        self._bridge = self._world.processes.python(
+            "awsstage.ecs.tasks.bridge",
+            *(task.address, task.bridged, *pairs),
+            log=self.log.with_suffix(".bridge"),
+            stdout=subprocess.PIPE,
+        )
+        assert self._bridge.stdout is not None
+        with self._bridge.stdout as ready:
+            if not ready.readline():
+                raise _CannotStart("CannotStartContainerError: a port of the instance is in use")
 
     def _start(self, container: Container, image: images.Image) -> subprocess.Popen[bytes]:
         definition = self.task.container
@@ -147,7 +164,7 @@ class TaskLife:
         assert self._container is not None
         task = self.task
         ports = [mapping["containerPort"] for mapping in task.container.get("portMappings", [])]
-        started = task.proved or health.listens(task.address, ports)
+        started = task.proved or health.listens(task.own_address, ports)
         try:
             healthy = self._container.check(check.command, check.timeout)
         except CannotRun as error:
@@ -174,7 +191,7 @@ class TaskLife:
             return (
                 image,
                 variables,
-                health.health_check(world, check, task.address) if check else None,
+                health.health_check(world, check, task.own_address) if check else None,
             )
         except images.CannotPull as error:
             raise _CannotStart(f"CannotPullContainerError: {error}") from error
@@ -221,6 +238,9 @@ class TaskLife:
         task.times["executionStoppedAt"] = now()
         if self._container is not None:
             self._container.end()
+        if self._bridge is not None:
+            self._bridge.kill()
+            self._bridge.wait()
         self._to("DEPROVISIONING")
         if self._process is not None and not world.stopping.is_set():
             targets.deregister(world, self._balancers, task.address)

@@ -36,6 +36,17 @@ class Place:
     zone: str
 
 
+@dataclass(frozen=True, slots=True)
+class Instance:
+    """A container instance. ``id``: EC2's."""
+
+    arn: str
+    id: str
+    cluster: str
+    address: str
+    place: Place
+
+
 _NEVER = (math.inf, "", False)
 
 
@@ -46,6 +57,9 @@ class TaskRecord:
     ``number``: counts the tasks of the stage from 0.
     ``sequence``: counts those of the service from 1.
     ``provider``: its capacity provider; empty for the launch type FARGATE.
+    ``address``: where others reach it; its instance's, unless the network mode is awsvpc.
+    ``bridged``: the address of its container behind a bridge.
+    ``ports``: port of the container → that of the instance.
     ``initial_count``: how many tasks the service was made with.
     ``pid``: of the container's process, while it runs.
     ``proved``: it has been healthy or, without a health check, has run for a while.
@@ -66,6 +80,9 @@ class TaskRecord:
     provider: str
     place: Place
     initial_count: int = 0
+    instance: Instance | None = None
+    bridged: str = ""
+    ports: dict[int, int] = field(default_factory=dict)
     last_status: str = "PROVISIONING"
     desired_status: str = RUNNING
     health: str = UNKNOWN
@@ -95,6 +112,11 @@ class TaskRecord:
     def container(self) -> dict[str, Any]:
         """The definition of its one container."""
         return dict(self.task_definition["containerDefinitions"][0])
+
+    @property
+    def own_address(self) -> str:
+        """Where its program listens."""
+        return self.bridged or self.address
 
     @property
     def protected(self) -> bool:
@@ -148,7 +170,7 @@ class TaskRecord:
         """The task as DescribeTasks answers it."""
         definition = self.task_definition
         network = f"eni-{self.id[:17]}"
-        return {
+        described: dict[str, Any] = {
             "attachments": [
                 {
                     "id": f"{self.id[:8]}-0000-4000-8000-{self.id[:12]}",
@@ -184,6 +206,23 @@ class TaskRecord:
             **({"capacityProviderName": self.provider} if self.provider else {}),
             **self.times,
         }
+        return self._on_instance(described, self.instance) if self.instance else described
+
+    def _on_instance(self, described: dict[str, Any], instance: Instance) -> dict[str, Any]:
+        """Only awsvpc gives it an interface, and ECS does not show the instance's address."""
+        del described["platformFamily"], described["platformVersion"]
+        described |= {"launchType": "EC2", "containerInstanceArn": instance.arn}
+        if self.address == instance.address:
+            bound = self.ports.items() if "startedAt" in self.times else ()
+            described["attachments"] = []
+            described["containers"][0] |= {
+                "networkInterfaces": [],
+                "networkBindings": [
+                    {"bindIP": "0.0.0.0", "containerPort": own, "hostPort": port, "protocol": "tcp"}
+                    for own, port in bound
+                ],
+            }
+        return described
 
     def _container(self, network: str) -> dict[str, Any]:
         started = self.last_status not in ("PROVISIONING", "PENDING")

@@ -1,0 +1,71 @@
+"""Container instances: network modes, ports, and draining."""
+
+import urllib.request
+
+import pytest
+from botocore.exceptions import ClientError
+
+from awsstage.testing.instances import OnInstances
+from awsstage.testing.service import PORT, engine, stage, until
+
+pytestmark = pytest.mark.slow
+
+__all__ = ["engine"]
+
+
+@pytest.fixture
+def on(world, engine):
+    made = OnInstances(stage(world, engine), 2)
+    yield made
+    made.stage.end()
+
+
+@pytest.mark.parametrize(("mode", "port"), [("host", PORT), ("bridge", 18099), ("bridge", 0)])
+def test_a_task_is_reached_at_its_instance_and_a_static_port_is_taken_once(on, mode, port):
+    on.create(mode, 3, port)
+    tasks = on.running(2 if port else 3)
+    assert bool(port) == bool(on.stage.events("unable to place"))
+    for task in tasks:
+        assert (task["attachments"], task["launchType"]) == ([], "EC2")
+        (binding,) = task["containers"][0]["networkBindings"]
+        assert binding["hostPort"] == port or (not port and binding["hostPort"] >= 32768)
+        url = f"http://{on.address_of(task)}:{binding['hostPort']}/health"
+        with urllib.request.urlopen(url) as answer:
+            assert answer.status == 200
+
+
+@pytest.mark.parametrize("protects", [True, False])
+def test_draining_moves_a_task_and_termination_ends_it_anyway(on, engine, protects, monkeypatch):
+    monkeypatch.setattr(engine.uncertain, "protects_draining", protects)
+    on.create("bridge", 2, 0)
+    first, second = on.running(2)
+    on.stage.protect([first["taskArn"]])
+    spare = on.add()
+    on.drain(first, second)
+    until(lambda: second["taskArn"] in on.stopped())
+    if protects:
+        assert first["taskArn"] not in on.stopped()
+        engine.terminate(on.instance_of(first))
+    until(lambda: first["taskArn"] in on.stopped())
+    assert "DRAINING" in on.stopped()[second["taskArn"]]
+    assert ("terminated" if protects else "DRAINING") in on.stopped()[first["taskArn"]]
+    assert {one["containerInstanceArn"] for one in on.running(2)} == {spare.arn}
+
+
+def test_a_sixth_unfinished_deployment_is_refused(on):
+    on.create("bridge", 4, 0)
+    kept = set()
+    for _ in range(4):
+        new = until(lambda: [t for t in on.stage.tasks() if _is_current(on, t)])
+        kept.add(new[0]["taskArn"])
+        on.stage.protect([new[0]["taskArn"]])
+        on.stage.update(forceNewDeployment=True)
+    with pytest.raises(ClientError, match="5 active deployments exist"):
+        on.stage.update(forceNewDeployment=True)
+    on.stage.protect(sorted(kept), on=False)
+    until(lambda: len(on.stage.described()["deployments"]) < 5)
+    on.stage.update(forceNewDeployment=True)
+
+
+def _is_current(on, task):
+    return task["startedBy"] == on.stage.described()["deployments"][0]["id"]
