@@ -14,8 +14,8 @@ from tasks.wiring import answers_ping, patience, wiring
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """Takes two events of EventBridge: ``ECS Task State Change`` of the service's tasks, and ``Step
-    Functions Execution Status Change`` of executions that may have left votes behind. It also stores
-    the notices of AWS Health.
+    Functions Execution Status Change`` of executions that may have left votes behind. It also
+    stores the notices of AWS Health.
 
     → ``{"started", "reason"}``: the name of the handover's execution if one was started, and why.
     """

@@ -288,7 +288,7 @@ def the_account_is_asked(stage: Stage) -> None:
     assert (found["answer"], found["left"]) == ("wait", [])
     elsewhere = ("--cluster", "other", "--subnets", "subnet-a,subnet-b", "--profile", "stage")
     with stage.on_a_terminal("no\n"):
-        _, why = stage.run(4, "probe", "rollback", *elsewhere)
+        _, why = stage.run(4, "probe", "protects_draining", "--instance", "i-1", *elsewhere)
     assert "nothing was made, because you said no" in why
 
 
@@ -610,7 +610,7 @@ STEPS = (
         what_a_dry_run_shows,
         uses=("deploy --dry-run --timeout", "rollback --dry-run --now --timeout"),
     ),
-    Step(the_account_is_asked, uses=(f"probe --yes --cluster --subnets {USUAL}",)),
+    Step(the_account_is_asked, uses=(f"probe --yes --cluster --subnets --instance {USUAL}",)),
     Step(a_node_is_replaced, uses=(f"replace --yes --wait --no-wait {USUAL}",)),
     Step(
         a_rollback_that_is_stopped,

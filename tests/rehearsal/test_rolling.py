@@ -57,6 +57,33 @@ def test_updating_all_services_at_once_costs_the_quorum_only_without_the_guard()
     assert [one["writes"]["lost"] for one in both.values()] == [0, 0]  # the volumes stay
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        "--between retirement-of-all",
+        "--between draining",
+        f"--between draining {PER_NODE} --ec2 bridge",
+        "--between retirement-of-all --service zookeeper",
+        f"--between retirement-of-all --service zookeeper {PER_NODE}",
+        "--between draining --service zookeeper",
+        f"--between draining --service zookeeper {PER_NODE} --ec2 host",
+    ],
+)
+def test_each_node_is_replaced_once_before_aws_stops_it(arguments):
+    ended, result = rehearse(arguments)
+    assert (ended, result["outcome"], result["losses"]) == (0, "Settled", []), result
+    assert (result["quorum"]["lostSeconds"], result["writes"]["lost"]) == (0, 0)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("scenario", ["retirement-of-all", "draining --ec2 host"])
+def test_aws_stops_all_nodes_at_once_only_without_the_guard(scenario):
+    code, both = rehearse(f"{PER_NODE} --between {scenario} --baseline")
+    lost = [one["quorum"]["lostSeconds"] > 0 for one in both.values()]
+    assert (code, lost) == (0, [True, False]), both
+
+
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [

@@ -98,6 +98,10 @@ def own_faults(seed: int, begin: float, end: float) -> Schedule:
     # A freeze of hours costs as much as twenty other runs.
     closed = Fault(CLOSED, dice.choice((0, 60, 360)), *dice.choices((60, 900, 4 * 3600), (9, 9, 2)))
     gates = [Fault(CHECKS, 0)] * checks + [closed] * (dice.random() < 0.15)
+    when = round(dice.uniform(0, end + 60), 1)
+    by_aws = dice.choice((Fault(RETIRE, when, 3 * 3600), Fault(DRAIN, when, 3 * 3600, 2)))
+    # Without the guard's rollback a bad version is held, and then nothing is replaced.
+    others += [by_aws] * (dice.random() < 0.05 and not bad and closed.seconds < 3600)
     return (*bad, *breaker, *others, *gates)
 
 

@@ -23,17 +23,18 @@ def applying(at, monkeypatch, *, deploys=True, lasts=10, code=0):
     monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=run))
 
 
-@pytest.mark.parametrize("lasts", [0, 2000], ids=["at once", "after the verdict"])
 @pytest.mark.parametrize(
-    ("shape", "faults", "code", "said"),
+    ("shape", "faults", "lasts", "code", "said"),
     [
-        ("static", "", 0, "Deployed"),
-        ("double,deaf", "", 0, "Deployed"),
-        ("static", "bad:voter@0+60", 3, "Rolled back (VoterCrashed)"),
-        ("double,hold", "bad:voter@0+60", 1, "Held"),
+        ("static,unbaked", "", 0, 0, "Deployed"),
+        ("double,unbaked,deaf", "", 0, 0, "Deployed"),
+        ("double", "bad:voter@0+8", 0, 3, "Rolled back (VoterCrashed)"),
+        ("double", "bad:voter@0+8", 600, 3, "Rolled back (VoterCrashed)"),
+        ("double,hold", "bad:voter@0+8", 0, 1, "Held"),
     ],
 )
-def test_it_ends_as_the_deployment_does(shape, faults, code, said, lasts, tmp_path, monkeypatch):
+def test_it_ends_as_the_deployment_does(shape, faults, lasts, code, said, tmp_path, monkeypatch):
+    monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
     with terminal(shape, tmp_path, faults) as at:
         applying(at, monkeypatch, lasts=lasts)
         assert said in at.run(code, "wait apply")

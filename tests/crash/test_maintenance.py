@@ -1,0 +1,54 @@
+"""Blue/green deploys its revision again before AWS retires the tasks."""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift_rehearsal import CODEDEPLOY, ECS
+from tests.crash.aws import when
+from tests.crash.machines import DEPLOY
+from tests.crash.rolling.world import retirement
+from tests.crash.world import BEGAN, World
+from tests.sample import SETTINGS
+
+DAY = 86_400
+
+
+def after_a_notice(engine, days, **settings):
+    """Returns the world an hour later, and the tasks that the notice has named."""
+    world = World(engine=engine)
+    world.settings = replace(world.settings, **settings)
+    first = list(world.service.tasks)
+    with world._wired():
+        notice = retirement([f"{SETTINGS.cluster}|{SETTINGS.service}"], BEGAN + days * DAY)
+        describe = world.aws._task
+        world.aws._task = lambda task: {**describe(task), "createdAt": _created(task)}
+        world.hub.after(1, lambda: world.functions.send("Reconcile", notice))
+        world.hub.after(600, world._keep)
+        world.hub.run(lambda: False, 3600)
+        world.hub.close()
+    return world, first
+
+
+def _created(task):
+    return when(task.set.made if task.set.made > BEGAN else BEGAN - DAY)
+
+
+def deployments(world):
+    return [one for one in world.machines.all.values() if one.machine == DEPLOY]
+
+
+@pytest.mark.parametrize("engine", [CODEDEPLOY, ECS])
+def test_a_retirement_starts_one_deployment(engine):
+    world, first = after_a_notice(engine, 7)
+    (one,) = deployments(world)
+    assert (one.name[:4], one.ended.at, one.given["initiator"]) == ("due-", "Deployed", "AWS")
+    assert not {*first} & {*world.service.tasks}
+    assert world.watcher.wrong == {}
+
+
+@pytest.mark.parametrize(("days", "count"), [(7, 0), (1, 1)])
+def test_an_approval_is_awaited_only_while_the_deadline_allows(days, count):
+    world, _ = after_a_notice(CODEDEPLOY, days, approve=("before-traffic",))
+    assert [one.ended.at for one in deployments(world)] == ["Deployed"] * count
+    assert any("AWS retires" in text for _, _, text in world.aws.messages)

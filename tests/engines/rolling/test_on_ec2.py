@@ -1,0 +1,125 @@
+"""Nodes with host and bridge networking, on the embedded ECS; and voters that share a fate."""
+
+import json
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+
+from awsstage.testing.instances import OnInstances
+from awsstage.testing.service import PORT, engine, stage
+from quorumshift.adapters.aws.client import Client
+from quorumshift.adapters.aws.ecs.instances import EcsInstances
+from quorumshift.adapters.aws.ecs.placements import EcsPlacements
+from quorumshift.adapters.connection import endpoint
+from quorumshift.adapters.http import get
+from quorumshift.adopt.drafting import draft_of
+from quorumshift.adopt.reading import read_running_service
+from quorumshift.config import load
+from quorumshift.engines.rolling.fitness import judge
+from quorumshift.engines.rolling.fleet import Fleet
+from tests.crash.rolling.ecs import RollingAws
+from tests.crash.rolling.world import RollingWorld
+from tests.crash.world import BEGAN
+from tests.engines.rolling.test_bad_days import HOUR, cluster, voters
+from tests.engines.rolling.test_maintenance import executions
+
+__all__ = ["cluster", "engine"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("mode", "port"), [("host", PORT), ("bridge", 18098), ("bridge", 0)])
+def test_a_node_is_found_at_its_instance_and_its_port(world, engine, mode, port, tmp_path):
+    on = OnInstances(stage(world, engine), 2 + bool(port))
+    name = on.stage.name
+    on.create(mode, 3, port)
+    on.running(3)
+
+    def ask(service):
+        return Client(lambda: world.client(service))
+
+    instances = EcsInstances(ask("ecs"), ask("ec2"), name)
+    fleet = Fleet(ask("ecs"), name, [name], "app", locate=lambda t: instances.address(t, PORT))
+    roster, (each,) = fleet.tasks(fleet.services(), deploying=False)
+    assert len({task.address for task in roster.tasks}) == 3
+    assert {endpoint(t.address)[0] for t in roster.tasks} == {one.address for one in on.instances}
+    assert all(get(task.address, PORT, "/health", 5).status == 200 for task in roster.tasks)
+    assert (each.surges, len({task.instance for task in roster.tasks})) == (
+        not port,
+        2 + bool(port),
+    )
+    on.drain(on.stage.tasks()[0]) if port else None
+    assert sum(
+        one.draining for one in EcsPlacements(ask("ecs"), name, [name]).placements()
+    ) == bool(port)
+    file = tmp_path / "quorumshift.toml"
+    file.write_text(draft_of(read_running_service(ask, name, [name])))
+    adopt, network = load(file).adopt, on.stage.network["awsvpcConfiguration"]
+    assert {*adopt.private_subnets} == {*network["subnets"]}
+    assert [adopt.tasks_security_group] == network["securityGroups"]
+    on.stage.end()
+
+
+@pytest.mark.parametrize(
+    ("shape", "mode", "ports", "low", "said"),
+    [
+        ("static", "bridge", {2379: 0, 2380: 2380}, 0, ""),
+        ("static", "bridge", {2380: 2380}, 0, "no container maps 2379"),
+        ("static", "host", {}, 0, ""),
+        ("double", "host", {}, 66, ""),
+        ("double", "host", {}, 100, "minimumHealthyPercent to 66"),
+        ("double", "bridge", {2379: 2379, 2380: 0}, 66, "2380 has another port"),
+    ],
+)
+def test_ports_with_which_no_node_could_be_replaced_are_named(shape, mode, ports, low, said):
+    world = RollingWorld(engine=f"rolling:{shape}")
+    settings = replace(world.settings, raft_port=2379, raft_peer_port=2380)
+    service = world.aws._described(settings.ecs_services[0])
+    service["deploymentConfiguration"]["minimumHealthyPercent"] = low
+    mappings = [{"containerPort": own, "hostPort": port} for own, port in ports.items()]
+    container = {"name": settings.container, "portMappings": mappings}
+    found = judge(settings, service, {"networkMode": mode, "containerDefinitions": [container]})
+    text = "; ".join(f"{one.seen}: {one.fix}" for one in found if one.name == "host ports")
+    assert (said in text, bool(text)) == (True, bool(said))
+
+
+def placed(monkeypatch, key, places):
+    """Address → what ECS says of its task in this field; the other tasks each get their own."""
+    usual = RollingAws._task
+
+    def task(aws, one):
+        return {**usual(aws, one), key: places.get(one.address, f"own/{one.address}")}
+
+    monkeypatch.setattr(RollingAws, "_task", task)
+
+
+def test_a_new_voter_avoids_the_instance_of_one_that_stays(cluster, monkeypatch):
+    shared = {"10.0.0.1": "i/a", "10.0.0.3": "i/b", "10.0.0.2": "i/b", "10.1.0.1": "i/a"}
+    placed(monkeypatch, "containerInstanceArn", shared)
+    at = cluster("double")
+    at.somebody_deploys()
+    at.until(lambda: voters(at, ":12"))
+    at.wait(20)
+    assert {task.address for task in voters(at)} == {"10.0.0.1", "10.0.0.3", "10.1.0.2"}
+
+
+@pytest.mark.parametrize(("crowded", "count"), [(True, 1), (False, 0)])
+def test_a_zone_that_the_locks_keep_crowded_gets_one_deployment(
+    cluster, monkeypatch, crowded, count
+):
+    placed(
+        monkeypatch, "availabilityZone", dict.fromkeys(["10.0.0.1", "10.0.0.2"][: 1 + crowded], "a")
+    )
+    usual = RollingAws._described
+    event = {
+        "message": "(service sample) was unable to AZ Rebalance because ecs-svc/1 was unable to "
+        "scale in due to (reason 2 tasks under protection)",
+        "createdAt": datetime.fromtimestamp(BEGAN, UTC),
+    }
+    monkeypatch.setattr(RollingAws, "_described", lambda *of: {**usual(*of), "events": [event]})
+    at = cluster("double")
+    at.wait(2 * HOUR)
+    assert len(executions(at)) == count
+    if crowded:
+        assert "10.0.0.1 and 10.0.0.2 share a zone" in json.dumps(at.world.first.given)
+        assert at.world.first.ended.at == "Deployed"
