@@ -139,7 +139,7 @@ class ServiceReader:
         instances = EcsInstances(self.ask("ecs"), self.ask("ec2"), self._cluster)
         found = self.attempt("its instances", lambda: instances.of_service(seen.service), [])
         if not found:
-            self.unseen.append("[adopt]: no task runs, so name the network of its instances")
+            self.unseen.append("[adopt]: name the VPC, subnets and security group of its instances")
         return replace(
             seen,
             subnets=tuple(dict.fromkeys(one.subnet for one in found)),

@@ -114,6 +114,12 @@ class Maintainer:
         self.plans.write(plan)
         return name
 
+    def why_hold_must_end(self) -> str:
+        """Say which nodes cannot wait for a held deployment any longer; empty: none."""
+        plan = next(self.plans.newest_first(), None)
+        waits = plan and plan.rule is Rule.HELD and plan.is_recent(self.clock.now())
+        return due_text(plan.nodes).rstrip(".") if plan and waits and plan.is_urgent else ""
+
     def _report(self, plan: DuePlan) -> None:
         """Report a wait once, and daily when it is urgent. The cluster may only be restarting a
         node, so that counts when it is urgent."""

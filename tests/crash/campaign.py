@@ -198,7 +198,7 @@ def seeded(seed: int, engine: str = CODEDEPLOY) -> Schedule:
         # Most of that time is the bake, in which nothing moves.
         spans = ((first, first + 45), (first + SERVICE.node_bake_seconds, last), (first, last))
         span = random.Random(seed).choice(spans)
-        own = own_faults(seed, *span)
+        own = own_faults(seed, *span, may_end_holds=",hold" not in engine)
         others = (
             crowded(seed, *span) if seed % 2 else shuffled(seed, len(known.calls), known.lasted)
         )

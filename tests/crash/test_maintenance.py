@@ -1,5 +1,6 @@
 """Blue/green deploys its revision again before AWS retires the tasks."""
 
+import json
 from dataclasses import replace
 
 import pytest
@@ -42,7 +43,11 @@ def deployments(world):
 def test_a_retirement_starts_one_deployment(engine):
     world, first = after_a_notice(engine, 7)
     (one,) = deployments(world)
-    assert (one.name[:4], one.ended.at, one.given["initiator"]) == ("due-", "Deployed", "AWS")
+    assert (one.name[:4], one.ended.at, json.loads(one.given)["initiator"]) == (
+        "due-",
+        "Deployed",
+        "AWS",
+    )
     assert not {*first} & {*world.service.tasks}
     assert world.watcher.wrong == {}
 

@@ -83,7 +83,7 @@ def test_undelivered_events_are_kept(template: Template) -> None:
     every = template.of("AWS::Events::Rule")
     # A lost event that would only have woken an execution is no reason to wake a person.
     rules = {name: rule for name, rule in every.items() if "-wake-" not in rule["Name"]}
-    assert len(rules) == 6
+    assert len(rules) == 7
     for name, rule in rules.items():
         for target in rule["Targets"]:
             assert template.target(target["DeadLetterConfig"]["Arn"]) == queue, name

@@ -138,6 +138,8 @@ class Record:
         if self.status is not Status.RUNNING:
             return self
         late = {name: one for name, one in unsettled(services).items() if one.id not in self.bad}
+        if self.foreign and late and not self.targets:  # it was started for other deployments
+            return self.superseded(late[min(late)].name)
         if self.restarts and (others := late.keys() - {self.restarts}):
             return self.superseded(late[min(others)].name)  # no alarm or bake would guard them here
         record = replace(self, targets={**late, **self.targets, **shown})

@@ -118,6 +118,8 @@ class Guard:
         thorough |= len(known) < len(services) or not last.cluster
         thorough |= bool(last.steps) and now - last.steps[-1].at < PAUSE  # another one may follow
         cache, checks = self._read_log(last, services, thorough=thorough)
+        if self.clock.now() - now > _FRESH_SECONDS:  # the log took long
+            services, known, thorough = fleet.services(), {}, True
         if cache is None:
             if now - last.memory.began >= last.deadline:
                 raise Transient("the deployment's record cannot be read from the evidence log")

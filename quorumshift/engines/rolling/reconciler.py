@@ -179,7 +179,7 @@ class Reconciler:
         if not (unsettled(services) or (record and record.is_open)):
             return found
         if record and record.holds(services) and not (record.frozen and not seen.frozen):
-            why = why_locks_run_out(seen) if scheduled else ""
+            why = scheduled and (why_locks_run_out(seen) or self.maintainer.why_hold_must_end())
             if not why or record.restores or self.guard.limits.roll_back_others is False:
                 return found
             record = deployments.abandon(record, why, urgent=True)

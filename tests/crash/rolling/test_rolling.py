@@ -166,6 +166,8 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
             4,
             "Superseded Superseded Deployed",
         ),
+        # A voter was removed for a desired count that was read before the log's timeout.
+        ("one-more", "outage:logs@200.6+400 few@208.1+9.2", 4, "Deployed"),
         # Two successors had no lock when the version was reverted.
         (
             "static,outside,deaf",

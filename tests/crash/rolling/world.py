@@ -82,9 +82,9 @@ AUTOMATIC = Capabilities("joining", 0, True, True, automatic_promotion=True)
 _SPECS, _POLLS = FUNCTIONS_OF[ROLLING], ("PollDeployment", "PollRollback", "Repair")
 
 
-def own_faults(seed: int, begin: float, end: float) -> Schedule:
+def own_faults(seed: int, begin: float, end: float, *, may_end_holds: bool) -> Schedule:
     """What a seed adds to the faults of every engine. The nodes are replaced between these
-    seconds."""
+    seconds. A file that forbids the end of a hold gives up the guard against AWS's maintenance."""
     dice = random.Random(f"{ROLLING} {seed}")
     at = round(dice.uniform(begin, end), 1)
     bad = [Fault(dice.choice(BAD), dice.choice((0, at)))] if dice.random() < 0.4 else []
@@ -100,8 +100,8 @@ def own_faults(seed: int, begin: float, end: float) -> Schedule:
     gates = [Fault(CHECKS, 0)] * checks + [closed] * (dice.random() < 0.15)
     when = round(dice.uniform(0, end + 60), 1)
     by_aws = dice.choice((Fault(RETIRE, when, 3 * 3600), Fault(DRAIN, when, 3 * 3600, 2)))
-    # Without the guard's rollback a bad version is held, and then nothing is replaced.
-    others += [by_aws] * (dice.random() < 0.05 and not bad and closed.seconds < 3600)
+    # AWS gives days, not three hours. A freeze of hours would not last for those.
+    others += [by_aws] * (dice.random() < 0.05 and may_end_holds and closed.seconds < 3600)
     return (*bad, *breaker, *others, *gates)
 
 

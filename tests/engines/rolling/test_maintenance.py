@@ -192,6 +192,19 @@ def test_with_the_key_off_there_is_only_a_message(cluster):
     assert "deployment.replace_due_nodes is false" in at.message(WAITS)
 
 
+@pytest.mark.parametrize(("how", "revisions"), [("older", OLD), ("hold", ["11", "11", "12"])])
+def test_a_hold_is_rolled_back_before_aws_stops_its_nodes_unless_that_is_forbidden(
+    cluster, how, revisions
+):
+    at = cluster(f"static,{how}", "bad:alarm@0")
+    at.somebody_deploys()
+    at.until_ended()
+    old = voters(at, ":11")
+    announce(at, 24 * HOUR)
+    at.wait(HOUR)
+    assert (sorted(at.revisions()), {*old} <= {*voters(at)}) == (revisions, how == "hold")
+
+
 def test_no_node_is_replaced_while_another_is_down(cluster):
     at = cluster("static")
     *drained, down = voters(at)

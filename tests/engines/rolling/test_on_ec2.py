@@ -1,6 +1,6 @@
 """Nodes with host and bridge networking, on the embedded ECS; and voters that share a fate."""
 
-import json
+import urllib.request
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -12,7 +12,6 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.instances import EcsInstances
 from quorumshift.adapters.aws.ecs.placements import EcsPlacements
 from quorumshift.adapters.connection import endpoint
-from quorumshift.adapters.http import get
 from quorumshift.adopt.drafting import draft_of
 from quorumshift.adopt.reading import read_running_service
 from quorumshift.config import load
@@ -43,12 +42,17 @@ def test_a_node_is_found_at_its_instance_and_its_port(world, engine, mode, port,
     roster, (each,) = fleet.tasks(fleet.services(), deploying=False)
     assert len({task.address for task in roster.tasks}) == 3
     assert {endpoint(t.address)[0] for t in roster.tasks} == {one.address for one in on.instances}
-    assert all(get(task.address, PORT, "/health", 5).status == 200 for task in roster.tasks)
+    for task in roster.tasks:
+        with urllib.request.urlopen(
+            "http://{}:{}/health".format(*endpoint(task.address, PORT))
+        ) as answer:
+            assert answer.status == 200
     assert (each.surges, len({task.instance for task in roster.tasks})) == (
         not port,
         2 + bool(port),
     )
-    on.drain(on.stage.tasks()[0]) if port else None
+    if port:  # no instance is free, so its task stays
+        on.drain(on.stage.tasks()[0])
     assert sum(
         one.draining for one in EcsPlacements(ask("ecs"), name, [name]).placements()
     ) == bool(port)
@@ -121,5 +125,5 @@ def test_a_zone_that_the_locks_keep_crowded_gets_one_deployment(
     at.wait(2 * HOUR)
     assert len(executions(at)) == count
     if crowded:
-        assert "10.0.0.1 and 10.0.0.2 share a zone" in json.dumps(at.world.first.given)
+        assert "10.0.0.1 and 10.0.0.2 share a zone" in at.world.first.given
         assert at.world.first.ended.at == "Deployed"

@@ -44,9 +44,10 @@ def test_a_limit_of_connections_is_named_and_may_pass(start):
     bench = start("nomad", size=1, more={"limits": {"http_max_conns_per_client": 3}})
     (at,) = bench.voters
     with contextlib.ExitStack() as others:
-        for _ in range(3):
+        for _ in range(30):  # one that has just been closed may still count, and keep ours out
             others.enter_context(socket.create_connection((at, bench.port)))
-        view = bench.control.observe([at])
+            if (view := bench.control.observe([at])).unknown:
+                break
     assert "limits.http_max_conns_per_client" in view.unknown[0]
     assert view.unsupported == ()
 
