@@ -14,8 +14,8 @@ _INSIDE = _PACKAGE / "_bundle"
 NOT_FOR_LAMBDA = ("adopt", "cli", "doctor", "launcher", "probe", "report")
 """The subpackages that stay out of the functions' zip, also inside a server kind. An import
 contract keeps handlers from importing them."""
-_CHECKS = "doctor.py"
-"""An engine's or a server kind's part of ``doctor``, which cannot run without that package."""
+_PARTS = ("doctor.py", "cdk.py")
+"""An engine's or a server kind's part of ``doctor`` or of the CDK app, which cannot run alone."""
 
 
 def root() -> Path:
@@ -36,7 +36,7 @@ def function_sources(root: Path) -> dict[str, Path]:
         file.relative_to(folder.parent).as_posix(): file
         for folder in (root / "tasks", package)
         for file in folder.rglob("*.py")
-        if left_out.isdisjoint(file.relative_to(folder).parts) and file.name != _CHECKS
+        if left_out.isdisjoint(file.relative_to(folder).parts) and file.name not in _PARTS
     }
 
 

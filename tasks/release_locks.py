@@ -21,7 +21,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     happens, CloudFormation gets an answer, because without one it waits."""
     released, failure, given = [], "", table(event, "ResourceProperties")
     try:
-        if "Observe" in given:
+        if "Observer" in given:
             failure = _check(event, given)
         elif event["RequestType"] == "Delete":
             released = patience(context).call(lambda: _release(event["StackId"]))
@@ -29,7 +29,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         said = one_line(str(error))[:500]
         failure = (
             f"The installation could not be checked: {said}. Create the stack again."
-            if "Observe" in given
+            if "Observer" in given
             else f"The vote locks were not released: {said}. Delete the stack again. If you retain "
             "this resource instead, they expire after raft.lock_minutes."
         )
@@ -49,7 +49,7 @@ def _check(event: Mapping[str, Any], given: Mapping[str, Any]) -> str:
         return ""
     lambdas, nodes = w.client("lambda", _OBSERVE_SECONDS), given["Nodes"] == "running"
     why = one_line(
-        why_unreached(lambdas, given["Observe"], w.clock, int(given["Seconds"]), nodes=nodes)
+        why_unreached(lambdas, given["Observer"], w.clock, int(given["Seconds"]), nodes=nodes)
     )
     return why and f"{why}. `quorumshift doctor` names the fix. Then create the stack again."
 

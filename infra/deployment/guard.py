@@ -141,7 +141,7 @@ class GuardStack(Stack):
             properties={
                 "ServiceToken": functions.by_name[RELEASE_LOCKS].function_arn,
                 "ServiceTimeout": _RELEASE_SECONDS,
-                "Observe": configuration.names.function(OBSERVE),
+                "Observer": configuration.names.function(OBSERVE),
                 "Nodes": "running" if configuration.adopt.service else "new",
                 "Seconds": _REACH_SECONDS,
             },

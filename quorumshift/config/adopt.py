@@ -106,8 +106,8 @@ class Adopt:
     """For the tasks."""
     functions_security_group: str = _optional(**_id("sg"))
     """For the functions that query nodes."""
-    host_ports: str = _optional(
-        pattern=r"\d{1,5}(-\d{1,5})?", allowed="a port or a range, as 32768-65535"
+    host_ports: str = keyword(
+        "", pattern=r"|\d{1,5}(-\d{1,5})?", allowed="a port or a range, as 32768-65535, or empty"
     )
     """With bridge networking: the instances' ports that lead to ``raft.port``, if they differ."""
     cluster: bool = key(False)

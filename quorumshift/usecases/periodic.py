@@ -85,7 +85,7 @@ class PeriodicReconciler:
     clock: Clock
     policy: Policy
     bootstrapper: Bootstrapper | None = None
-    maintain: Callable[[ClusterObservation, bool], str] = lambda cluster, busy: ""
+    maintain: Callable[[ClusterObservation, bool], str] | None = None
     """Starts a deployment for the nodes that AWS is going to stop. Returns its execution's name."""
 
     def run(self) -> PeriodicResult:
@@ -117,8 +117,15 @@ class PeriodicReconciler:
             self.alerter.report_unreconciled(facts.cluster, "")
         if why:
             return replace(result, failed=(*result.failed, f"bootstrap: {why}"))
-        # During a deployment every task is replaced anyway.
-        started = "" if facts.under_way else self.maintain(facts.cluster, facts.moving)
+        return self._maintain(result, facts)
+
+    def _maintain(self, result: PeriodicResult, facts: PeriodicObservation) -> PeriodicResult:
+        if not self.maintain or facts.under_way:  # a deployment replaces every task anyway
+            return result
+        try:
+            started = self.maintain(facts.cluster, facts.moving)
+        except Transient as error:  # the next run tries again
+            return replace(result, failed=(*result.failed, f"due nodes: {error}"))
         return (
             replace(result, actions=(*result.actions, f"started {started}")) if started else result
         )

@@ -60,6 +60,7 @@ EXAMPLES = {
     r"adopt\.vpc": ([f"vpc-0{ID}", "vpc-1a2b3c4d"], [f"sg-0{ID}"]),
     r"adopt\.vpc_ranges": (["10.0.0.0/8", "10.1.0.0/16"], ["10.0.0.0", "0.0.0.0/0"]),
     r"environment\.vpc_range": (["10.1.0.0/16", "10.1.2.0/24"], ["10.0.0.0/15", "10.0.0.0/25"]),
+    r"adopt\.host_ports": (["12379", "32768-65535"], ["80,81", "1-"]),
     r".*boundary": (["Boundary", "team/boundary"], [arn("iam", "policy/boundary", ""), "/a"]),
     r".*subnets": ([f"subnet-0{ID}"], [f"vpc-0{ID}"]),
     r".*security_group": ([f"sg-0{ID}"], ["default"]),

@@ -106,7 +106,7 @@ SPOILT = {
     # change, what init says and its exit code, the check that fails and its words
     "two tasks": (second(desiredCount=2), "db-2 cannot be adopted as one of several services: it wants 2", 2, "deployment/tasks (db-2)", "desired count to 1"),
     "a daemon": (second(schedulingStrategy="DAEMON"), "db-2 cannot be adopted: it is a daemon", 2, "deployment/scheduling (db-2)", "daemon"),
-    "host networking": (lambda a: a.definitions["db-2"].update(networkMode="host"), "db-2 cannot be adopted: its network mode is host", 2, "service/task definition (db-2)", "host"),
+    "no network": (lambda a: a.definitions["db-2"].update(networkMode="none"), "db-2 cannot be adopted: its network mode is none", 2, "service/task definition (db-2)", "none"),
     "CodeDeploy": (second(deploymentController={"type": "CODE_DEPLOY"}), "db-2 cannot be adopted", 2, "service/controller (db-2)", 'engine = "codedeploy"'),
     "blue/green": (second(deploymentConfiguration={"strategy": "CANARY"}), "db-2 cannot be adopted", 2, "deployment/strategy (db-2)", 'engine = "ecs"'),
     "in another cluster": (lambda a: a.services.pop("db-2"), "no service db-2 in the cluster main", 2, "service/service (db-2)", "one ECS cluster"),

@@ -276,7 +276,7 @@ def test_who_suspends_scaling_passes_its_check_and_cannot_touch_an_alarm(
         assert statement["Condition"] == {"Bool": {"aws:ViaAWSService": "true"}}
 
 
-def test_only_handovers_are_started(template: Template) -> None:
+def test_only_handovers_are_started_and_the_deployments_for_due_nodes(template: Template) -> None:
     may = {
         state: resources
         for state in FUNCTIONS
@@ -284,7 +284,11 @@ def test_only_handovers_are_started(template: Template) -> None:
     }
     handover = ["arn:aws:states:us-east-1:123456789012:stateMachine:sample-handover"]
     starts = ("MakeRoom", "AfterAllowTraffic", "PollRollback", *EVENT_HANDLERS, RECOVER)
-    assert may == dict.fromkeys(starts, handover)
+    deploy = "arn:aws:states:us-east-1:123456789012:stateMachine:sample-deploy"
+    assert {state: sorted(arns) for state, arns in may.items()} == {
+        **dict.fromkeys(starts, handover),
+        KEEP: [deploy, *handover],
+    }
 
 
 def test_only_handovers_are_resumed(template: Template) -> None:

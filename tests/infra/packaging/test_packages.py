@@ -105,7 +105,8 @@ def test_the_zip_is_small_and_no_handler_may_import_what_it_lacks(zipped: Path) 
     lacking = {f"quorumshift.{name}" for name in NOT_FOR_LAMBDA}
     inside = {".".join(name.split("/")[:2]) for name in zipfile.ZipFile(zipped).namelist()}
     assert not inside & lacking
-    assert not [name for name in zipfile.ZipFile(zipped).namelist() if name.endswith("/doctor.py")]
+    parts = ("/doctor.py", "/cdk.py")
+    assert not [name for name in zipfile.ZipFile(zipped).namelist() if name.endswith(parts)]
     project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
     assert any(
         contract.get("source_modules") == ["tasks"]

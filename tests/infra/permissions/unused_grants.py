@@ -46,6 +46,8 @@ _WHOSE = "finds out whether votes and locks still belong to this deployment; not
 
 _DATABASE = "for a service that lists its nodes in a database; not recorded yet"
 _APPROVAL = "for a deployment that a person must approve; no recorded rehearsal has one"
+_INSTANCES = "finds draining instances; the recorded rehearsals run on Fargate"
+_NOTICE = "stores a notice of AWS Health; no recorded rehearsal gets one"
 _PERSON = "only `quorumshift recover` calls it, and no recorded rehearsal does"
 _REPLACES = "for a request that stops another deployment first; no recorded rehearsal has one"
 _SNAPSHOT = "finds the leader; no recorded rehearsal saves snapshots"
@@ -195,8 +197,14 @@ OWN: Mapping[str, Mapping[str, str]] = {
         **dict.fromkeys(_RECOVERS, _PERSON),
         **dict.fromkeys(READ_SECRET, _DATABASE),
     },
-    "Reconcile": {"sns:Publish": _UNRECONCILED, "sqs:SendMessage": _LETTERS},
+    "Reconcile": {
+        **dict.fromkeys(("logs:CreateLogStream", "logs:PutLogEvents"), _NOTICE),
+        "ecs:DescribeContainerInstances": _INSTANCES,
+        "sns:Publish": _UNRECONCILED,
+        "sqs:SendMessage": _LETTERS,
+    },
     "Keep": {
+        "ecs:DescribeContainerInstances": _INSTANCES,
         **_LOCKS,
         **_RESTORES,
         **dict.fromkeys(_CHANGES, _KEEPS),
