@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 Json = Mapping[str, Any]
 CONTROLLER, NETWORK_MODE = "controller", "network mode"
+_FEWEST_NODES = 3
 _SECOND_SERVICE = "create a second service beside it, and move to that (docs/adopting.md)"
 _SHARED_STORAGE = {
     "efsVolumeConfiguration",
@@ -120,8 +121,10 @@ def _node(settings: Settings, definition: Json) -> Json:
 
 def safer_percentages(settings: Settings, service: Json) -> dict[str, Any]:
     """Return the parameters of UpdateService that correct a service's percentages; empty: they are
-    safe."""
+    safe. They must still be safe when a desired count that is too low is raised again."""
     automatic = registry.server_kind(settings.dialect).full_capabilities.automatic_promotion
+    if not settings.services:
+        service = {**service, "desiredCount": max(int(service["desiredCount"]), _FEWEST_NODES)}
     return _percentages(settings, service, automatic).correction()
 
 

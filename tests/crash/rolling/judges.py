@@ -244,7 +244,8 @@ class RollingWatcher(Watcher):
             self.say("unbaked", f"{did} when the new version had voted for {max(tenures):.0f} s")
         forward = (one for one in new if one.set not in service.rollbacks)
         unchecked = [one.address for one in forward if one not in self._passed]
-        if world.settings.checks and len(unchecked) > begun:
+        replaces_due = same and left < math.inf  # no new version
+        if world.settings.checks and len(unchecked) > begun and not replaces_due:
             self.say("unchecked", f"{did} before {unchecked} had passed the checks")
 
     def _repairs(self, task: Task) -> bool:
@@ -362,8 +363,8 @@ def _told(world: RollingWorld, one: Execution) -> Iterator[Wrong]:
     if passed and verdict["decision"] != "proceed":
         yield "evidence", f"the messages of {one.name} say that an unhealthy cluster has passed"
     revision = (one.data or {}).get("revision") or {}
-    # Somebody else may deploy only some of the services.
-    ran = [each for each in meanwhile if len(each) == 1 or "follow" in one.given]
+    # Somebody else may deploy only some of the services. We register a revision for each.
+    ran = [each for each in meanwhile if "follow" in one.given or min(each) == revision.get("to")]
     if succeeded and not any(revision["to"] in each for each in ran):
         yield f"true {one.name}", f"{one.name} has not deployed, and it was said"
     back = any(max(each) <= revision.get("from", "") for each in meanwhile)

@@ -168,6 +168,8 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
         ),
         # A voter was removed for a desired count that was read before the log's timeout.
         ("one-more", "outage:logs@200.6+400 few@208.1+9.2", 4, "Deployed"),
+        # The rollback set percentages for a desired count of one, and five nodes joined at once.
+        ("joining,outside", "bad:hangs@0+180 few@195.8+157.3#1", 5, "RolledBack"),
         # Two successors had no lock when the version was reverted.
         (
             "static,outside,deaf",
