@@ -1,28 +1,23 @@
 """Turns a cloud assembly into a Terraform module that installs the same stack.
 
-The CDK's template expects its packages in the bucket of ``cdk bootstrap``. The module has a
-bucket of its own, and passes its name as a parameter. An object's key is the hash of its content,
-so a new package makes a new template at a new URL, and Terraform updates the stack.
+The module has a bucket of its own. A new package makes a new template at a new URL, so Terraform
+updates the stack.
 """
 
 from __future__ import annotations
 
-import hashlib
 import json
 import shutil
 from collections.abc import Sequence
 from pathlib import Path
 from string import Template
-from typing import Any
 
 from quorumshift.config import Configuration
 from quorumshift.domain.errors import InvalidConfiguration
-
-Json = dict[str, Any]
+from quorumshift.install.assembly import BUCKET, stacks_of
 
 _HEADER = "# Written by `quorumshift synth --format terraform`. Run that again instead of editing."
 """The first line of ``main.tf``. Only a folder that has it is overwritten."""
-_BUCKET = "AssetBucket"
 _OUTPUTS = {
     "Deploy": ("deploy_state_machine_arn", "The state machine that follows each deployment"),
     "Topic": ("topic_arn", "The SNS topic with the guard's notifications"),
@@ -145,60 +140,30 @@ def _may_overwrite(folder: Path) -> bool:
 def write_module(assembly: Path, folder: Path) -> None:
     """Write ``main.tf`` and ``assets/`` to ``folder``. ``assembly``: a guard, which is one
     stack."""
-    artifacts = _read(assembly / "manifest.json")["artifacts"]
-    ((name, stack),) = (
-        (name, artifact["properties"])
-        for name, artifact in artifacts.items()
-        if artifact["type"] == "aws:cloudformation:stack"
-    )
-    template, assets = _without_bootstrap(assembly, name, stack["templateFile"])
-    text = json.dumps(template, separators=(",", ":")).encode()
-    template_key = f"{hashlib.sha256(text).hexdigest()}.json"
-    assets[template_key] = text
+    (stack,) = stacks_of(assembly)
     main = _MAIN.substitute(
         header=_HEADER,
         # At most 37 characters, of which service.name has up to 25.
-        prefix=_quoted(f"{stack['tags']['service']}-guard-"),
-        assets="\n".join(f"    {_quoted(key)}," for key in sorted(assets)),
-        name=_quoted(name),
-        template=template_key,
-        bucket=_BUCKET,
-        tags=", ".join(f"{_quoted(tag)} = {_quoted(text)}" for tag, text in stack["tags"].items()),
+        prefix=_quoted(f"{stack.tags['service']}-guard-"),
+        assets="\n".join(f"    {_quoted(key)}," for key in sorted(stack.objects)),
+        name=_quoted(stack.name),
+        template=stack.key,
+        bucket=BUCKET,
+        tags=", ".join(f"{_quoted(tag)} = {_quoted(text)}" for tag, text in stack.tags.items()),
     )
     outputs = "".join(
         _OUTPUT.substitute(name=ours, description=description, key=key)
         for key, (ours, description) in _OUTPUTS.items()
-        if key in template["Outputs"]
+        if key in stack.template["Outputs"]
     )
     folder.mkdir(parents=True, exist_ok=True)
     (folder / "main.tf").write_text(main + outputs, encoding="utf-8")
     shutil.rmtree(folder / "assets", ignore_errors=True)
     (folder / "assets").mkdir()
-    for key, content in assets.items():
+    for key, content in stack.objects.items():
         (folder / "assets" / key).write_bytes(content)
-
-
-def _without_bootstrap(assembly: Path, name: str, file: str) -> tuple[Json, dict[str, bytes]]:
-    """Return a stack's template for the module's bucket, and its packages by their keys."""
-    packages, buckets = {}, []
-    for asset in _read(assembly / f"{name}.assets.json")["files"].values():
-        (destination,) = asset["destinations"].values()
-        if (source := asset["source"]["path"]) != file:
-            packages[destination["objectKey"]] = (assembly / source).read_bytes()
-            buckets.append({"Fn::Sub": destination["bucketName"]})
-    template = json.loads(
-        (assembly / file).read_bytes(),
-        object_hook=lambda value: {"Ref": _BUCKET} if value in buckets else value,
-    )
-    del template["Parameters"]["BootstrapVersion"], template["Rules"]["CheckBootstrapVersion"]
-    template["Parameters"][_BUCKET] = {"Type": "String"}
-    return {section: value for section, value in template.items() if value}, packages
 
 
 def _quoted(text: str) -> str:
     """A string of HCL in which nothing is interpolated."""
     return json.dumps(text, ensure_ascii=False).replace("${", "$${").replace("%{", "%%{")
-
-
-def _read(file: Path) -> Json:
-    return json.loads(file.read_bytes())

@@ -90,6 +90,15 @@ COMMANDS: Mapping[tuple[str, ...], Needs] = {
         includes=("status",),
         note="A check that is denied is skipped, and names the action.",
     ),
+    ("install", "uninstall"): Needs(
+        "cloudformation:DescribeStacks DescribeStackEvents ListStackResources CreateStack "
+        "CreateChangeSet DescribeChangeSet ExecuteChangeSet DeleteChangeSet DeleteStack "
+        "UpdateTerminationProtection s3:CreateBucket ListBucket PutObject GetObject DeleteObject "
+        "DeleteBucket",
+        ("doctor",),
+        "The bucket is `<name>-guard-<account>-<region>`. CloudFormation creates roles, functions "
+        "and the other resources with your credentials, so this is for an administrator.",
+    ),
     ("probe",): Needs(
         "iam:CreateRole PutRolePolicy PassRole ListRolePolicies DeleteRolePolicy DeleteRole "
         "lambda:CreateFunction UpdateFunctionConfiguration DeleteFunction "

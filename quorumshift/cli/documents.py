@@ -33,6 +33,7 @@ from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.lone_restart import Recovered
 from quorumshift.domain.request.preview import Preview
 from quorumshift.domain.rolling.rules import DueNode, Phase, Rule
+from quorumshift.install.changes import ResourceChange, StackEnding
 from quorumshift.ports.deployments import Hold
 from quorumshift.probe.questions import Finding, Left, Question
 from quorumshift.report.forecast import PlanPreview
@@ -314,6 +315,9 @@ class _Held(TypedDict, total=False):
 class Status(_Held):
     """The serving revision, the running deployment, and the cluster's health.
 
+    ``quorum``: whether there is one. ``null``: that is not known, as during an election.
+    ``tolerance``: how many more voters may fail. ``null``: there is no quorum, or it is not known.
+    ``next``: what the operator should do now, in words.
     ``service``: its name.
     ``serving``: what serves.
     ``deployment``: the one that is in progress.
@@ -329,6 +333,9 @@ class Status(_Held):
     ``due``: only with rolling deployments: the voters that AWS is going to stop.
     """
 
+    quorum: bool | None
+    tolerance: int | None
+    next: str
     service: str
     serving: Serving
     deployment: Annotated[dict[str, Any], Together((Deployment, _Stage))] | None
@@ -429,6 +436,36 @@ class _Left(TypedDict):
     left: list[Left]
 
 
+class Installed(TypedDict):
+    """The result of ``install`` or ``uninstall``.
+
+    ``ending``: how it has ended.
+    ``message``: the same for a person.
+    ``changes``: what CloudFormation has changed, or would change.
+    ``nodes``: after an installation, the nodes with their locks.
+    """
+
+    ending: StackEnding
+    message: str
+    changes: list[ResourceChange]
+    nodes: list[NodeRow]
+
+
+class Unguarded(TypedDict):
+    """What the next rolling deployment would do to services that have no guard yet.
+
+    ``installed``: always ``false``.
+    ``unguarded``: what ECS does with their percentages.
+    ``guarded``: what happens with the guard.
+    ``fixes``: what must change in the services first.
+    """
+
+    installed: bool
+    unguarded: str
+    guarded: str
+    fixes: list[str]
+
+
 class _Unchanged(TypedDict):
     """``unchanged``: ECS has deployed nothing."""
 
@@ -438,6 +475,8 @@ class _Unchanged(TypedDict):
 _EXECUTION = Annotated[dict[str, Any], Together((Record, _Followed))]
 DOCUMENTS: Mapping[str, Any] = {
     "doctor": Diagnosis,
+    "install": Installed,
+    "uninstall": Installed,
     "deploy": _EXECUTION | Declined,
     "status": Status,
     "watch": _EXECUTION,
@@ -452,7 +491,7 @@ DOCUMENTS: Mapping[str, Any] = {
     "replace": Replaced,
     "recover": Recovered,
     "history": list[Record],
-    "plan": PlanPreview,
+    "plan": PlanPreview | Unguarded,
     "probe": Annotated[dict[str, Any], Together((Finding, _Left))] | Questions,
     "raft": Diagnosis,
 }

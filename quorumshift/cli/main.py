@@ -19,6 +19,7 @@ REHEARSE = "rehearse"
 COMMANDS = {
     "init": "write a first quorumshift.toml, for a new service or one that runs",
     "doctor": "check everything that a deployment needs, and say how to fix it",
+    "install": "put the guard of rolling deployments into your account, or upgrade it",
     "deploy": "deploy an image, a commit or a task definition, and follow it",
     "status": "show what serves, the running deployment, and the cluster",
     "watch": "follow a deployment to its end",
@@ -34,6 +35,7 @@ COMMANDS = {
     "recover": "plan the recovery of a lost quorum, ask twice, and carry it out",
     "history": "list the last deployments and how each ended",
     "plan": "show each step of a handover, and what losing a node would do",
+    "uninstall": "remove the guard, and release its locks",
     "probe": "test ECS's undocumented behaviour in your account",
     "raft": "test whether a Raft of your own can be handed over",
     "synth": "write the CloudFormation templates",
@@ -46,6 +48,7 @@ COMMANDS = {
 _SHARED_MODULES = {
     "approval": ("approve", "reject"),
     "build": ("synth", "package"),
+    "install": ("install", "uninstall"),
     "status": ("status", "verify", "history", "report"),
     "tooling": ("schema", "complete"),
     "undo": ("stop", "rollback"),
@@ -56,6 +59,7 @@ _ELSEWHERE = {
     "abort": "stop",
     "apply": "deploy",
     "cancel": "stop",
+    "destroy": "uninstall",
     "diff": "plan",
     "logs": "report",
     "promote": "approve",

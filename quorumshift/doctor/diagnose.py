@@ -22,7 +22,6 @@ from quorumshift.doctor import (
     traffic,
 )
 from quorumshift.doctor.checks import (
-    NOT_YET,
     Check,
     Checklist,
     Fact,
@@ -114,7 +113,8 @@ def pending_stacks(expected: Expected, facts: Facts) -> PendingStacks:
         of_service.append(facts[traffic.read_balancer])
     if not _all_absent(of_deployment):
         return PendingStacks("", "")
-    return PendingStacks(NOT_YET if _all_absent(of_service) else "", NOT_YET)
+    not_yet = expected.engine.not_yet
+    return PendingStacks(not_yet if _all_absent(of_service) else "", not_yet)
 
 
 def all_queries() -> list[Query[Any]]:

@@ -14,6 +14,7 @@ from quorumshift.config.keys import STATIC
 from quorumshift.config.load_balancer import LoadBalancer
 from quorumshift.config.raft import Raft
 from quorumshift.config.service import Service
+from quorumshift.doctor.checks import NOT_YET
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.function_specs import specs_of
 from quorumshift.names import Names
@@ -49,6 +50,8 @@ class EngineNeeds:
     """The roles that the deployment stack makes for ``principal``."""
     judged: tuple[str, ...] = ("health",)
     """The names of the checks that ``judge_cluster`` adds."""
+    not_yet = NOT_YET
+    """Why the resources of its stacks need not exist yet."""
     without_cdk = ""
     """The tool that can create its stack without the CDK's bootstrap; empty: none."""
 

@@ -47,9 +47,20 @@ def as_text(groups: Sequence[Group], colour: bool = False, *, brief: bool = Fals
         lines += [f"{_word(state, colour)}{first[len(head) - 1 :]}", *rest]
         for check in _gathered(checks):
             lines += _check(check, colour)
+    return "\n".join([*lines, _total(groups)])
+
+
+def troubles(groups: Sequence[Group]) -> str:
+    """Only the checks that fail or warn, and the counts."""
+    checks = (one for group in groups for one in group.checks)
+    bad = (one for one in checks if one.state is CheckState.FAIL or one.seen.startswith(WARNING))
+    lines = [line for one in bad for line in _check(one, colour=False)]
+    return "\n".join([f"doctor: {_total(groups)}", *lines])
+
+
+def _total(groups: Sequence[Group]) -> str:
     counts = _counts(groups)
-    lines.append(", ".join(f"{counts[state]} {state.name}" for state in CheckState))
-    return "\n".join(lines)
+    return ", ".join(f"{counts[state]} {state.name}" for state in CheckState)
 
 
 def coloured() -> bool:

@@ -163,6 +163,9 @@ class NodeByNode(Protocol):
     def risks(self) -> list[str]:
         """What in the services' settings would spoil the next deployment, with the fix."""
 
+    def unguarded(self) -> str:
+        """What ECS would do at the next deployment if nothing were locked, in words."""
+
     def refusals(self, revision: str, image: str) -> list[str]:
         """Why ECS could not deploy this revision (ARN) one node at a time. ``image``: replaces its
         own, unless it is empty."""

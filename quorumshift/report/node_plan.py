@@ -404,6 +404,29 @@ def as_text(prospect: PlanPreview, about: str, rows: Sequence[NodeRow], width: i
     return "\n\n".join("\n".join(lines) for lines in parts if lines)
 
 
+def guarded_text(bake_seconds: int, *, rolls_back: bool) -> str:
+    """Say what the guard does in a deployment, whatever the cluster."""
+    bake = f" The first new node votes for {bake_seconds} s before the next begins."
+    return (
+        "Every voter is locked, so ECS waits. One node is released at a time, while all others "
+        f"are healthy.{bake if bake_seconds else ''} A bad version is "
+        f"{'rolled back' if rolls_back else 'held'}."
+    )
+
+
+def uninstalled_page(found: Document, width: int) -> str:
+    """Render the page for services that have no guard yet."""
+    rows = [
+        ("today", found["unguarded"]),
+        ("guarded", found["guarded"]),
+        *(("first", f"{fix}.") for fix in found["fixes"]),
+        ("next", "run `quorumshift install`"),
+    ]
+    head = "No guard is installed here. This is what the next deployment would do."
+    lines = (line for name, text in rows for line in labelled(name, text, width))
+    return "\n".join([*textwrap.wrap(head, width), "", *lines])
+
+
 def rows_of(prospect: PlanPreview) -> tuple[NodeRow, ...]:
     """Return the nodes of a plan, with those that it assumes."""
     return node_rows(prospect.observation, prospect.policy, deploying=True, node_by_node=True)

@@ -140,7 +140,7 @@ def _natural(address: str) -> list[tuple[str, int]]:
     return [(text, int(number or 0)) for text, number in re.findall(r"(\D*)(\d*)", address)]
 
 
-_HEAD = ("node", "address", "zone", "revision", "raft", "task")
+_HEAD = ("node", "address", "zone", "revision", "raft", "task", "waits for")
 _DISPENSABLE = (
     ("task", r"\d{4}-"),
     ("zone", r"^[a-z-]+-(?=\d)"),
@@ -182,6 +182,8 @@ class NodeRow:
     """With rolling deployments: what its task runs, as ``family:number``."""
     stable_name: str = ""
     """With rolling deployments: a name that never passes to another node. The text shows it."""
+    waits_for: str = ""
+    """With rolling deployments: the rule that holds it, if it is due."""
 
 
 def as_shown(rows: Sequence[NodeRow]) -> list[NodeRow]:
@@ -248,7 +250,11 @@ def node_table(
     a name that is still too long gets a line of its own.
     """
     lines = [_HEAD, *(_cells(row, row.address in assumed) for row in as_shown(rows))]
-    shown = [name for name in _HEAD if name != "revision" or any(row.revision for row in rows)]
+    optional = {
+        "revision": (row.revision for row in rows),
+        "waits for": (row.waits_for for row in rows),
+    }
+    shown = [name for name in _HEAD if name not in optional or any(optional[name])]
     cells = [{name: one_line(line[_HEAD.index(name)]) for name in shown} for line in lines]
     for column, pattern in _DISPENSABLE:
         if column in shown and max(map(len, _aligned(cells, shown))) > width:
@@ -297,6 +303,7 @@ def _cells(row: NodeRow, assumed: bool) -> tuple[str, ...]:
         row.revision or "-",
         "leader" if row.leads else raft,
         "assumed" if assumed else _task(row),
+        row.waits_for or "-",
     )
 
 

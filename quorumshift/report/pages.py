@@ -20,13 +20,13 @@ from quorumshift.domain.recovery.gaps import Gap
 from quorumshift.domain.recovery.lone_restart import RecoveryPlan
 from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.domain.text import one_line
+from quorumshift.report.answers import answer_rows
 from quorumshift.report.findings import (
     cluster_line,
     phase_text,
     ruled,
     short,
     stop_request,
-    tolerance_line,
 )
 from quorumshift.report.nodes import NodeRow, lock_remarks, node_table
 from quorumshift.report.record import clock, head, what
@@ -52,7 +52,7 @@ def verdict_as_text(verdict: Verdict, busy: str = "", *, held: bool = False) -> 
 
 
 def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: int = WIDTH) -> str:
-    """The page of ``quorumshift status``: what was found, and then a table of the nodes."""
+    """The page of ``quorumshift status``: three answers, the nodes, and then the details."""
     rows = [
         ("service", found["service"]),
         (
@@ -72,10 +72,12 @@ def status_page(found: Mapping[str, Any], nodes: Sequence[NodeRow] = (), width: 
         ("nodes", found["tasks"]),
         *(("locks", text) for text in lock_remarks(nodes)),
     ]
-    lines = [
-        line for name, text in rows if text for line in folded(f"{name:<11}", str(text), width)
-    ]
-    return "\n".join([*lines, *(["", *node_table(nodes, width=width)] if nodes else [])])
+    first, details = (
+        [line for name, text in part if text for line in folded(f"{name:<11}", str(text), width)]
+        for part in (answer_rows(found), rows)
+    )
+    parts = (first, node_table(nodes, width=width) if nodes else [], details)
+    return "\n\n".join("\n".join(lines) for lines in parts if lines)
 
 
 def _of_blue_green(found: Mapping[str, Any]) -> list[tuple[str, str]]:
@@ -88,7 +90,7 @@ def _of_rolling(found: Mapping[str, Any]) -> list[tuple[str, str]]:
     progress = table(execution or {}, "nodeByNode")
     if hold and not execution:
         text = f"{hold['deployment']} is HELD: {hold['cause']}. Its votes stay locked."
-        return [("deployment", text), ("next", hold["ways"])]
+        return [("deployment", text)]
     if deployment is None:
         return [("deployment", _deployment(None, begun=execution is not None))]
     text = f"{deployment['id']} is under way"
@@ -146,9 +148,10 @@ def _last(last: Mapping[str, Any] | None) -> str:
 def _cluster(found: Mapping[str, Any]) -> str:
     if found["cluster"] is None:
         return f"unknown: {found['trouble']}"
+    # A rolling deployment stops a voter on purpose, and nobody should bring that one back.
     guarded = table(found["execution"] or {}, "nodeByNode").get("waitsFor") and not found["gaps"]
     if guarded and found["cluster"]["decision"] != Decision.PROCEED:
-        return tolerance_line(found["cluster"]["evidence"])
+        return ""
     return " ".join(found["cluster"]["reasons"])
 
 

@@ -4,12 +4,14 @@ packaged. tests/engines/rolling/test_commands.py has the cases that need no stag
 from __future__ import annotations
 
 import contextlib
+import re
 
 import pytest
 
 from awsstage.core.world import REGION
 from awsstage.testing.service import until
 from quorumshift.config import load
+from quorumshift.config.settings import evidence_group
 from quorumshift_rehearsal.rolling.shapes import SHAPES, alarm_of
 from tests.rehearsal.action_runner import Runner
 from tests.rehearsal.stage import SharedStage, Stage, Step, cases
@@ -77,6 +79,9 @@ def while_nothing_runs(stage: Stage) -> None:
 def a_held_deployment_is_stopped(stage: Stage) -> None:
     somebody_deploys_and_is_held(stage, 1)
     assert "`quorumshift resume` to go on" in " ".join(stage.run(0, "status")[0].split())
+    assert "ECS would stop its old voters" in " ".join(
+        stage.run(4, "uninstall", "--yes")[0].split()
+    )
     assert stage.run(3, "stop")[0].startswith("Restored")
     assert versions(stage) == {"2"}
 
@@ -122,6 +127,53 @@ def the_action_deploys(stage: Stage) -> None:
     assert "| Node 3 | pass |" in runner.summary
 
 
+def protected(stage: Stage) -> dict[str, bool]:
+    """Each task → whether it is protected."""
+    ecs, cluster = stage.client("ecs"), load(stage.described).names.cluster
+    tasks = ecs.list_tasks(cluster=cluster)["taskArns"]
+    found = ecs.get_task_protection(cluster=cluster, tasks=tasks)["protectedTasks"]
+    return {one["taskArn"]: one["protectionEnabled"] for one in found}
+
+
+def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
+    configuration, before = load(stage.described), protected(stage)
+    (stage.folder / "python").mkdir()
+    where = ("--region", REGION, "--profile", "stage", "--debug")
+    install = ("install", "--libraries", str(stage.folder))
+
+    def left():
+        buckets = [one["Name"] for one in stage.client("s3").list_buckets()["Buckets"]]
+        functions = stage.client("lambda").list_functions()["Functions"]
+        return [one for one in buckets if "-guard-" in one] + functions
+
+    assert stage.json(0, "uninstall", "--dry-run", *where)["ending"] == "previewed"
+    with stage.on_a_terminal("no\n"):
+        assert "Lambda::Function" in stage.run(4, "uninstall")[1]
+    assert protected(stage) == dict.fromkeys(before, True)
+    assert stage.run(0, "uninstall", "--yes")[0].startswith("Removed.")
+    assert (protected(stage), left()) == (dict.fromkeys(before, False), [])
+    assert "so it is lost" in stage.json(0, "plan")["unguarded"]
+
+    planned = stage.json(0, *install, "--dry-run", *where)
+    assert ({one["action"] for one in planned["changes"]} >= {"add"}, left()) == (True, [])
+    taken = {"logGroupName": evidence_group(configuration.names.service)}
+    stage.client("logs").create_log_group(**taken)
+    why = stage.run(1, *install, "--yes")[1].splitlines()[-1]
+    assert re.search(r"Evidence\w+ \(AWS::Logs::LogGroup\) failed: .*exists.* Nothing of it", why)
+    assert stage.client("lambda").list_functions()["Functions"] == []
+    stage.client("logs").delete_log_group(**taken)
+    assert "Guarded: 3 of 3 voters are locked" in stage.run(0, *install, "--yes")[0]
+    assert protected(stage) == dict.fromkeys(before, True)
+
+    assert stage.json(0, *install, "--yes")["ending"] == "unchanged"
+    changed = stage.folder / "changed.toml"
+    text = stage.described.read_text()
+    changed.write_text(text.replace("[deployment]\n", "[deployment]\nnode_minutes = 77\n"))
+    done = stage.json(0, *install, "--yes", "--config", str(changed))
+    assert {one["action"] for one in done["changes"]} == {"modify"}
+    assert protected(stage) == dict.fromkeys(before, True)
+
+
 STEPS = (
     Step(
         while_nothing_runs,
@@ -138,6 +190,13 @@ STEPS = (
     Step(a_rollback_is_approved, needs=(a_held_deployment_is_resumed,)),
     Step(the_action_deploys),
     Step(the_leader_is_replaced),
+    Step(
+        the_guard_is_removed_and_installed_again,
+        uses=(
+            "install --dry-run --yes --libraries --config --region --profile --debug --output",
+            "uninstall --dry-run --yes --config --region --profile --debug --output",
+        ),
+    ),
 )
 
 

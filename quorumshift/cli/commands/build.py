@@ -45,6 +45,12 @@ def add_synth(command: Any) -> None:
         metavar="FOLDER",
         help="where to write (default: cdk.out; for terraform, quorumshift-guard)",
     )
+    add_libraries(command)
+    command.set_defaults(run=_synth)
+
+
+def add_libraries(command: Any) -> None:
+    """Add ``--libraries``."""
     command.add_argument(
         "--libraries",
         type=Path,
@@ -52,7 +58,6 @@ def add_synth(command: Any) -> None:
         help="a folder that contains python/: take the functions' libraries from there, not from "
         "the package registry",
     )
-    command.set_defaults(run=_synth)
 
 
 def _synth(options: argparse.Namespace) -> int:
@@ -64,13 +69,13 @@ def _synth(options: argparse.Namespace) -> int:
     code = run_module("synth", "infra", *described, *where, *libraries)
     if code == ExitCode.DEPLOYED:
         for file in files:
-            _warn_of_open_points(file)
+            warn_of_open_points(file)
         put_out(f"written to {output}; {_next_step(options.format, output)}")
     return code
 
 
-def _warn_of_open_points(file: Path) -> None:
-    """``init`` marks what it could not settle."""
+def warn_of_open_points(file: Path) -> None:
+    """Name the lines that ``init`` has marked, because it could not settle them."""
     lines = enumerate(read_text(file).splitlines(), 1)
     if marked := [str(number) for number, line in lines if line.lstrip().startswith("# TO DO")]:
         tell(f"{file} still has a TO DO in line {and_list(marked)}; settle it before you install")

@@ -10,6 +10,7 @@ from quorumshift.cli.service import Service, add_options, explained, put
 from quorumshift.domain.errors import ObservationFailed
 
 if TYPE_CHECKING:
+    from quorumshift.doctor.checks import Group
     from quorumshift.doctor.expected import Expected
     from quorumshift.doctor.queries import Facts
 
@@ -41,20 +42,26 @@ def run(options: argparse.Namespace) -> int:
 
 def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.doctor.checks import CheckState
+    from quorumshift.doctor.report import as_json, as_text, coloured
+
+    groups = diagnosis(service)
+    put(options.output, as_json(groups), lambda: as_text(groups, coloured(), brief=not options.all))
+    bad = any(group.state is CheckState.FAIL for group in groups)
+    return ExitCode.REFUSED if bad else FIT
+
+
+def diagnosis(service: Service) -> tuple[Group, ...]:
+    """Run all checks."""
     from quorumshift.doctor.diagnose import diagnose
     from quorumshift.doctor.expected import Expected
-    from quorumshift.doctor.report import as_json, as_text, coloured
     from quorumshift.registry import server_kind
 
     kind = server_kind(service.configuration.raft.dialect)
     needed = kind.environment(service.configuration.raft.waits_with)
-    file = str(options.config)
+    file = str(service.options.config)
     can = kind.capabilities(service.configuration.raft.without)
     expected = Expected(service.configuration, file, can, needed)
-    groups = diagnose(expected, _facts(service, expected))
-    put(options.output, as_json(groups), lambda: as_text(groups, coloured(), brief=not options.all))
-    bad = any(group.state is CheckState.FAIL for group in groups)
-    return ExitCode.REFUSED if bad else FIT
+    return diagnose(expected, _facts(service, expected))
 
 
 def _facts(service: Service, expected: Expected) -> Facts:

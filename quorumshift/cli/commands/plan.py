@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode, broke, say
 from quorumshift.cli.output import put_out
-from quorumshift.cli.service import Service, add_options
+from quorumshift.cli.service import Service, add_options, put
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest, ObservationFailed
 from quorumshift.report.wrapping import width
 
@@ -26,9 +26,10 @@ def add_to(command: Any) -> None:
     """Define the command's description and options."""
     command.description = (
         "Show the path of the handover from now on, and what would happen if any one node died at "
-        "any step; or the order of the nodes and the steps of a rolling deployment. Nothing "
-        "changes. The command asks the deployed service (or a rehearsal that runs with --keep), or "
-        "reads an observation from a file."
+        "any step; or the order of the nodes and the steps of a rolling deployment. Before "
+        "the guard is installed, show what ECS would do without it. Nothing changes. The command "
+        "asks the deployed service (or a rehearsal that runs with --keep), or reads an "
+        "observation from a file."
     )
     command.epilog = (
         "exit codes: 0 a step is safe, a wait ends by itself, or everything is done; 1 the state "
@@ -93,6 +94,8 @@ def _of_rolling(options: argparse.Namespace, service: Service, nodes: NodeByNode
             "observation lacks them; leave the option out"
         )
     with readable_errors(service.names):
+        if not _is_installed(service):
+            return _before_installation(options, service, nodes)
         hold, state = nodes.hold(), observe_fleet(service, nodes)
         under_way = service.deployments.describe(state.busy) if state.busy else None
         deployment = under_way and (under_way.undoes or under_way.id)
@@ -118,6 +121,27 @@ def _of_rolling(options: argparse.Namespace, service: Service, nodes: NodeByNode
     is_json = options.output == "json"
     put_out(as_json(prospect) if is_json else node_plan.as_text(prospect, about, rows, width()))
     return SAFE if prospect.safe else ExitCode.REFUSED
+
+
+def _is_installed(service: Service) -> bool:
+    from quorumshift.adapters.aws.functions import error_code
+
+    try:
+        service.observe_at_once.look(None)
+    except ObservationFailed as failure:
+        return error_code(failure) != "ResourceNotFoundException"
+    return True
+
+
+def _before_installation(options: argparse.Namespace, service: Service, nodes: NodeByNode) -> int:
+    """Only ECS can be asked: no function reaches the nodes yet."""
+    from quorumshift.report.node_plan import guarded_text, uninstalled_page
+
+    keys = service.settings
+    guarded = guarded_text(keys.node_bake_seconds, rolls_back=bool(keys.roll_back_others))
+    found = {"unguarded": nodes.unguarded(), "guarded": guarded, "fixes": nodes.risks()}
+    put(options.output, {"installed": False, **found}, lambda: uninstalled_page(found, width()))
+    return SAFE
 
 
 class BadObservation(Exception):

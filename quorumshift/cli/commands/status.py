@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.deployment.progress import Deployment
     from quorumshift.domain.maintenance.plan import DuePlan
+    from quorumshift.domain.rolling.services import ServiceTasks
     from quorumshift.report.nodes import NodeRow
 
 
@@ -35,8 +36,8 @@ _MOST_LISTED = 1000
 def add_status(command: Any) -> None:
     """Define ``quorumshift status``."""
     command.description = (
-        "Show what serves, the running deployment, the health of the Raft cluster, and each node "
-        "with its zone, its vote and its lock. Nothing changes."
+        "Show whether there is a quorum, how many more nodes may fail, and what to do now. Then "
+        "each node with its vote and its lock, what serves, and the deployment. Nothing changes."
     )
     command.epilog = (
         "exit codes: 0 shown, whatever it is; 1 something could not be found out; 2 bad usage."
@@ -48,12 +49,13 @@ def add_status(command: Any) -> None:
 def _status(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.domain.data import to_json
     from quorumshift.domain.messages.failure import RISK_OF_HOLDS
+    from quorumshift.report.answers import answers
     from quorumshift.report.pages import status_page
 
     fleet = service.node_by_node
     hold = fleet.hold() if fleet else None
     deployment = _under_way(service)
-    cluster, nodes, busy = _cluster(service, deployment)
+    cluster, nodes, busy = look_at_cluster(service, deployment)
     if busy:  # a deployment started after we queried the engine
         deployment = service.deployments.describe(busy)
     last = service.executions.latest()
@@ -74,8 +76,28 @@ def _status(service: Service, options: argparse.Namespace) -> int:
         found["risk"] = " ".join([*(f"{one}." for one in fleet.risks()), *holds])
     if found["deployment"] and hold:
         found["deployment"]["waits"] = ""
+    if fleet and nodes:
+        nodes = _with_rules(nodes, found, fleet.services() if hold and not running else ())
+        found["nodes"] = to_json(nodes)
+    found |= answers(found)
     put(options.output, found, lambda: status_page(found, nodes, width()))
     return ExitCode.BROKEN if found["trouble"] else ExitCode.OK
+
+
+def _with_rules(
+    nodes: Sequence[NodeRow], found: dict[str, Any], held: Sequence[ServiceTasks]
+) -> tuple[NodeRow, ...]:
+    """Give each due node the rule that holds it. ``held``: the services of a hold."""
+    from dataclasses import replace
+
+    from quorumshift.domain.rolling.rules import Rule
+
+    plan, progress = table(found, "due"), table(table(found, "execution"), "nodeByNode")
+    outdated = {task for one in held for task in one.outdated}
+    rules = {one["address"]: plan.get("rule") for one in plan.get("nodes", ())}
+    rules |= {one.address: Rule.HELD.value for one in nodes if one.task in outdated}
+    rules |= {one["address"]: one["rule"] for one in progress.get("due", ())}
+    return tuple(replace(one, waits_for=rules.get(one.address) or "") for one in nodes)
 
 
 def _due(service: Service, nodes: Sequence[NodeRow]) -> DuePlan | None:
@@ -122,7 +144,7 @@ def _deployment(service: Service, deployment: Deployment | None) -> dict[str, An
     return {**to_json(deployment), "stage": began[-1] if began else None, "waits": waits}
 
 
-def _cluster(
+def look_at_cluster(
     service: Service, deployment: Deployment | None
 ) -> tuple[dict[str, Any], tuple[NodeRow, ...], str]:
     """Return the cluster's state, its nodes, and a deployment that has started since the last

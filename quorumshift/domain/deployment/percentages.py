@@ -5,10 +5,11 @@ They are rounded as ECS rounds them (Amazon ECS API Reference, DeploymentConfigu
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.cluster.policy import Finding
 
 _ONE_MORE = 134
@@ -32,11 +33,8 @@ class Percentages:
 
     def judge(self) -> Finding:
         """Say whether ECS can replace one node at a time with them."""
-        has, desired = self._configuration, self._desired
-        low, high = int(has.get("minimumHealthyPercent", 100)), int(has.get("maximumPercent", 200))
-        fewest, most = -(-desired * low // 100), desired * high // 100
-        surplus = min(most - desired, desired)
-        seen = f"minimumHealthyPercent {low} and maximumPercent {high}: {fewest} to {most} tasks"
+        desired, (fewest, most), surplus = self._desired, self._tasks, self._surplus
+        seen = f"{self._set}: {fewest} to {most} tasks"
         if desired and surplus <= 0 and fewest >= desired:
             why = "ECS can neither start a task nor stop one, so a deployment never ends"
         elif surplus > 0 and self.static:
@@ -72,6 +70,25 @@ class Percentages:
     def _desired(self) -> int:
         return int(self.service.get("desiredCount") or 0)
 
+    @property
+    def _percent(self) -> tuple[int, int]:
+        has = self._configuration
+        return int(has.get("minimumHealthyPercent", 100)), int(has.get("maximumPercent", 200))
+
+    @property
+    def _set(self) -> str:
+        return "minimumHealthyPercent {} and maximumPercent {}".format(*self._percent)
+
+    @property
+    def _tasks(self) -> tuple[int, int]:
+        """The fewest and the most tasks during a deployment."""
+        low, high = self._percent
+        return -(-self._desired * low // 100), self._desired * high // 100
+
+    @property
+    def _surplus(self) -> int:
+        return min(self._tasks[1] - self._desired, self._desired)
+
     def _safe(self) -> tuple[int, int]:
         """The ``minimumHealthyPercent`` and ``maximumPercent`` to advise."""
         desired = self._desired
@@ -84,6 +101,32 @@ class Percentages:
         """Whether ECS would refuse this ``maximumPercent`` (Amazon ECS Developer Guide, "Balancing
         an Amazon ECS service across Availability Zones")."""
         return maximum == 100 and self.service.get("availabilityZoneRebalancing") == "ENABLED"
+
+
+def unguarded_text(services: Sequence[Percentages]) -> str:
+    """Say what ECS does when all these services are deployed, and nothing is locked."""
+    nodes, voters = sum(one._desired for one in services), sum(one.voters for one in services)
+    first = sum(one._desired - one._tasks[0] for one in services)
+    beside = sum(min(one._surplus, one._tasks[0]) for one in services if one._surplus > 0)
+    where = f"With {', or '.join(dict.fromkeys(one._set for one in services))}, ECS"
+    if len(services) > 1:
+        where = f"Suppose that all services are updated together. {where}"
+    if not nodes:
+        return "No service wants a task."
+    if not first + beside:
+        return f"{where} can neither start a task nor stop one, so a deployment never ends."
+    does = [f"stops {first} of {nodes} nodes before any new one runs"] if first else []
+    if beside and services[0].static:
+        twins = f"starts a twin beside {beside} of {nodes} nodes, under the same id"
+        risk = "The twins can form an empty cluster, and then ECS stops the nodes with the data"
+        return f"{where} {', and '.join([*does, twins])}. {risk}."
+    if beside:
+        does.append(f"stops {beside} of {nodes} nodes once as many new tasks run, voting or not")
+    needed = quorum(voters)
+    result = f"The quorum takes {needed} of {voters} voters, so it is lost"
+    if voters - first - beside >= needed:
+        result += " if ECS goes on before a new node votes, or if the version crashes later"
+    return f"{where} {', and '.join(does)}. {result}."
 
 
 def complaints(findings: Mapping[str, Finding]) -> list[str]:

@@ -16,7 +16,7 @@ from quorumshift.domain.rolling.identity import Identity
 from quorumshift.domain.rolling.record import Record, Status, id_for
 from quorumshift.domain.rolling.services import ServiceTasks, unsettled, why_twins
 from quorumshift.domain.text import and_list
-from quorumshift.engines.rolling.fitness import judge
+from quorumshift.engines.rolling.fitness import judge, without_guard
 from quorumshift.engines.rolling.records import RollingDeployments
 from quorumshift.engines.rolling.starting import FOLLOW, LOOKS_BACK, revisions_beside, why_unfit
 from quorumshift.ports.deployments import Hold
@@ -107,6 +107,10 @@ class FleetReader:
         return complaints(
             {one.name: found for one in services for found in judge(settings, one.described, None)}
         )
+
+    def unguarded(self) -> str:
+        services = (one.described for one in self._fleet.services())
+        return without_guard(self._deployments.settings, services)
 
     def refusals(self, revision: str, image: str) -> list[str]:
         services = self._fleet.services()

@@ -22,7 +22,8 @@ _WAIT = "fargateTaskRetirementWaitPeriod"
 
 
 class RollingNeeds(EngineNeeds):
-    without_cdk = "Terraform"
+    not_yet = "not installed yet: run `quorumshift install`"
+    without_cdk = "`quorumshift install` and Terraform"
 
     def judge_cluster(
         self, checks: Checklist, expected: Expected, cluster: ClusterObservation

@@ -5,14 +5,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
 from quorumshift.adapters.aws.ecs.instances import host_ports
 from quorumshift.config.keys import STATIC
 from quorumshift.domain.cluster.policy import Finding
-from quorumshift.domain.deployment.percentages import Percentages
+from quorumshift.domain.deployment.percentages import Percentages, unguarded_text
 from quorumshift.domain.request.images import lacking
 
 if TYPE_CHECKING:
@@ -126,6 +126,11 @@ def safer_percentages(settings: Settings, service: Json) -> dict[str, Any]:
     if not settings.services:
         service = {**service, "desiredCount": max(int(service["desiredCount"]), _FEWEST_NODES)}
     return _percentages(settings, service, automatic).correction()
+
+
+def without_guard(settings: Settings, services: Iterable[Json]) -> str:
+    """Say what ECS would do to these services at their next deployment."""
+    return unguarded_text([_percentages(settings, one, votes_by_itself=False) for one in services])
 
 
 def _percentages(settings: Settings, service: Json, votes_by_itself: bool) -> Percentages:

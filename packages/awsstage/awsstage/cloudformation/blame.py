@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Any
 
+from awsstage.cloudformation.stack_events import add_event
 from awsstage.core.loud import NotStaged, Refused
 
 
@@ -15,8 +17,11 @@ class CreationFailed(Refused):
 
 
 @contextmanager
-def blame(logical_id: str, kind: str) -> Iterator[None]:
-    """Name the resource that something went wrong with; the innermost, for they nest."""
+def blame(
+    logical_id: str, kind: str, resources: Any, operation: str, physical_id: str = ""
+) -> Iterator[None]:
+    """Add the event of an operation on a resource. If it fails, name the resource: the innermost,
+    for they nest. ``resources``: moto's map of the stack."""
     try:
         yield
     except CreationFailed:
@@ -29,4 +34,6 @@ def blame(logical_id: str, kind: str) -> Iterator[None]:
         raise blamed from error
     except Exception as error:
         said = getattr(error, "message", None) or str(error) or type(error).__name__
+        add_event(resources, logical_id, kind, f"{operation}_FAILED", physical_id, said)
         raise CreationFailed(f"{logical_id} ({kind}): {said}") from error
+    add_event(resources, logical_id, kind, f"{operation}_COMPLETE", physical_id)

@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from awsstage.cloudformation import custom, update
+from awsstage.cloudformation import custom, operations, update
 from awsstage.cloudformation.blame import CreationFailed, blame
 from awsstage.cloudformation.kinds import MADE, NATIVE, RECORDED, Kind
 from awsstage.cloudformation.shapes import parameters
@@ -42,6 +42,7 @@ class CloudFormationEngine:
         _patch_reading()
         _patch_keys()
         update.install(self.world)
+        operations.install(self.world)
 
     def start(self) -> None:
         """Nothing of its own runs."""
@@ -134,7 +135,7 @@ def _patch_creation(parsing: Any) -> None:
         account_id: str,
         region_name: str,
     ) -> Any:
-        with blame(logical_id, resource_json["Type"]):
+        with blame(logical_id, resource_json["Type"], resources_map, "CREATE"):
             made = create(logical_id, resource_json, resources_map, account_id, region_name)
         if blocks := resource_json.get("Properties", {}).get("PublicAccessBlockConfiguration"):
             from moto.s3.models import s3_backends  # its bucket does not read this property

@@ -10,6 +10,7 @@ from typing import Any
 
 from awsstage.cloudformation import custom
 from awsstage.cloudformation.blame import blame
+from awsstage.cloudformation.stack_events import add_event
 from awsstage.core.loud import NotStaged
 from awsstage.core.world import World
 
@@ -17,27 +18,35 @@ Properties = dict[str, Any]
 Removal = Callable[[World, str, Properties], object]
 """Takes the physical id and the properties."""
 
-_RETAINED = ("Retain", "RetainExceptOnCreate")
 
-
-def remove(world: World, resources: Any, described: Properties, names: Iterable[str]) -> None:
+def remove(
+    world: World,
+    resources: Any,
+    described: Properties,
+    names: Iterable[str],
+    *,
+    never_worked: bool = False,
+) -> None:
     """Remove the resources with these logical ids, in this order. ``resources``: moto's map of the
-    stack. ``described``: the part ``Resources`` of the template that had them."""
+    stack. ``described``: the part ``Resources`` of the template that had them.
+    ``never_worked``: the stack's creation has failed."""
     from moto.cloudformation import parsing
 
     # All references are resolved while their resources exist.
     parsed = {name: parsing.parse_resource(described[name], resources) for name in names}
     for name, (_, resource, kind) in parsed.items():
-        if described[name].get("DeletionPolicy") not in _RETAINED and kind not in _UNHEEDED:
-            if kind not in _REMOVALS and kind != custom.TYPE:
-                raise NotStaged(f"{name} ({kind}): its removal; see {__name__}")
-            physical_id = getattr(resources[name], "physical_resource_id", "")  # a rule has none
-            given = resource["Properties"]
-            with blame(name, kind):
+        physical_id = getattr(resources[name], "physical_resource_id", "")  # a rule has none
+        policy, given = described[name].get("DeletionPolicy"), resource["Properties"]
+        if policy == "Retain" or (policy == "RetainExceptOnCreate" and not never_worked):
+            add_event(resources, name, kind, "DELETE_SKIPPED", physical_id)
+        else:
+            with blame(name, kind, resources, "DELETE", physical_id):
                 if kind == custom.TYPE:
                     custom.delete(world, resources["AWS::StackId"], name, physical_id, given)
-                else:
+                elif kind in _REMOVALS:
                     _REMOVALS[kind](world, physical_id, given)
+                elif kind not in _UNHEEDED:
+                    raise NotStaged(f"its removal; see {__name__}")
         del resources._parsed_resources[name]
 
 

@@ -19,9 +19,10 @@ from awsstage.cloudformation import custom, prepare
 from awsstage.cloudformation.blame import blame
 from awsstage.cloudformation.removal import remove
 from awsstage.cloudformation.shapes import parameters
+from awsstage.cloudformation.stack_events import stacks
 from awsstage.core.loud import NotStaged, Refused
 from awsstage.core.patching import replace
-from awsstage.core.world import ACCOUNT, REGION, World
+from awsstage.core.world import World
 
 Properties = dict[str, Any]
 
@@ -54,11 +55,11 @@ def install(world: World) -> None:
             if not differs:
                 continue
             _, described, kind = parsing.parse_resource(after[name], self)
-            if kind != custom.TYPE:
-                _change(world, name, kind, made.physical_resource_id, differs, described)
-                continue
-            old = parsing.parse_resource(before[name], self)[1]["Properties"]
-            with blame(name, kind):
+            with blame(name, kind, self, "UPDATE"):
+                if kind != custom.TYPE:
+                    _change(world, kind, made.physical_resource_id, differs, described)
+                    continue
+                old = parsing.parse_resource(before[name], self)[1]["Properties"]
                 made.physical_resource_id = custom.update(
                     world, name, made.physical_resource_id, old, described["Properties"]
                 )
@@ -77,12 +78,12 @@ def install(world: World) -> None:
             self._template, self._resource_json_map = was, before
             raise
         gone = [name for name in self._parsed_resources if name in changed["Remove"]]
-        stack = next(one for one in _stacks() if one.resource_map is self)
+        stack = next(one for one in stacks() if one.resource_map is self)
         stack.status = "UPDATE_COMPLETE_CLEANUP_IN_PROGRESS"
         remove(world, self, before, reversed(gone))  # each was made after what it needs
 
     def delete_stack(self: Any, name_or_stack_id: str) -> None:
-        for stack in [one for one in _stacks() if name_or_stack_id in (one.name, one.stack_id)]:
+        for stack in [one for one in stacks() if name_or_stack_id in (one.name, one.stack_id)]:
             _keep_exports(_exported(stack.template_dict))
             exports, resources = stack.exports, stack.resource_map
             left = [
@@ -90,9 +91,12 @@ def install(world: World) -> None:
                 for name in reversed(_in_order(resources._resource_json_map))
                 if name in resources._parsed_resources
             ]
-            stack.status = "DELETE_IN_PROGRESS"
+            never_worked, stack.status = stack.status == "CREATE_FAILED", "DELETE_IN_PROGRESS"
+            stack._add_stack_event(stack.status)
             try:
-                remove(world, resources, resources._resource_json_map, left)
+                remove(
+                    world, resources, resources._resource_json_map, left, never_worked=never_worked
+                )
             except Exception as error:
                 stack.status = "DELETE_FAILED"
                 stack._add_stack_event(stack.status, resource_status_reason=str(error))
@@ -102,6 +106,7 @@ def install(world: World) -> None:
             self.deleted_stacks[stack.stack_id] = self.stacks.pop(stack.stack_id)
             for export in exports:
                 del self.exports[export.name]
+            stack._add_stack_event(stack.status)
 
     def checked(
         self: Any, template: str, role_arn: Any = None, parameters: Any = None, tags: Any = None
@@ -123,16 +128,10 @@ def install(world: World) -> None:
     change = replace(Stack, "update", checked, names)
 
 
-def _stacks() -> list[Any]:
-    from moto.cloudformation.models import cloudformation_backends
-
-    return list(cloudformation_backends[ACCOUNT][REGION].stacks.values())
-
-
 def _keep_exports(names: set[str]) -> None:
     """Raise :class:`UpdateRefused` if a stack imports one of these."""
     for name in names:
-        for other in _stacks():
+        for other in stacks():
             if {"Fn::ImportValue": name} in _parts(other.template_dict):
                 raise UpdateRefused(
                     f"Export {name} cannot be deleted as it is in use by {other.name}"
@@ -176,18 +175,17 @@ def _differing(before: Properties, after: Properties) -> set[str]:
 
 
 def _change(
-    world: World, name: str, kind: str, physical_id: str, differs: set[str], described: Properties
+    world: World, kind: str, physical_id: str, differs: set[str], described: Properties
 ) -> None:
     """``differs``: the names of the properties that do. ``described``: the resource as it should
     be."""
     known, act = _CHANGES.get(kind, (frozenset(), None))
     if others := differs - known:
-        raise NotStaged(f"{name} ({kind}): another {', '.join(sorted(others))}; see {__name__}")
+        raise NotStaged(f"another {', '.join(sorted(others))}; see {__name__}")
     if act:
         after = described["Properties"]
         sent = after.keys() if kind in _SENT_WHOLE else differs
-        with blame(name, kind):
-            act(world, physical_id, {key: after.get(key) for key in sent})
+        act(world, physical_id, {key: after.get(key) for key in sent})
 
 
 def _change_function(world: World, name: str, changed: Properties) -> None:

@@ -6,6 +6,7 @@ by their names in Cloud Map, and their data are on EFS, so a node comes back und
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -21,7 +22,7 @@ _VOLUME = "/srv"
 
 
 def create_network(world: World) -> Network:
-    """Create a VPC with three zones, a security group and an execution role."""
+    """Create a VPC with three zones, a way out, a security group and an execution role."""
     from moto.moto_api._internal import mock_random
 
     ec2 = world.client("ec2")
@@ -38,8 +39,30 @@ def create_network(world: World) -> Network:
         group = ec2.create_security_group(GroupName="nodes", Description="etcd", VpcId=vpc)
     finally:
         mock_random.seed()
-    role = world.client("iam").create_role(RoleName="execution", AssumeRolePolicyDocument="{}")
+    each_other = {"IpProtocol": "-1", "UserIdGroupPairs": [{"GroupId": group["GroupId"]}]}
+    ec2.authorize_security_group_ingress(GroupId=group["GroupId"], IpPermissions=[each_other])
+    _create_way_out(ec2, vpc, subnets)
+    tasks = {"Service": "ecs-tasks.amazonaws.com"}
+    trust = {"Statement": [{"Effect": "Allow", "Principal": tasks, "Action": "sts:AssumeRole"}]}
+    role = world.client("iam").create_role(
+        RoleName="execution", AssumeRolePolicyDocument=json.dumps(trust)
+    )
     return Network(vpc, subnets, group["GroupId"], role["Role"]["Arn"])
+
+
+def _create_way_out(ec2: Any, vpc: str, subnets: Sequence[str]) -> None:
+    """A NAT gateway in a public subnet. No packet takes it, but ``doctor`` reads the routes."""
+    public = ec2.create_subnet(VpcId=vpc, CidrBlock="10.0.255.0/24")["Subnet"]["SubnetId"]
+    internet = ec2.create_internet_gateway()["InternetGateway"]["InternetGatewayId"]
+    ec2.attach_internet_gateway(InternetGatewayId=internet, VpcId=vpc)
+    address = ec2.allocate_address(Domain="vpc")["AllocationId"]
+    nat = ec2.create_nat_gateway(SubnetId=public, AllocationId=address)["NatGateway"]
+    ways = (((public,), {"GatewayId": internet}), (subnets, {"NatGatewayId": nat["NatGatewayId"]}))
+    for some, target in ways:
+        table = ec2.create_route_table(VpcId=vpc)["RouteTable"]["RouteTableId"]
+        ec2.create_route(RouteTableId=table, DestinationCidrBlock="0.0.0.0/0", **target)
+        for subnet in some:
+            ec2.associate_route_table(RouteTableId=table, SubnetId=subnet)
 
 
 @dataclass(frozen=True, slots=True)

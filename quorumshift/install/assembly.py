@@ -1,0 +1,69 @@
+"""Reads the stacks of a cloud assembly, and frees them from ``cdk bootstrap``.
+
+The CDK's templates expect their packages in the bootstrap's bucket. These take a bucket's name as a
+parameter instead. An object's key is the hash of its content, so a new package makes a new
+template, and an old one stays in place for a rollback.
+"""
+
+from __future__ import annotations
+
+import graphlib
+import hashlib
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+Json = dict[str, Any]
+
+BUCKET = "AssetBucket"
+"""The parameter that names the bucket with the packages."""
+
+
+@dataclass(frozen=True, slots=True)
+class Stack:
+    """``objects``: what the bucket must hold, by key. ``key``: that of the template.
+    ``protected``: whether it has termination protection."""
+
+    name: str
+    template: Json
+    key: str
+    objects: Mapping[str, bytes]
+    tags: Mapping[str, str]
+    protected: bool
+
+
+def stacks_of(assembly: Path) -> list[Stack]:
+    """Return the stacks, each after those that it needs."""
+    artifacts = _read(assembly / "manifest.json")["artifacts"]
+    needs = {name: one.get("dependencies", ()) for name, one in artifacts.items()}
+    return [
+        _stack(assembly, name, artifacts[name]["properties"])
+        for name in graphlib.TopologicalSorter(needs).static_order()
+        if artifacts[name]["type"] == "aws:cloudformation:stack"
+    ]
+
+
+def _stack(assembly: Path, name: str, properties: Json) -> Stack:
+    file, objects, buckets = properties["templateFile"], {}, []
+    for asset in _read(assembly / f"{name}.assets.json")["files"].values():
+        (destination,) = asset["destinations"].values()
+        if (source := asset["source"]["path"]) != file:
+            objects[destination["objectKey"]] = (assembly / source).read_bytes()
+            buckets.append({"Fn::Sub": destination["bucketName"]})
+    template = json.loads(
+        (assembly / file).read_bytes(),
+        object_hook=lambda value: {"Ref": BUCKET} if value in buckets else value,
+    )
+    del template["Parameters"]["BootstrapVersion"], template["Rules"]["CheckBootstrapVersion"]
+    template["Parameters"][BUCKET] = {"Type": "String"}
+    template = {section: value for section, value in template.items() if value}
+    text = json.dumps(template, separators=(",", ":")).encode()
+    key = f"{hashlib.sha256(text).hexdigest()}.json"
+    protected = bool(properties.get("terminationProtection"))
+    return Stack(name, template, key, {**objects, key: text}, properties["tags"], protected)
+
+
+def _read(file: Path) -> Json:
+    return json.loads(file.read_bytes())

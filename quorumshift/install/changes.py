@@ -1,0 +1,69 @@
+"""What ``install`` and ``uninstall`` do to the stacks, as their JSON and as text."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+
+from quorumshift.report.wrapping import folded
+
+
+class Action(StrEnum):
+    """What happens to a resource. ``replace``: CloudFormation does or may create another one."""
+
+    ADD = "add"
+    MODIFY = "modify"
+    REPLACE = "replace"
+    REMOVE = "remove"
+
+
+@dataclass(frozen=True, slots=True)
+class ResourceChange:
+    """One resource that changes.
+
+    ``stack``: the name of its stack.
+    ``action``: what happens to it.
+    ``resource``: its logical id.
+    ``type``: its type in CloudFormation.
+    """
+
+    stack: str
+    action: Action
+    resource: str
+    type: str
+
+
+class StackEnding(StrEnum):
+    """How ``install`` or ``uninstall`` has ended.
+
+    ``done``: the stacks were changed.
+    ``unchanged``: there was nothing to do.
+    ``previewed``: it was a dry run.
+    ``refused``: nothing was changed, for a check that fails or because you said no.
+    """
+
+    DONE = "done"
+    UNCHANGED = "unchanged"
+    PREVIEWED = "previewed"
+    REFUSED = "refused"
+
+
+def changes_text(changes: Sequence[ResourceChange], width: int) -> str:
+    """For each stack and action a count by type. A resource that goes or is replaced while its
+    stack stays is named, because it may hold data."""
+    lines = []
+    for stack in dict.fromkeys(one.stack for one in changes):
+        its = [one for one in changes if one.stack == stack]
+        whole = all(one.action is Action.REMOVE for one in its)
+        lines.append(f"stack {stack}")
+        for action in Action:
+            some = [one for one in its if one.action is action]
+            counts = Counter(one.type.removeprefix("AWS::") for one in some)
+            words = [f"{count} {kind}" for kind, count in sorted(counts.items())]
+            if action in (Action.REPLACE, Action.REMOVE) and not whole:
+                words = [f"{one.resource} ({one.type})" for one in some]
+            if some:
+                lines += folded(f"  {action:<8} ", ", ".join(words), width)
+    return "\n".join(lines)

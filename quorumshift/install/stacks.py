@@ -1,0 +1,249 @@
+"""Creates, updates and deletes stacks, and follows each operation by its events."""
+
+from __future__ import annotations
+
+import contextlib
+import uuid
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from itertools import takewhile
+from typing import Any
+
+from botocore.exceptions import ClientError
+
+from quorumshift.adapters.aws.client import code, every
+from quorumshift.domain.errors import QuorumshiftError, Transient
+from quorumshift.install.assembly import BUCKET, Json, Stack
+from quorumshift.install.bucket import PackageBucket
+from quorumshift.install.changes import Action, ResourceChange
+from quorumshift.ports.system import Clock
+
+PAUSE_SECONDS = 2.0
+_SILENT_SECONDS = 300.0
+"""For how long CloudFormation may fail to answer while it works."""
+_BUSY = "_IN_PROGRESS"
+_NEVER_WORKED = ("CREATE_FAILED", "ROLLBACK_COMPLETE", "ROLLBACK_FAILED", "REVIEW_IN_PROGRESS")
+_NO_CHANGES = ("didn't contain changes", "No updates are to be performed")
+_WAYS_OUT = {
+    "DELETE_COMPLETE": "Nothing of it is left",
+    "UPDATE_ROLLBACK_COMPLETE": "It is as it was before",
+    "UPDATE_ROLLBACK_FAILED": "Run `aws cloudformation continue-update-rollback` for it",
+    "DELETE_FAILED": "Mend that, and run `quorumshift uninstall`",
+}
+
+
+class StackFailed(QuorumshiftError):
+    """CloudFormation could not do it. The message names the resource and its cause."""
+
+
+@dataclass(frozen=True, slots=True)
+class Existing:
+    """A stack as CloudFormation describes it. ``bucket``: that of its packages, unless the CDK has
+    deployed it."""
+
+    id: str
+    name: str
+    status: str
+    description: str
+    bucket: str
+    protected: bool
+
+    @property
+    def works(self) -> bool:
+        """Whether its creation has ever succeeded."""
+        return self.status not in _NEVER_WORKED
+
+
+@dataclass(frozen=True, slots=True)
+class Prepared:
+    """What would happen to a stack. ``change_set``: its id; empty: the stack is new."""
+
+    stack: Stack
+    changes: tuple[ResourceChange, ...]
+    change_set: str = ""
+
+
+class Stacks:
+    """CloudFormation in one account and region. ``tell`` shows progress."""
+
+    def __init__(
+        self, client: Any, bucket: PackageBucket, clock: Clock, tell: Callable[[str], None]
+    ) -> None:
+        self._client, self._bucket, self._clock, self._tell = client, bucket, clock, tell
+
+    def find(self, name: str) -> Existing | None:
+        """Describe a stack, after an operation that is under way has ended."""
+        found = self._describe(name)
+        if found and found.works and found.status.endswith(_BUSY):
+            self._tell(f"{name} is {found.status}; waiting for that to end")
+            while (found := self._describe(name)) and found.status.endswith(_BUSY):
+                self._clock.sleep(PAUSE_SECONDS)
+        return found
+
+    def _describe(self, name: str) -> Existing | None:
+        try:
+            (one,) = self._client.describe_stacks(StackName=name)["Stacks"]
+        except ClientError as error:
+            if code(error) == "ValidationError":  # which means that there is none
+                return None
+            raise
+        given = {each["ParameterKey"]: each["ParameterValue"] for each in one.get("Parameters", ())}
+        return Existing(
+            one["StackId"],
+            name,
+            one["StackStatus"],
+            one.get("Description", ""),
+            given.get(BUCKET, ""),
+            bool(one.get("EnableTerminationProtection")),
+        )
+
+    @contextlib.contextmanager
+    def prepared(self, stack: Stack, existing: Existing | None) -> Iterator[Prepared | None]:
+        """Yield what would change; ``None``: nothing. A new stack needs no call for that. A change
+        set that was not executed is deleted afterwards."""
+        if not (existing and existing.works):
+            resources = stack.template["Resources"].items()
+            added = (
+                ResourceChange(stack.name, Action.ADD, id_, one["Type"]) for id_, one in resources
+            )
+            yield Prepared(stack, tuple(added))
+            return
+        name = f"quorumshift-{uuid.uuid4().hex}"
+        made = self._client.create_change_set(
+            ChangeSetName=name, ChangeSetType="UPDATE", **self._uploaded(stack)
+        )
+        which = {"ChangeSetName": made["Id"]}
+        try:
+            yield self._read_change_set(stack, made["Id"])
+        finally:
+            with contextlib.suppress(ClientError, Transient):  # an executed one cannot be deleted
+                self._client.delete_change_set(**which)
+
+    def _read_change_set(self, stack: Stack, id_: str) -> Prepared | None:
+        describe = self._client.describe_change_set
+        while (found := describe(ChangeSetName=id_))["Status"].endswith((_BUSY, "_PENDING")):
+            self._clock.sleep(PAUSE_SECONDS)
+        if found["Status"] == "FAILED":
+            why = str(found.get("StatusReason"))
+            if any(words in why for words in _NO_CHANGES):
+                return None
+            raise StackFailed(f"the stack {stack.name} cannot be updated: {why}")
+        each = every(describe, "Changes", "NextToken", optional=True, ChangeSetName=id_)
+        return Prepared(
+            stack, tuple(_change(stack.name, one["ResourceChange"]) for one in each), id_
+        )
+
+    def apply(self, prepared: Prepared) -> None:
+        """Create or update the stack. A creation that fails is deleted, and an update is rolled
+        back. Raises :class:`StackFailed`."""
+        stack, count = prepared.stack, len(prepared.changes)
+        existing = self.find(stack.name)
+        if existing and prepared.change_set:
+            since = self._last_event(existing.id)
+            self._client.execute_change_set(ChangeSetName=prepared.change_set)
+            self._follow(existing.id, stack.name, "UPDATE", count, since)
+        else:
+            if existing and not existing.works:  # such a stack can only be deleted
+                self.delete(existing)
+            made = self._client.create_stack(OnFailure="DELETE", **self._uploaded(stack))
+            self._follow(made["StackId"], stack.name, "CREATE", count, "")
+        if stack.protected:  # not before: it would keep a failed creation from being deleted
+            self._protect(stack.name, protected=True)
+
+    def resources(self, existing: Existing) -> tuple[ResourceChange, ...]:
+        """List what a deletion would remove."""
+        listing = self._client.list_stack_resources
+        found = every(listing, "StackResourceSummaries", "NextToken", StackName=existing.id)
+        return tuple(_change(existing.name, {**one, "Action": "Remove"}) for one in found)
+
+    def delete(self, existing: Existing) -> list[str]:
+        """Delete a stack, and return the resources that it keeps. Raises :class:`StackFailed`."""
+        count, since = len(self.resources(existing)), self._last_event(existing.id)
+        if existing.protected:
+            self._protect(existing.name, protected=False)
+        self._client.delete_stack(StackName=existing.id)
+        events = self._follow(existing.id, existing.name, "DELETE", count, since)
+        kept = (one for one in events if one["ResourceStatus"] == "DELETE_SKIPPED")
+        return [f"{one['PhysicalResourceId']} ({one['ResourceType']})" for one in kept]
+
+    def _protect(self, name: str, *, protected: bool) -> None:
+        self._client.update_termination_protection(
+            StackName=name, EnableTerminationProtection=protected
+        )
+
+    def _uploaded(self, stack: Stack) -> Json:
+        """Upload the stack's objects, and return the parameters of a call that uses them."""
+        self._bucket.put(stack.objects)
+        return {
+            "StackName": stack.name,
+            "TemplateURL": self._bucket.url(stack.key),
+            "Parameters": [{"ParameterKey": BUCKET, "ParameterValue": self._bucket.name}],
+            "Tags": [{"Key": key, "Value": value} for key, value in stack.tags.items()],
+            "Capabilities": ["CAPABILITY_NAMED_IAM"],
+        }
+
+    def _events(self, id_: str) -> Iterator[Json]:
+        """The newest first."""
+        return every(self._client.describe_stack_events, "StackEvents", "NextToken", StackName=id_)
+
+    def _last_event(self, id_: str) -> str:
+        return next((str(one["EventId"]) for one in self._events(id_)), "")
+
+    def _follow(self, id_: str, name: str, operation: str, count: int, since: str) -> list[Json]:
+        """Show the events after ``since`` until the operation ends, and return them."""
+        events: list[Json] = []
+        done: set[str] = set()
+        for event in self._coming(id_, since):
+            events.append(event)
+            status, resource = event["ResourceStatus"], event["LogicalResourceId"]
+            if event.get("PhysicalResourceId") == id_:
+                self._tell(f"{name}: {status}")
+                if status == f"{operation}_COMPLETE":
+                    break
+                if _is_the_end(operation, status):
+                    raise StackFailed(_failure(name, status, events))
+            elif status.endswith("_FAILED"):
+                self._tell(f"  {resource}: {status}: {event.get('ResourceStatusReason', '')}")
+            elif status == f"{operation}_COMPLETE" and resource not in done:
+                done.add(resource)
+                self._tell(f"  {len(done):>2} of {max(count, len(done))}  {resource}")
+        return events
+
+    def _coming(self, id_: str, since: str) -> Iterator[Json]:
+        """Yield each new event, the oldest first, without end."""
+        answered = self._clock.now()
+        while True:
+            try:
+                new = list(
+                    takewhile(lambda one, last=since: one["EventId"] != last, self._events(id_))
+                )
+                answered = self._clock.now()
+            except Transient:
+                if self._clock.now() > answered + _SILENT_SECONDS:
+                    raise
+                new = []
+            yield from reversed(new)
+            since = new[0]["EventId"] if new else since
+            self._clock.sleep(PAUSE_SECONDS)
+
+
+def _is_the_end(operation: str, status: str) -> bool:
+    """After a failure CloudFormation goes on, with a deletion or a rollback."""
+    return not status.endswith(_BUSY) and (operation, status) != ("CREATE", "CREATE_FAILED")
+
+
+def _change(stack: str, given: Json) -> ResourceChange:
+    action = {"Add": Action.ADD, "Remove": Action.REMOVE}.get(given["Action"], Action.MODIFY)
+    if given.get("Replacement") in ("True", "Conditional"):
+        action = Action.REPLACE
+    return ResourceChange(stack, action, given["LogicalResourceId"], given["ResourceType"])
+
+
+def _failure(name: str, status: str, events: list[Json]) -> str:
+    """The first resource that failed is the cause; CloudFormation then cancels the others."""
+    failed = (one for one in events if one["ResourceStatus"].endswith("_FAILED"))
+    reasoned = (one for one in events[1:] if one.get("ResourceStatusReason"))
+    first = next(failed, None) or next(reasoned, events[-1])
+    why = str(first.get("ResourceStatusReason") or "no reason was given").rstrip(". ")
+    cause = f"{first['LogicalResourceId']} ({first['ResourceType']}) failed: {why}"
+    return f"{cause}. The stack {name} is {status}. {_WAYS_OUT.get(status, 'Run this again')}"

@@ -1,0 +1,68 @@
+"""The three answers with which ``status`` begins: is there a quorum, how many more nodes may fail,
+and what to type now. Text and JSON both take them from here."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from quorumshift.domain.cluster.health import Decision
+from quorumshift.domain.data import table
+from quorumshift.domain.recovery.gaps import QUORUM_LOST
+
+Status = Mapping[str, Any]
+
+
+def answers(found: Status) -> dict[str, Any]:
+    """Return the keys ``quorum``, ``tolerance`` and ``next`` for the rest of a status."""
+    evidence = table(table(found, "cluster"), "evidence")
+    tolerance, quorum = evidence.get("tolerance"), None
+    if any(gap["code"] == QUORUM_LOST for gap in found.get("gaps", ())):
+        quorum = False
+    elif evidence.get("leader") and isinstance(tolerance, int) and tolerance >= 0:
+        quorum = True
+    return {
+        "quorum": quorum,
+        "tolerance": tolerance if quorum else None,
+        "next": _next(found, quorum),
+    }
+
+
+def answer_rows(found: Status) -> list[tuple[str, str]]:
+    """The same as labelled lines."""
+    said, evidence = answers(found), table(table(found, "cluster"), "evidence")
+    healthy, voters = (len(evidence.get(key) or ()) for key in ("healthy", "voters"))
+    if said["quorum"]:
+        quorum = f"yes: {healthy} of {voters} voters are healthy, and it takes {evidence['quorum']}"
+        spare = {0: "NO more node", 1: "1 more node"}.get(n := said["tolerance"], f"{n} more nodes")
+        tolerance = f"{spare} may fail"
+    elif said["quorum"] is False:
+        quorum, tolerance = "NO: the cluster takes no writes", "none"
+    else:
+        why = "no leader is confirmed" if evidence else "the cluster cannot be observed"
+        quorum, tolerance = f"unknown: {why}", "unknown"
+    return [("quorum", quorum), ("tolerance", tolerance), ("next", said["next"])]
+
+
+def _next(found: Status, quorum: bool | None) -> str:
+    """The most urgent thing first."""
+    execution, deployment = table(found, "execution"), table(found, "deployment")
+    if found["cluster"] is None:
+        return "run `quorumshift doctor`"
+    if quorum is False:
+        return "stop no task, and run `quorumshift recover`; it asks before it acts"
+    if found.get("hold") and not execution:
+        return str(found["hold"]["ways"])
+    if deployment.get("waits"):
+        return "run `quorumshift approve` or `quorumshift reject`"
+    if execution:
+        return "nothing; `quorumshift watch` follows the deployment"
+    if found.get("gaps"):
+        return str(found["gaps"][0]["fix"])
+    if deployment:
+        return "nothing; a deployment is under way"
+    if found["cluster"]["decision"] != Decision.PROCEED:
+        return "run `quorumshift verify`, and deploy nothing until it passes"
+    if table(found, "due").get("rule"):
+        return "read `due` below: some nodes must be replaced"
+    return "read `risk` below before you deploy" if found.get("risk") else "nothing"
