@@ -106,7 +106,10 @@ class Guard:
             if poll.meaning != WAIT or self.clock.now() >= until:
                 return poll
             is_news = news != (last.memory.left, last.checks, last.phase)
-            if pause and is_news and poll.early < _MOST_EARLY:
+            # If the execution is stopped now, no next poll would remove the released member.
+            released = any(one.kind is StepKind.RELEASE for one in poll.steps[-1:])
+            may_end = pause and not (released and self.limits.managed)
+            if may_end and is_news and poll.early < _MOST_EARLY:
                 return replace(poll, early=poll.early + 1)
             self.clock.sleep(pause)
 

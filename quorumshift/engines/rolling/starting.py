@@ -17,7 +17,7 @@ from quorumshift.domain.maintenance.plan import DUE
 from quorumshift.domain.request.request import CURRENT, PREVIOUS, REPLACE, Request
 from quorumshift.domain.rolling.record import LAG_SECONDS, Record, Services, id_for
 from quorumshift.domain.rolling.rules import Due
-from quorumshift.domain.rolling.services import unsettled
+from quorumshift.domain.rolling.services import Target, unsettled
 from quorumshift.domain.text import and_list
 from quorumshift.engines.rolling.fitness import judge
 
@@ -118,6 +118,9 @@ def new_record(
         before |= _replaced_unseen(deployments, services, last)
     bad = open_.bad if open_ and is_automatic(state) else ()
     moving = unsettled(services) if foreign else {}
+    if foreign and open_ and any(one.id not in bad for one in moving.values()):
+        moving |= (kept := _left_unproven(services, open_))
+        bad = tuple(one for one in bad if one not in {each.id for each in kept.values()})
     targets = {name: one for name, one in moving.items() if one.id not in bad}
     all_back = all(one.revision == before[name] for name, one in targets.items())
     after_bad = bool(open_ and open_.bad and targets)
@@ -177,6 +180,13 @@ def _replaced_unseen(
     if not known or (last and last.began > known.revisions_at):
         return {}
     return {one.name: known.revisions.get(one.name, one.serving) for one in done}
+
+
+def _left_unproven(services: Services, open_: Record) -> dict[str, Target]:
+    """Service → its deployment, if it has stayed on the version of an unfinished one while others
+    go on. Its node must prove that version before another one is released."""
+    settled = (one for one in services if not one.replaced and not open_.is_back(one))
+    return {one.name: one.primary for one in settled if one.primary.id in open_.suspects}
 
 
 def _unproven(

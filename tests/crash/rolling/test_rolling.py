@@ -170,6 +170,20 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
         ("one-more", "outage:logs@200.6+400 few@208.1+9.2", 4, "Deployed"),
         # The rollback set percentages for a desired count of one, and five nodes joined at once.
         ("joining,outside", "bad:hangs@0+180 few@195.8+157.3#1", 5, "RolledBack"),
+        # The execution was stopped between a release and the removal of that member.
+        (
+            "each-joining,outside,deaf",
+            "update@1049.1 checks@0 stop:deploy@946.7#3",
+            3,
+            "ABORTED Deployed",
+        ),
+        # One service stayed on the bad version, and the rollback of the others went on beside it.
+        (
+            "each-stop-first,outside",
+            "bad:voter@0+60 revert@48.8 stop:deployment@54.6#5 stop:deploy@57.6#1",
+            3,
+            "ABORTED RolledBack",
+        ),
         # Two successors had no lock when the version was reverted.
         (
             "static,outside,deaf",
