@@ -23,6 +23,7 @@ from benchmarks import (
     browser,
     calls,
     copies,
+    cost,
     faults,
     handover,
     imports,
@@ -315,6 +316,11 @@ def week(_options: argparse.Namespace) -> Section:
     return Section(text, (*seen.wrong, *missed))
 
 
+def costs(_options: argparse.Namespace) -> Section:
+    """What a guard costs at AWS's list prices."""
+    return cost.measure("make bench ARGS='--only cost'")
+
+
 SECTIONS = {
     "rehearse": rehearsals,
     "fresh": fresh,
@@ -337,6 +343,7 @@ SECTIONS = {
     "servers": stock_servers,
     "bad-versions": bad_days,
     "week": week,
+    "cost": costs,
 }
 
 

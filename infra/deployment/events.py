@@ -6,7 +6,7 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from aws_cdk import Duration
+from aws_cdk import Duration, Stack
 from aws_cdk import aws_events as events
 from aws_cdk import aws_events_targets as targets
 from aws_cdk import aws_iam as iam
@@ -179,6 +179,26 @@ class MaintenanceRules(Construct):
             ),
             targets=[target],
         )
+
+
+def share_permission(function: lambda_.IFunction, arns: Arns, *scopes: Construct) -> None:
+    """Let the rules in these constructs invoke ``function`` by one permission, not one each."""
+    stack = Stack.of(function)
+    shared = lambda_.CfnPermission(
+        stack,
+        "RulesMayInvoke",
+        action="lambda:InvokeFunction",
+        function_name=function.function_arn,
+        principal="events.amazonaws.com",
+        source_arn=stack.format_arn(
+            service="events", resource="rule", resource_name=f"{arns.names.root}-*"
+        ),
+    )
+    for rule in (one for scope in scopes for one in scope.node.children):
+        for own in rule.node.children:
+            if isinstance(own, lambda_.CfnPermission):
+                rule.node.try_remove_child(own.node.id)
+        rule.node.add_dependency(shared)
 
 
 class WatchdogRules(Construct):

@@ -21,6 +21,7 @@ from infra.deployment.events import (
     MaintenanceRules,
     ReconcileRules,
     UndeliveredEvents,
+    share_permission,
 )
 from infra.deployment.functions import Functions, settings_of
 from infra.deployment.image_build import ImageBuild
@@ -95,6 +96,7 @@ class GuardStack(Stack):
             service_events=_SERVICE_EVENTS,
         )
         maintenance = MaintenanceRules(self, arns, by_name[RECONCILE], undelivered)
+        share_permission(by_name[RECONCILE], arns, rules, maintenance)
         schedules = GuardSchedules(self, configuration, arns, by_name[KEEP], undelivered)
         # The schedule fires as soon as it exists (EventBridge Scheduler User Guide, "Rate-based
         # schedules"). The queue's policy names the rules, so they cannot wait for it.

@@ -61,7 +61,7 @@ def _next(found: Status, quorum: bool | None) -> str:
         return str(found["gaps"][0]["fix"])
     if deployment:
         return "nothing; a deployment is under way"
-    if found["cluster"]["decision"] != Decision.PROCEED:
+    if found["cluster"].get("decision") != Decision.PROCEED:
         return "run `quorumshift verify`, and deploy nothing until it passes"
     if table(found, "due").get("rule"):
         return "read `due` below: some nodes must be replaced"

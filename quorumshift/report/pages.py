@@ -149,8 +149,8 @@ def _cluster(found: Mapping[str, Any]) -> str:
     if found["cluster"] is None:
         return f"unknown: {found['trouble']}"
     # A rolling deployment stops a voter on purpose, and nobody should bring that one back.
-    guarded = table(found["execution"] or {}, "nodeByNode").get("waitsFor") and not found["gaps"]
-    if guarded and found["cluster"]["decision"] != Decision.PROCEED:
+    waits = table(found["execution"] or {}, "nodeByNode").get("waitsFor") or found.get("hold")
+    if waits and not found["gaps"] and found["cluster"]["decision"] != Decision.PROCEED:
         return ""
     return " ".join(found["cluster"]["reasons"])
 

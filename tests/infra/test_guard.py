@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
+from fnmatch import fnmatch
 
 import pytest
 
@@ -74,6 +75,24 @@ def test_an_adopted_cluster_gets_one_small_stack_that_defines_nothing_of_the_ser
     foreign = ("ECS", "ElasticLoadBalancingV2", "CodeDeploy", "ApplicationAutoScaling")
     assert [kind for kind in kinds if kind.split("::")[1] in foreign] == []
     assert not kinds["AWS::IAM::Policy"]
+
+
+def test_the_guard_of_a_service_for_each_node_keeps_to_65_resources_and_9_roles():
+    kinds = Counter(one["Type"] for one in guard().resources.values())
+    assert (kinds.total() <= 65, kinds[ROLE] <= 9) == (True, True), kinds
+
+
+@ADOPTED
+def test_one_permission_lets_each_rule_invoke_its_function(keys):
+    template = guard(keys)
+    permissions = template.of("AWS::Lambda::Permission").values()
+    (one,) = (each for each in permissions if each["Principal"] == "events.amazonaws.com")
+    allowed = template.text(one["SourceArn"]).partition(":rule/")[2]
+    rules = template.of("AWS::Events::Rule").values()
+    assert rules
+    for rule in rules:
+        assert fnmatch(rule["Name"], allowed)
+        assert [target["Arn"] for target in rule["Targets"]] == [one["FunctionName"]]
 
 
 def test_the_longest_policies_and_event_patterns_are_within_the_quotas():

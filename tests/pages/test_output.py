@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.adapters.aws.api import refusal
 from tests.cli.test_adoption import run
 from tests.engines.rolling.accounts import RollingAccount
 from tests.engines.rolling.terminal import terminal
@@ -18,6 +19,8 @@ def before_the_guard(lines, folder):
     account = RollingAccount("node-1", "node-2", "node-3")
     for name in account.services:
         account.percentages(name, 100, 200)
+    answers, absent = account._answers(), refusal("ResourceNotFoundException")
+    account._answers = lambda: {**answers, "invoke": absent}
     return [run(account, Path("quorumshift.toml"), *line.split())[1] for line in lines]
 
 
@@ -45,6 +48,7 @@ BAKING = guarded(deploying_for=120)
 SITUATIONS = {
     ("README.md", "Guard a running cluster", "init"): before_the_guard,
     ("README.md", "Guard a running cluster", "status"): BAKING,
+    ("docs/rolling.md", "Guard a running cluster", "init"): before_the_guard,
     ("docs/rolling.md", "Guard a running cluster", "status"): guarded(),
     ("docs/rolling.md", "Deploy", "plan"): guarded(),
     ("docs/rolling.md", "Deploy", "watch"): guarded(deploying_for=1),
@@ -59,6 +63,8 @@ BLOCKS = {
     for one in blocks()
     if one.language == "console"
 }
+INSTALLS = [BLOCKS.pop(place) for place in list(BLOCKS) if place[2] == "install"]
+"""They need a stage: tests/rehearsal/test_rolling_commands.py."""
 
 
 @pytest.mark.parametrize("place", BLOCKS, ids=": ".join)

@@ -13,6 +13,8 @@ from awsstage.testing.service import until
 from quorumshift.config import load
 from quorumshift.config.settings import evidence_group
 from quorumshift_rehearsal.rolling.shapes import SHAPES, alarm_of
+from tests.pages.blocks import is_excerpt, shown
+from tests.pages.test_output import INSTALLS
 from tests.rehearsal.action_runner import Runner
 from tests.rehearsal.stage import SharedStage, Stage, Step, cases
 
@@ -162,7 +164,8 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     assert re.search(r"Evidence\w+ \(AWS::Logs::LogGroup\) failed: .*exists.* Nothing of it", why)
     assert stage.client("lambda").list_functions()["Functions"] == []
     stage.client("logs").delete_log_group(**taken)
-    assert "Guarded: 3 of 3 voters are locked" in stage.run(0, *install, "--yes")[0]
+    printed = stage.run(0, *install, "--yes")[0]
+    assert [is_excerpt(shown(block)[0][1], printed) for block in INSTALLS] == [True, True]
     assert protected(stage) == dict.fromkeys(before, True)
 
     assert stage.json(0, *install, "--yes")["ending"] == "unchanged"

@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from quorumshift.domain.cluster.health import assess
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.data import to_json
+from quorumshift.report.answers import answers
 from quorumshift.report.nodes import node_rows, node_table
 from quorumshift.report.pages import history_page as history
 from quorumshift.report.pages import last_rollback, status_page, verdict_as_text
@@ -32,7 +36,7 @@ FOUND: dict[str, Any] = {
     "deployment": None,
     "execution": None,
     "last": RECORD,
-    "cluster": {"reasons": ["All is well."]},
+    "cluster": {**to_json(assess(fleet(3, 0), Policy())), "reasons": ["All is well."]},
     "tasks": "3 tasks; 3 should vote, 3 do",
     "trouble": "",
 }
@@ -40,6 +44,10 @@ FOUND: dict[str, Any] = {
 
 def test_nothing_is_under_way() -> None:
     assert status_page(FOUND).splitlines() == [
+        "quorum     yes: 3 of 3 voters are healthy, and it takes 2",
+        "tolerance  1 more node may fail",
+        "next       nothing",
+        "",
         "service    app",
         "revision   app:3, app:v1",
         "users      app:3 serves all traffic: 3 healthy targets",
@@ -72,13 +80,30 @@ def test_a_cluster_that_nobody_can_ask() -> None:
     assert page.endswith("cluster    unknown: no reply")
 
 
-def test_the_nodes_stand_below() -> None:
+@pytest.mark.parametrize(
+    ("more", "quorum", "tolerance", "then"),
+    [
+        ({"cluster": None}, None, None, "`quorumshift doctor`"),
+        ({"gaps": [{"code": "quorum-lost"}], "execution": RECORD}, False, None, "recover"),
+        ({"hold": {"ways": "run `quorumshift stop`"}}, True, 1, "`quorumshift stop`"),
+        ({"deployment": {"waits": "before-traffic"}, "execution": RECORD}, True, 1, "approve"),
+        ({"execution": RECORD}, True, 1, "`quorumshift watch`"),
+        ({"gaps": [{"code": "too-few-tasks", "fix": "raise the count"}]}, True, 1, "raise the"),
+        ({"due": {"rule": "approval"}, "risk": "some"}, True, 1, "`due`"),
+    ],
+)
+def test_the_first_three_answers(more, quorum, tolerance, then):
+    said = answers({**FOUND, **more})
+    assert (said["quorum"], said["tolerance"], then in said["next"]) == (quorum, tolerance, True)
+
+
+def test_the_nodes_come_after_the_answers() -> None:
     rows = node_rows(fleet(3, 0, locked="b1 b3"), Policy(), deploying=True)
-    assert status_page(FOUND, rows, 80).splitlines()[-6:] == [
-        "locks      b2 is not locked: during a deployment a locked quorum is enough.",
-        "",
-        *node_table(rows),
-    ]
+    lines = status_page(FOUND, rows, 80).splitlines()
+    assert lines[3:9] == ["", *node_table(rows), ""]
+    assert (
+        lines[-1] == "locks      b2 is not locked: during a deployment a locked quorum is enough."
+    )
 
 
 def test_an_execution_that_has_no_deployment_yet() -> None:

@@ -235,7 +235,7 @@ def test_status_shows_the_gaps(world, monkeypatch):
         )
 
     monkeypatch.setattr(cluster.Cluster, "__init__", made)
-    found, _, _ = status._cluster(w, w.deployments.describe(DEPLOYMENT))
+    found, _, _ = status.look_at_cluster(w, w.deployments.describe(DEPLOYMENT))
     assert [gap["code"] for gap in found["gaps"]] == [f"no-hooks-{DEPLOYMENT}", "too-few-tasks"]
     rest = dict.fromkeys(("service", "deployment", "execution", "last"))
     serving = {"taskDefinition": "sample:11", "image": "", "users": ""}

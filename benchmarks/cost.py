@@ -1,0 +1,101 @@
+"""What a guard costs: its template's resources and its simulated calls, at AWS's list prices.
+
+The prices are those of us-east-1, without any free tier. Calls of ECS and events of AWS are free.
+The few kilobytes of logs and the few messages are left out.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Mapping, Sequence
+
+from benchmarks.page import Section, measured_by, table
+from quorumshift.domain.recovery.periodic import EVERY_SECONDS
+from tests.crash.recording import Invocation
+from tests.crash.rolling.world import FIRST, RollingWorld
+from tests.infra.template import merged
+from tests.sample import FUNCTIONS_OF
+from tests.synthesized import ROLLING, synthesized
+
+MOST_AT_REST = 2.0
+DAY, DAYS = 86_400.0, 30
+PRICES = {
+    "KMS key": 1.0,
+    "alarms": 0.10,
+    "metrics": 0.30,
+    "invocations": 0.20e-6,
+    "GB-seconds": 0.0000166667,
+    "state transitions": 0.025e-3,
+    "traces": 5.0e-6,
+    "dashboard": 3.0,
+}
+"""Dollars for one, and for a month if it stays. An account's first three dashboards are free."""
+_POLLED_METRICS = 3
+"""A deployment reports voters, leader changes and lag. A metric is billed by the hour."""
+_LEAST_SECONDS = 1.0
+"""A simulated invocation has no cold start and computes nothing, so it counts at least so long."""
+
+Counts = Mapping[str, float]
+
+
+class _Counted(RollingWorld):
+    def count(self) -> tuple[Counts, Counts]:
+        """Somebody deploys, and then nothing happens for a day. Returns the counts of each."""
+        with self._wired():
+            self.begin(FIRST, {})
+            self.hub.after(EVERY_SECONDS, self._keep)
+            self.hub.run(lambda: self.first.status == "SUCCEEDED", DAY)
+            deployment, entered = [*self.functions.invocations], self._entered()
+            self.hub.run(lambda: False, DAY)
+            rest = self.functions.invocations[len(deployment) :]
+            self.hub.close()
+        return _used(deployment, entered), _used(rest, self._entered() - entered)
+
+    def _entered(self) -> int:
+        return sum(len(one.states) for one in self.machines.all.values())
+
+
+def _used(invocations: Sequence[Invocation], transitions: int) -> Counts:
+    specs, ended = FUNCTIONS_OF["rolling"], (one for one in invocations if one.ended < math.inf)
+    memory = sum(
+        specs[one.state].memory * max(_LEAST_SECONDS, one.ended - one.began) for one in ended
+    )
+    return {
+        "invocations": len(invocations),
+        "GB-seconds": memory / 1024,
+        "state transitions": transitions,
+        "traces": len(invocations),
+    }
+
+
+def _dollars(counts: Counts) -> float:
+    return sum(PRICES[what] * count for what, count in counts.items())
+
+
+def measure(command: str) -> Section:
+    """Three nodes, each a service of its own."""
+    kinds = Counter(one["Type"] for one in merged(synthesized(ROLLING, {}))["Resources"].values())
+    deployment, day = _Counted(engine="rolling:static,outside").count()
+    pings = kinds["AWS::Lambda::Function"] * DAYS * 2 / 7
+    month = Counter({what: count * DAYS for what, count in day.items()})
+    month.update(dict.fromkeys(("invocations", "state transitions", "traces"), pings))
+    month.update({"KMS key": kinds["AWS::KMS::Key"], "alarms": kinds["AWS::CloudWatch::Alarm"]})
+    month["metrics"] = 1
+    deployment = {**deployment, "metrics": _POLLED_METRICS / (DAYS * 24)}
+    rows = [
+        (
+            what,
+            *(f"{one.get(what, 0):,.0f}: ${PRICES[what] * one.get(what, 0):.3f}" for one in both),
+        )
+        for both in [(month, deployment)]
+        for what in month
+    ]
+    rows.append(("sum", f"${_dollars(month):.2f}", f"${_dollars(deployment):.3f}"))
+    text = (
+        f"{measured_by(command)}\n\n{table(('what', 'a month at rest', 'a deployment'), rows)}\n"
+        f"{kinds.total()} resources, {kinds['AWS::IAM::Role']} of them roles. The dashboard adds "
+        f"${PRICES['dashboard']:.2f} unless it is one of the account's first three.\n"
+    )
+    missed = [f"${_dollars(month):.2f} a month"] if _dollars(month) >= MOST_AT_REST else []
+    return Section(text, tuple(missed))
