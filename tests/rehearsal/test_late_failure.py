@@ -36,10 +36,10 @@ def test_each_new_server_fails_a_minute_after_it_votes_and_again_after_its_resta
         return failure.count
 
     assert [at(0, RaftRole.LEARNER), at(100), at(159), at(160)] == [0, 0, 0, 1]
-    assert [at(161), at(300)] == [1, 1]  # it has not been seen down, so it has not restarted
-    assert [at(301, answering=False), at(302), at(361), at(362)] == [1, 1, 1, 2]
+    assert [at(161), at(220), at(221)] == [1, 1, 2]  # it has restarted, and was never seen down
+    assert [at(222), at(282, answering=False), at(400, answering=False)] == [2, 2, 2]
     tasks[1].protected = False
-    assert [at(400, answering=False), at(401), at(460), at(461)] == [2, 2, 2, 3]
+    assert [at(401), at(460), at(461)] == [2, 2, 3]
     world.real = lambda seconds: seconds / 60
-    assert [at(500, answering=False), at(501), at(503), at(504)] == [3, 3, 3, 4]
+    assert [at(501), at(503), at(504)] == [3, 3, 4]
     assert struck == [("new", signal.SIGKILL)] * 4

@@ -39,6 +39,10 @@ class Ended:
     states: list[str] = field(default_factory=list)
 
 
+class _Uncaught(Exception):
+    """An error and its cause, which fail the execution."""
+
+
 def through_json(data: Any) -> Any:
     """``data`` as the next state gets it."""
     return json.loads(json.dumps(data))
@@ -91,7 +95,10 @@ def run(
             name, state = _task(name, here, state, _waiting(here, listen or sleep), sleep, copied)
             continue
         elif kind == "Task":
-            name, state = _task(name, here, state, call, sleep, copied)
+            try:
+                name, state = _task(name, here, state, call, sleep, copied)
+            except _Uncaught as error:
+                return Ended(name, state, *error.args, entered)
             continue
         else:
             raise NotImplementedError(kind)
@@ -130,7 +137,7 @@ def _task(
     while True:
         try:
             result = call(here["Resource"].strip("${}"), copied(state))
-        except Exception as error:  # noqa: BLE001 # as Lambda, which reports whatever it was
+        except Exception as error:  # as Lambda, which reports whatever it was
             kind = getattr(error, "asl", type(error).__name__)
             retries = here.get("Retry", ())
             which = next((i for i, one in enumerate(retries) if _is_for(one, kind)), None)
@@ -140,6 +147,8 @@ def _task(
                 sleep(min(pause, one["MaxDelaySeconds"]) / 2)
                 tried[which] += 1
                 continue
+            if "Catch" not in here:
+                raise _Uncaught(kind, str(error)) from error
             catch = next(one for one in here["Catch"] if _is_for(one, kind))
             wrapped = {"errorMessage": str(error), "errorType": kind}
             caught = {"Error": kind, "Cause": json.dumps(wrapped)}

@@ -16,6 +16,7 @@ from tests.crash.rolling.scheduler import (
     CRASHES_AS_VOTER,
     HANGS_AS_VOTER,
     NEVER_JOINS,
+    RETIRED,
     SCALED,
 )
 from tests.crash.service import MEASURED_SECONDS, Task, TaskSet
@@ -116,6 +117,9 @@ class RollingWatcher(Watcher):
         if self.failures >= tolerance and self._flaws:
             return BEYOND_TOLERANCE
         down = {one.address for one in world.cluster.voters() if not one.up}
+        retired = {at for _, at, why in service.ended if why == RETIRED} & down
+        if retired and all(one.revision in service.bad for one in service.primaries.values()):
+            return BEYOND_TOLERANCE  # no successor could take their place before the date
         stopped = {at for _, at, why in service.ended if why == SCALED} & down
         if self.failures + bool(self._flaws) >= tolerance and stopped - self._released:
             return UNLOCKED
@@ -167,7 +171,7 @@ class RollingWatcher(Watcher):
                 self._baked.add(task.set.revision)
         self._voting = voting
         # A voter whose version is going to take it down spends the tolerance already.
-        sound = {t for t in self.kept() if service.flaws.get(t) not in FAIL_AS_VOTERS}
+        sound = {t for t in self.kept() if service.flaws.get(t) not in (CRASHES, *FAIL_AS_VOTERS)}
         if len(voting) == len(world.cluster.voters()) >= world.size and sound >= {*voting}:
             self.failures, self._flaws = 0, []
         if not world.cluster.has_quorum() and not self.is_lost:
@@ -238,8 +242,12 @@ class RollingWatcher(Watcher):
         ]
         now = world.hub.now
         served = {OLD, *self._baked}.union(*(revisions for _, _, revisions in self.settled))
-        tenures = [now - self._voted.get(one, now) for one in new if one.set.revision not in served]
-        early = begun and not service.shape.joins
+        # Beside another execution, one registers the same image under several numbers.
+        images = {world.image_of(revision) for revision in served}
+        fresh = (one for one in new if world.image_of(one.set.revision) not in images)
+        tenures = [now - self._voted.get(one, now) for one in fresh]
+        scaled_in = service.desired < world.size  # then the new voter is one too many
+        early = (begun or scaled_in) and not service.shape.joins
         if len(tenures) > early and max(tenures) < world.settings.node_bake_seconds:
             self.say("unbaked", f"{did} when the new version had voted for {max(tenures):.0f} s")
         forward = (one for one in new if one.set not in service.rollbacks)
@@ -364,7 +372,8 @@ def _told(world: RollingWorld, one: Execution) -> Iterator[Wrong]:
         yield "evidence", f"the messages of {one.name} say that an unhealthy cluster has passed"
     revision = (one.data or {}).get("revision") or {}
     # Somebody else may deploy only some of the services. We register a revision for each.
-    ran = [each for each in meanwhile if "follow" in one.given or min(each) == revision.get("to")]
+    some = "follow" in one.given or one.name.startswith("due-")
+    ran = [each for each in meanwhile if some or min(each) == revision.get("to")]
     if succeeded and not any(revision["to"] in each for each in ran):
         yield f"true {one.name}", f"{one.name} has not deployed, and it was said"
     back = any(max(each) <= revision.get("from", "") for each in meanwhile)

@@ -248,6 +248,11 @@ class RollingWorld(World):
         found = self.aws.source.ecs["register_task_definition"](containerDefinitions=containers)
         return str(found["taskDefinition"]["taskDefinitionArn"])
 
+    def image_of(self, revision: str) -> str:
+        """The image of a revision (its ARN)."""
+        found = self.aws.source.ecs["describe_task_definition"](taskDefinition=revision)
+        return str(found["taskDefinition"]["containerDefinitions"][0]["image"])
+
     def update_all(self, revision: str, percent: tuple[int, int] | None = None) -> None:
         """Somebody else deploys it to one service after the other."""
 

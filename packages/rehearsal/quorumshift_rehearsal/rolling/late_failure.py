@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import signal
 import threading
 import time
@@ -33,8 +34,8 @@ class LateFailure:
     ) -> None:
         self._world, self._ecs, self._observer, self._how = world, ecs, observer, how
         self._good = {task.image_digest for task in ecs.tasks() if task.wanted}
-        self._due: dict[TaskRecord, float | None] = {}
-        """When each bad voter fails; ``None``: it has, and the observer has not noticed yet."""
+        self._due: dict[TaskRecord, float] = {}
+        """When each bad voter fails next."""
         self.count = 0
 
     @contextlib.contextmanager
@@ -64,12 +65,11 @@ class LateFailure:
                 continue
             if task.address in voting:
                 self._due.setdefault(task, now + max(self._world.real(SECONDS), _LEAST_SECONDS))
-            elif self._due.get(task) is None:
-                self._due.pop(task, None)
-            due = self._due.get(task)
-            if due is not None and now >= due:
-                self._due[task] = None
-                self._strike(task)
+            # A launcher restarts its server so soon that the observer may not miss it.
+            if now >= self._due.get(task, math.inf):
+                del self._due[task]
+                if task.address in voting:
+                    self._strike(task)
 
     def _strike(self, task: TaskRecord) -> None:
         with contextlib.suppress(LookupError):  # the task has just ended
