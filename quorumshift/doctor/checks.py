@@ -12,6 +12,8 @@ if TYPE_CHECKING:
     from quorumshift.doctor.queries import Facts
 
 T = TypeVar("T")
+Paste = tuple[tuple[str, ...], tuple[str, ...]]
+"""A fix as commands, and as lines of Terraform."""
 
 NOT_YET = "not provisioned yet: run cdk deploy (docs/getting-started.md)"
 WARNING = "WARNING: "
@@ -40,12 +42,16 @@ class Check:
     ``state``: the result.
     ``seen``: what was found; for a SKIP, why it was not checked.
     ``fix``: what to do; only for a FAIL.
+    ``commands``: lines for a shell that do it, if that is all it takes.
+    ``terraform``: the same for Terraform's code, which would otherwise undo it.
     """
 
     name: str
     state: CheckState
     seen: str
     fix: str = ""
+    commands: tuple[str, ...] = ()
+    terraform: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,9 +121,9 @@ class Checklist:
         """Add an OK."""
         self._checks.append(Check(name, CheckState.OK, seen))
 
-    def fail(self, name: str, seen: str, fix: str) -> None:
+    def fail(self, name: str, seen: str, fix: str, paste: Paste = ((), ())) -> None:
         """Add a FAIL."""
-        self._checks.append(Check(name, CheckState.FAIL, seen, fix))
+        self._checks.append(Check(name, CheckState.FAIL, seen, fix, *paste))
 
     def skip(self, why: str, *names: str) -> None:
         """Add a SKIP for each of these names."""

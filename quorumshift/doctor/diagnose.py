@@ -75,13 +75,16 @@ def diagnose(expected: Expected, facts: Facts) -> tuple[Group, ...]:
 def _merged(groups: Mapping[str, Group]) -> Iterator[Check]:
     """Yield each result of one group once, and name its services unless all have it."""
     found: dict[str, dict[Check, list[str]]] = {}
+    commands: dict[Check, dict[str, None]] = {}
     for name, group in groups.items():
-        for one in dict.fromkeys(group.checks):
+        for own in dict.fromkeys(group.checks):
+            one = replace(own, commands=())  # a command names its service
             found.setdefault(one.name, {}).setdefault(one, []).append(name)
+            commands.setdefault(one, {}).update(dict.fromkeys(own.commands))
     for results in found.values():
         for one, services in results.items():
-            of_all = len(services) == len(groups)
-            yield one if of_all else replace(one, name=f"{one.name} ({', '.join(services)})")
+            which = "" if len(services) == len(groups) else f" ({', '.join(services)})"
+            yield replace(one, name=one.name + which, commands=tuple(commands[one]))
 
 
 def diagnose_group(name: str, expected: Expected, facts: Facts, pending: PendingStacks) -> Group:

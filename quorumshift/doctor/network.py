@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import ipaddress
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -27,6 +27,7 @@ from quorumshift.doctor.checks import (
 )
 from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.expected import Expected
+from quorumshift.doctor.pasting import ingress
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.service import Placement, placement_of, read_instances, read_service
 from quorumshift.doctor.traffic import read_balancer
@@ -486,19 +487,35 @@ def _connections(
         peers = [side(one, known.subnets) for one in _peers(facts) if source == _TASKS]
         if ends[target] in peers:
             peers.remove(ends[target])
-        each = (
-            closed(one, ends[target], ports[name], known.groups) for one in peers or [ends[source]]
-        )
-        blocked = list(dict.fromkeys(text for one in each for text in one))
-        checks.require(
-            not blocked,
-            name,
-            f"port {'; '.join(blocked)}" if blocked else f"ports {numbers(ports[name])}",
-            "add rules to these security groups (`aws ec2 authorize-security-group-ingress`, "
-            "`-egress`) that allow the other side's group",
-        )
+        _connection(checks, name, peers or [ends[source]], ends[target], ports[name], known)
     if expected.has_load_balancer:
         _test_listener(checks, expected, facts, known, pending)
+
+
+def _connection(
+    checks: Checklist,
+    name: str,
+    sources: Sequence[Side],
+    target: Side,
+    ports: Collection[int],
+    known: _Network,
+) -> None:
+    each = (closed(one, target, ports, known.groups) for one in sources)
+    if not (blocked := list(dict.fromkeys(text for one in each for text in one))):
+        checks.ok(name, f"ports {numbers(ports)}")
+        return
+    inbound = [r for one in target.groups if one in known.groups for r in known.groups[one].inbound]
+    shut = {
+        (min(one.groups), port)
+        for one in sources
+        for port in ports
+        if one.groups and not allows(inbound, one, port)
+    }
+    fix = (
+        "add rules to these security groups (`aws ec2 authorize-security-group-ingress`, "
+        "`-egress`) that allow the other side's group"
+    )
+    checks.fail(name, f"port {'; '.join(blocked)}", fix, ingress(min(target.groups), shut))
 
 
 def _test_listener(

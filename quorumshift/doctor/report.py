@@ -12,6 +12,7 @@ from typing import Any
 
 from quorumshift.doctor.checks import WARNING, Check, CheckState, Group
 from quorumshift.domain.data import to_json
+from quorumshift.domain.text import one_line
 from quorumshift.report.wrapping import folded
 
 _COLOURS = {CheckState.OK: "32", CheckState.SKIP: "33", CheckState.FAIL: "31;1"}
@@ -98,6 +99,10 @@ def _check(check: Check, colour: bool) -> list[str]:
     lines = [f"  {_word(check.state, colour)}{first[len(head) - 1 :]}", *rest]
     if check.fix:
         lines += folded(f"{'':{len(head)}}fix: ", check.fix)
+    # Not folded, so that they can be pasted.
+    for title, some in (("run", check.commands), ("or in Terraform", check.terraform)):
+        indent = " " * len(head)
+        lines += [f"{indent}{title}:", *(f"{indent}  {one_line(one)}" for one in some)] * bool(some)
     return lines
 
 

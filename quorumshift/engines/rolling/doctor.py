@@ -10,13 +10,20 @@ from quorumshift.config.settings import Settings, evidence_group
 from quorumshift.doctor.checks import Checklist, PendingStacks, because, check, listed, numbers
 from quorumshift.doctor.deployment import check_active, check_named_alarms, read_active
 from quorumshift.doctor.expected import EngineNeeds, Expected
+from quorumshift.doctor.pasting import service_update
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.raft import check_healthy, read_observation
 from quorumshift.doctor.service import read_definition, read_service
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.maintenance.plan import DUE, DuePlan
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
-from quorumshift.engines.rolling.fitness import CONTROLLER, NETWORK_MODE, controller_fix, judge
+from quorumshift.engines.rolling.fitness import (
+    CONTROLLER,
+    NETWORK_MODE,
+    controller_fix,
+    judge,
+    safer_percentages,
+)
 
 _WAIT = "fargateTaskRetirementWaitPeriod"
 
@@ -56,6 +63,12 @@ def check_fitness(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
             checks.skip(because(f"its {one.name} is {one.seen}"), "percentages")
         elif one.unsure:
             checks.warn(one.name, one.seen, one.fix)
+        elif one.name == "percentages" and one.fix:
+            where = (settings.cluster, service.described["serviceName"])
+            change = safer_percentages(settings, service.described)
+            checks.fail(
+                one.name, one.seen, one.fix, service_update(*where, change) if change else ((), ())
+            )
         else:
             checks.require(not one.fix, one.name, one.seen, one.fix)
 

@@ -229,3 +229,13 @@ def test_what_cannot_cost_the_quorum_does_not_fail_a_guarded_cluster(file, what)
     assert failed(checks) == {}
     found = checks[name]
     assert found["seen"].startswith("WARNING") if warns else found["state"] == "ok"
+
+
+def test_a_closed_peer_port_comes_with_the_rule_that_opens_it(tmp_path):
+    account, file = RollingAccount("db-1", "db-2", "db-3"), tmp_path / "quorumshift.toml"
+    assert run(account, file, "init", "--from-service", "main/db-1")[0] == 0
+    account.groups[group := "sg-" + "a" * 8] = []
+    page = run(account, file, "doctor")[1]
+    rule = f"--group-id {group} --protocol tcp --port 2380 --source-group {group}\n"
+    assert page.count(f"aws ec2 authorize-security-group-ingress {rule}") == 1
+    assert f'referenced_security_group_id = "{group}"' in page

@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 import json
+import os
+import subprocess
+import sys
+from pathlib import Path
 
 import pytest
 
@@ -50,7 +54,7 @@ def test_siblings_are_adopted_and_the_advice_of_doctor_restarts_no_task(
         main(["doctor", "--output", "json", *where])
         groups = json.loads(capsys.readouterr().out)["groups"]
         its = (one for group in groups if group["name"] == "deployment" for one in group["checks"])
-        return {one["name"]: one["fix"] for one in its if one["state"] == "ng"}
+        return {one["name"]: one for one in its if one["state"] == "ng"}
 
     until(lambda: {*deployments().values()} == {"COMPLETED"})
     before = deployments()
@@ -58,13 +62,13 @@ def test_siblings_are_adopted_and_the_advice_of_doctor_restarts_no_task(
     assert load(file).ecs_services == tuple(sorted(nodes))
     failed = doctor()
     assert failed.keys() == {"percentages", "disk"}
-    assert "minimumHealthyPercent to 0 and maximumPercent to 100" in failed["percentages"]
-    for name in nodes[:2]:
-        ecs.update_service(
-            cluster=cluster,
-            service=name,
-            deploymentConfiguration={"minimumHealthyPercent": 0, "maximumPercent": 100},
-            availabilityZoneRebalancing="DISABLED",
-        )
+    assert "deployment_maximum_percent = 100" in failed["percentages"]["terraform"]
+    pasted = [line for line in failed["percentages"]["commands"] if "the-third" not in line]
+    variables = {
+        **os.environ,
+        "AWS_DEFAULT_REGION": REGION,
+        "PATH": str(Path(sys.executable).parent),
+    }
+    subprocess.run("&&".join(pasted), shell=True, env=variables, check=True, capture_output=True)
     assert doctor().keys() == {"percentages (the-third)", "disk"}
     assert deployments() == before
