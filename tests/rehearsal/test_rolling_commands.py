@@ -171,7 +171,7 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     assert stage.json(0, *install, "--yes")["ending"] == "unchanged"
     changed = stage.folder / "changed.toml"
     text = stage.described.read_text()
-    changed.write_text(text.replace("[deployment]\n", "[deployment]\nnode_minutes = 77\n"))
+    changed.write_text(re.sub(r"node_minutes = \d+", "node_minutes = 77", text))
     done = stage.json(0, *install, "--yes", "--config", str(changed))
     assert {one["action"] for one in done["changes"]} == {"modify"}
     assert protected(stage) == dict.fromkeys(before, True)

@@ -7,6 +7,7 @@ import os
 import signal
 import time
 import uuid
+from collections.abc import Iterable
 from datetime import datetime, timedelta
 from email.utils import format_datetime
 from typing import Any
@@ -66,7 +67,14 @@ class EcsEngine(Scheduler):
 
     def add_instance(self, cluster: str, subnet: str, *groups: str) -> Instance:
         """Launch a container instance. UpdateContainerInstancesState drains it."""
-        return self.hosts.add(cluster, subnet, groups, self.world.block.task(self.next()))
+        return self.add_instances(cluster, [subnet], *groups)[0]
+
+    def add_instances(self, cluster: str, subnets: Iterable[str], *groups: str) -> list[Instance]:
+        """One in each subnet. They join together, so a waiting service spreads over all."""
+        address = self.world.block.task
+        made = [self.hosts.launch(cluster, one, groups, address(self.next())) for one in subnets]
+        self.hosts.add(made)
+        return made
 
     def terminate(self, instance: Instance) -> None:
         """The instance ends, and with it its tasks, whatever protects them."""

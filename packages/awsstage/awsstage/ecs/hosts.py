@@ -53,7 +53,12 @@ class Hosts:
         self._statuses: dict[Instance, str] = {}
         self._dynamic = itertools.count(_FIRST_DYNAMIC)
 
-    def add(self, cluster: str, subnet: str, groups: Sequence[str], address: str) -> Instance:
+    def add(self, instances: Iterable[Instance]) -> None:
+        """From now on these get tasks."""
+        added = dict.fromkeys(instances, ACTIVE)
+        self._statuses = self._statuses | added  # the scheduler may be reading it
+
+    def launch(self, cluster: str, subnet: str, groups: Sequence[str], address: str) -> Instance:
         """Launch an instance, and register it with the cluster."""
         from moto.ec2.models import ec2_backends
 
@@ -72,9 +77,7 @@ class Hosts:
             cluster=cluster, instanceIdentityDocument=identity
         )["containerInstance"]["containerInstanceArn"]
         place = Place(subnet, made["Placement"]["AvailabilityZone"])
-        instance = Instance(arn, made["InstanceId"], cluster, address, place)
-        self._statuses = self._statuses | {instance: ACTIVE}  # the scheduler may be reading it
-        return instance
+        return Instance(arn, made["InstanceId"], cluster, address, place)
 
     def remove(self, instance: Instance) -> None:
         """It has been terminated."""

@@ -80,7 +80,8 @@ class Course:
         now = time.time()
         self._last = self._triggers.observe()
         self._lacks = self._scenario.end.lacks(self._last, locks=self._guarded)
-        if self._scenario.is_maintenance and not self._lacks and running(self._world, self._deploy):
+        replaces = self._guarded and self._scenario.is_maintenance
+        if replaces and not self._lacks and running(self._world, self._deploy):
             self._lacks = "the replacement has not ended"
         if self._lacks:
             self._reached = None

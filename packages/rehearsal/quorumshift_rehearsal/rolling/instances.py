@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shutil
 from collections.abc import Mapping, Sequence
+from itertools import cycle, islice
 from pathlib import Path
 
 from awsstage.cloudmap.registry import ADDRESS
@@ -16,8 +17,7 @@ def add_instances(
     ecs: EcsEngine, cluster: str, subnets: Sequence[str], group: str, count: int
 ) -> None:
     """Launch so many, in one subnet after the other."""
-    for number in range(count):
-        ecs.add_instance(cluster, subnets[number % len(subnets)], group)
+    ecs.add_instances(cluster, islice(cycle(subnets), count), group)
 
 
 def add_instances_for(ecs: EcsEngine, cluster: str, service: str, count: int) -> None:
