@@ -392,5 +392,10 @@ def test_a_rolling_deployment_shows_its_steps_and_no_traffic(page: Page, tmp_pat
     assert "release b2" in text(page, "path")
     assert "rolled back: the deployment was rejected" in text(page, "path")
     assert "Restored" in text(page, "nodes")
+    names = [one.split()[0] for one in page.locator("#lanes dt").all_inner_texts()]
+    told = [one.get_attribute("aria-label") for one in page.locator("#lanes svg").all()]
+    rows = dict(zip(names, told, strict=True))
+    assert ("leader" in rows["b1"], "leader" in rows["g1"]) == (True, True), rows
+    assert page.locator("#lanes .l-new").count()
     shown = APPROVALS.sub("", page.locator("body").inner_text())
     assert OF_BLUE_GREEN.findall(shown) == []

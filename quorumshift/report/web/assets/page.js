@@ -228,6 +228,7 @@ function renderWhole() {
     ),
   );
   renderTrack();
+  renderLanes();
   renderLoad();
 }
 
@@ -270,6 +271,38 @@ function greenShare(nodes) {
   // In a rolling rollback every task that it replaces is green, and keeps the name of its version.
   const isNew = (node) => node.colour === "green" && !(story.nodeByNode && node.name.startsWith("b"));
   return votes.length ? votes.filter(isNew).length / votes.length : 0;
+}
+
+const THICKNESS = { leader: 18, voter: 10, learner: 3, outside: 3 };
+
+/** A rolling deployment as a row for each node, with a bar for each role that it had. */
+function renderLanes() {
+  const lanes = new Map();
+  const looks = frames.filter((frame, at) => frame.nodes && frame.nodes !== frames[at - 1]?.nodes);
+  looks.forEach((frame, at) => {
+    for (const node of frame.nodes) {
+      const lane = lanes.get(node.name) ?? { address: node.address, bars: [] };
+      const role = node.leads ? "leader" : node.standing;
+      const sick = role !== "outside" && (node.ended || !node.healthy);
+      const [last, to] = [lane.bars.at(-1), looks[at + 1]?.at ?? end()];
+      if (last?.role === role && last.sick === sick && last.to === frame.at) last.to = to;
+      else lane.bars.push({ role, sick, from: frame.at, to });
+      lanes.set(node.name, lane);
+    }
+  });
+  $("over-time").hidden = !story.nodeByNode || !lanes.size;
+  $("lanes").replaceChildren(...[...lanes].flatMap(([name, lane]) => laneRow(name, lane)));
+}
+
+function laneRow(name, { address, bars }) {
+  const said = (bar) => `${clock(bar.from - story.began)} ${bar.role === "outside" ? "no vote" : bar.role}${bar.sick ? ", not healthy" : ""}`;
+  const picture = shape("svg", { viewBox: "0 0 1000 20", preserveAspectRatio: "none", role: "img", "aria-label": bars.map(said).join("; ") });
+  for (const bar of bars) {
+    const [height, kind] = [THICKNESS[bar.role] ?? 3, bar.sick ? "sick" : name.startsWith("g") ? "new" : "old"];
+    const width = Math.max(3, x(bar.to) - x(bar.from));
+    picture.append(shape("rect", { class: `l-${kind}`, x: Math.min(997, x(bar.from)), y: 10 - height / 2, width, height }));
+  }
+  return [make("dt", {}, address === name ? name : `${name} ${address}`), make("dd", {}, picture)];
 }
 
 /** The requests of a rehearsal, a bar for each second; the line is its slowest write. */
