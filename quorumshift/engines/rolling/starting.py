@@ -118,7 +118,8 @@ def new_record(
         before |= _replaced_unseen(deployments, services, last)
     bad = open_.bad if open_ and is_automatic(state) else ()
     moving = unsettled(services) if foreign else {}
-    if foreign and open_ and any(one.id not in bad for one in moving.values()):
+    back = [one.revision == before[name] for name, one in moving.items() if one.id not in bad]
+    if open_ and back and all(back):
         moving |= (kept := _left_unproven(services, open_))
         bad = tuple(one for one in bad if one not in {each.id for each in kept.values()})
     targets = {name: one for name, one in moving.items() if one.id not in bad}
@@ -184,7 +185,7 @@ def _replaced_unseen(
 
 def _left_unproven(services: Services, open_: Record) -> dict[str, Target]:
     """Service → its deployment, if it has stayed on the version of an unfinished one while others
-    go on. Its node must prove that version before another one is released."""
+    go back. Its node must prove that version before another one is released."""
     settled = (one for one in services if not one.replaced and not open_.is_back(one))
     return {one.name: one.primary for one in settled if one.primary.id in open_.suspects}
 

@@ -105,7 +105,11 @@ def test_a_hold_also_outlasts_its_locks_while_no_node_lists_the_members(shape, m
         # Nodes were replaced while ECS protected too few tasks.
         ("double,deaf", "few@19.1+152.2#1 scaleOut@36.8", "Deployed"),
         # The execution that followed ECS's rollback named the bad revision as deployed.
-        ("each-stop-first,outside,older", "bad:crashes@52.9 breaker@0 revert@152", "Held Deployed"),
+        (
+            "each-stop-first,outside,older",
+            "bad:crashes@52.9 breaker@0 revert@152",
+            "Held Superseded Deployed",
+        ),
         # A superseded deployment excused the alarm that its successor had caused.
         ("double,deaf", "update@29 alarm@100+900", "Superseded RolledBack"),
         # A request to replace a deployment waited an hour for the execution that had been stopped.
@@ -301,10 +305,6 @@ PLANTED = {
         ("static", "retire@900+3600", "quorum"),
         (Maintainer, "remember", lambda self, event: None),
     ),
-    "a deployment ends while its last old task still stops": (
-        ("double", "", "again"),
-        (decision, "unsettled", lambda services: {}),
-    ),
 }
 
 
@@ -319,3 +319,12 @@ def test_a_planted_bug_is_found(bug, monkeypatch):
     (engine, faults, kind), planted = PLANTED[bug]
     monkeypatch.setattr(*planted)
     assert kind in run(read(faults, KINDS), engine=f"rolling:{engine}").kinds
+
+
+@pytest.mark.slow
+def test_a_deployment_that_ends_while_its_last_old_task_still_stops_is_found(monkeypatch):
+    """That takes a task that stops for longer than the cluster must be stable."""
+    monkeypatch.setattr("tests.crash.rolling.scheduler.STOPS_SECONDS", 30.0)
+    assert RollingWorld(engine="rolling:double").run().kinds == ()
+    monkeypatch.setattr(decision, "unsettled", lambda services: {})
+    assert "again" in RollingWorld(engine="rolling:double").run().kinds
