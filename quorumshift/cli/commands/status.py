@@ -104,14 +104,15 @@ def _due(service: Service, nodes: Sequence[NodeRow]) -> DuePlan | None:
     """Return the reconciler's last plan, without the nodes that are gone."""
     from dataclasses import replace
 
-    from botocore.exceptions import ClientError
-
-    from quorumshift.adapters.aws.account import missing_action
+    from quorumshift.adapters.aws.account import readable_errors
+    from quorumshift.adapters.aws.functions import error_code
 
     try:
-        plan = next(service.due_plans.newest_first(), None)
-    except ClientError as error:
-        if not missing_action(error):  # the policy of an earlier release's blue/green lacks it
+        with readable_errors(service.names):
+            plan = next(service.due_plans.newest_first(), None)
+    except ObservationFailed as failure:
+        # The policy of an earlier release's blue/green does not allow this.
+        if not error_code(failure).startswith("AccessDenied"):
             raise
         return None
     if plan is None or not plan.is_recent(time.time()):
