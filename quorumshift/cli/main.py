@@ -83,6 +83,14 @@ class Parser(argparse.ArgumentParser):
         self.exit(ExitCode.USAGE, one_line(f"{self.prog}: {message}") + "\n")
 
 
+class _CommandList(argparse.HelpFormatter):
+    """argparse forgets the indentation of the commands when it sizes their column."""
+
+    def format_help(self) -> str:
+        self._action_max_length = max(self._action_max_length, 4 + max(map(len, COMMANDS)))
+        return super().format_help()
+
+
 def parser(only: str | None = None) -> argparse.ArgumentParser:
     """Build the parser. With ``only``, just that command is imported and gets its options."""
     top = Parser(
@@ -91,6 +99,7 @@ def parser(only: str | None = None) -> argparse.ArgumentParser:
         description="Deployments on Amazon ECS for services whose tasks form a Raft cluster.",
         epilog="`quorumshift COMMAND --help` lists the options and exit codes of a command.",
         allow_abbrev=False,
+        formatter_class=_CommandList,
     )
     top.add_argument("--version", action="store_true", help="show the version and exit")
     commands = top.add_subparsers(

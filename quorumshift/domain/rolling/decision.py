@@ -18,6 +18,7 @@ from quorumshift.domain.deployment.progress import (
     StageStatus,
     answers_that_count,
 )
+from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rolling import copies, version
 from quorumshift.domain.rolling.memory import (
     MOST_ITEMS,
@@ -264,6 +265,10 @@ class _Decider:
         compared = poll.memory.copies
         odd = compared.odd if compared else ()
         move = next_move(seen.facts, each, gate, managed=self.limits.managed, odd=odd)
+        if self._is_second_release(move):
+            move = Move(
+                "ECS does not show the last release yet.", due=move.due, rule=Rule.ONE_AT_A_TIME
+            )
         if self.limits.compares:
             move = copies.checked(move, seen.facts, each, compared, undo=bool(gate and gate.undoes))
         rule = move.rule or next((one.rule for one in move.due), None)
@@ -275,6 +280,16 @@ class _Decider:
             deployment = replace(record.deployment(), stages=self._stages(record))
             self.poll = replace(self.poll, deployment=deployment, phase=self._phase(rule))
         return move
+
+    def _is_second_release(self, move: Move) -> bool:
+        """Whether a voter would be released while the one before still votes. A stale answer of
+        ECS may hide that release, or change the order of the nodes."""
+        step, last = move.step, next(reversed(self.poll.steps), None)
+        if not (step and last and step.kind is last.kind is StepKind.RELEASE):
+            return False
+        voters = {node.address for node in self.seen.facts.health.healthy}
+        both = {step.address, last.address}
+        return len(both & voters) == 2 and self.now - last.at < LAG_SECONDS
 
     def _last_comparison(self) -> Move | None:
         """What the end waits for: the last new node has not given a step its turn to compare."""

@@ -188,6 +188,8 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
             3,
             "ABORTED RolledBack",
         ),
+        # After a stale answer of ECS, a second voter was released beside the first.
+        ("each-stop-first,outside,deaf", "stale@1083 replace@487.9", 4, "Deployed"),
         # Two successors had no lock when the version was reverted.
         (
             "static,outside,deaf",
