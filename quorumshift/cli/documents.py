@@ -451,21 +451,6 @@ class Installed(TypedDict):
     nodes: list[NodeRow]
 
 
-class Unguarded(TypedDict):
-    """What the next rolling deployment would do to services that have no guard yet.
-
-    ``installed``: always ``false``.
-    ``unguarded``: what ECS does with their percentages.
-    ``guarded``: what happens with the guard.
-    ``fixes``: what must change in the services first.
-    """
-
-    installed: bool
-    unguarded: str
-    guarded: str
-    fixes: list[str]
-
-
 class _Unchanged(TypedDict):
     """``unchanged``: ECS has deployed nothing."""
 
@@ -491,7 +476,7 @@ DOCUMENTS: Mapping[str, Any] = {
     "replace": Replaced,
     "recover": Recovered,
     "history": list[Record],
-    "plan": PlanPreview | Unguarded,
+    "plan": PlanPreview,
     "probe": Annotated[dict[str, Any], Together((Finding, _Left))] | Questions,
     "raft": Diagnosis,
 }

@@ -154,7 +154,7 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     assert protected(stage) == dict.fromkeys(before, True)
     assert stage.run(0, "uninstall", "--yes")[0].startswith("Removed.")
     assert (protected(stage), left()) == (dict.fromkeys(before, False), [])
-    assert "so it is lost" in stage.json(0, "plan")["unguarded"]
+    assert "so it is lost" in " ".join(stage.run(1, "plan")[0].split())
 
     planned = stage.json(0, *install, "--dry-run", *where)
     assert ({one["action"] for one in planned["changes"]} >= {"add"}, left()) == (True, [])

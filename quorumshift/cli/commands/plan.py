@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode, broke, say
 from quorumshift.cli.output import put_out
-from quorumshift.cli.service import Service, add_options, put
+from quorumshift.cli.service import Service, add_options
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest, ObservationFailed
 from quorumshift.report.wrapping import width
 
@@ -94,8 +94,8 @@ def _of_rolling(options: argparse.Namespace, service: Service, nodes: NodeByNode
             "observation lacks them; leave the option out"
         )
     with readable_errors(service.names):
-        if not _is_installed(service):
-            return _before_installation(options, service, nodes)
+        if options.output == "text" and not _is_installed(service):
+            return _before_installation(service, nodes)
         hold, state = nodes.hold(), observe_fleet(service, nodes)
         under_way = service.deployments.describe(state.busy) if state.busy else None
         deployment = under_way and (under_way.undoes or under_way.id)
@@ -133,15 +133,16 @@ def _is_installed(service: Service) -> bool:
     return True
 
 
-def _before_installation(options: argparse.Namespace, service: Service, nodes: NodeByNode) -> int:
-    """Only ECS can be asked: no function reaches the nodes yet."""
+def _before_installation(service: Service, nodes: NodeByNode) -> int:
+    """Only ECS can be asked: no function reaches the nodes yet. So there is no plan, and for a
+    script this stays an error."""
     from quorumshift.report.node_plan import guarded_text, uninstalled_page
 
     keys = service.settings
     guarded = guarded_text(keys.node_bake_seconds, rolls_back=bool(keys.roll_back_others))
     found = {"unguarded": nodes.unguarded(), "guarded": guarded, "fixes": nodes.risks()}
-    put(options.output, {"installed": False, **found}, lambda: uninstalled_page(found, width()))
-    return SAFE
+    put_out(uninstalled_page(found, width()))
+    return ExitCode.BROKEN
 
 
 class BadObservation(Exception):
