@@ -118,7 +118,8 @@ class RollingWatcher(Watcher):
             return BEYOND_TOLERANCE
         down = {one.address for one in world.cluster.voters() if not one.up}
         retired = {at for _, at, why in service.ended if why == RETIRED} & down
-        if retired and all(one.revision in service.bad for one in service.primaries.values()):
+        flaws = {service.bad.get(one.revision) for one in service.primaries.values()}
+        if retired and flaws <= {CRASHES, NEVER_JOINS}:
             return BEYOND_TOLERANCE  # no successor could take their place before the date
         stopped = {at for _, at, why in service.ended if why == SCALED} & down
         if self.failures + bool(self._flaws) >= tolerance and stopped - self._released:
