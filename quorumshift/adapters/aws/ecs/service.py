@@ -175,8 +175,11 @@ class TaskLocks:
     def listings(
         self, each: Sequence[Collection[str]], locks: Mapping[str, float]
     ) -> list[TaskListing]:
-        """Describe the tasks of each service, by their ARNs."""
+        """Describe the tasks of each service, by their ARNs. A lock that was released since
+        ``locks`` were read has lost its record, and would look like somebody else's protection."""
         found = list(self.described([*chain(*each)]))
+        others = [t["taskArn"] for t in found if t["taskArn"] in locks and not record_of(t)]
+        locks = {at: locks[at] for at in locks if at not in others} | self.protected_until(others)
         return [TaskListing([t for t in found if t["taskArn"] in arns], locks) for arns in each]
 
 

@@ -14,6 +14,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
+from quorumshift.adapters.aws.ecs.service import TaskLocks
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.lock_record import TAG
 from tests.adapters.aws.api import Api, refusal
@@ -324,3 +325,13 @@ def test_a_record_under_the_plain_key_is_read_and_removed(renewed: bool) -> None
     ecs.ours.release(TASKS[:1])
     assert ecs.until[TASKS[0]] == pytest.approx(NOW + 600, abs=5)
     assert ecs.tags[TASKS[0]] == {"quorumshift:locker": "theirs"}
+
+
+def test_a_lock_that_is_released_between_two_reads_is_not_taken_for_somebody_elses():
+    ecs = Tasks(t1=NOW + HOURS)
+    ecs.ours.lock(TASKS[:1], 60)
+    reader = TaskLocks(Client(lambda: ecs.api), "c")
+    locks = reader.protected_until(TASKS)
+    ecs.ours.release(TASKS[:1])
+    (listing,) = reader.listings([TASKS], locks)
+    assert listing.locks == {TASKS[1]: NOW + HOURS}
