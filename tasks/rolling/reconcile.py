@@ -9,7 +9,7 @@ from quorumshift.domain.messages.notice import kept
 from quorumshift.usecases.maintenance import may_make_a_node_due
 from quorumshift.usecases.retries import RetryBudget
 from tasks.rolling.wiring import reconciler
-from tasks.wiring import answers_ping, wiring
+from tasks.wiring import answers_ping, patience, wiring
 
 _RETRY_SECONDS = 45.0
 """How long AWS is retried. After that Lambda repeats the event, and the schedule comes anyway."""
@@ -19,8 +19,8 @@ _RETRY_SECONDS = 45.0
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``{"started", "reason"}``."""
     w = wiring()
+    patience(context).call(lambda: w.maintainer.remember(event))  # no notice comes again
     budget = RetryBudget(w.clock, w.clock.now() + _RETRY_SECONDS)
-    budget.call(lambda: w.maintainer.remember(event))
     maintains = may_make_a_node_due(event)
     found = budget.call(lambda: reconciler().run(scheduled=False, maintains=maintains))
     if found.messages:

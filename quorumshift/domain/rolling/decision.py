@@ -193,7 +193,7 @@ class _Decider:
         healthy = [node for node in new if node in self.seen.facts.health.healthy]
         if gate := self._stabilising() or self._checking(healthy):
             return gate
-        gate = self._baking(record, version.of_another_revision(self.seen, record, new))
+        gate = self._baking(self._proving(record))
         if gate is None and memory.left:
             gate = self._approval(record) or self._freeze(record)
         if gate:  # these count against no node's time
@@ -210,12 +210,19 @@ class _Decider:
         self.check = next((node for node in new if node.task not in self.poll.memory.checked), None)
         return Gate(Rule.CHECKS, f"{self.check.address} is being checked.") if self.check else None
 
-    def _baking(self, record: Record, new: Sequence[Node]) -> Gate | None:
+    def _proving(self, record: Record) -> Sequence[Node]:
+        """The new nodes, as long as their version must still bake."""
+        seen, memory = self.seen, self.poll.memory
+        bake = memory.bake
+        proven = bake and bake.done and not any(bake.task in one.outdated for one in seen.tasks)
+        followed = self.poll.deployment.id and not self.poll.is_rollback
+        if proven or not (followed and record.bakes and self.limits.bake_seconds):
+            return ()
+        return version.of_another_revision(seen, record, version.new_nodes(seen, record, memory))
+
+    def _baking(self, new: Sequence[Node]) -> Gate | None:
         """If AWS stops the node that bakes, the next new voter begins anew."""
         bake, facts = self.poll.memory.bake, self.seen.facts
-        proven = bake and bake.done and not any(bake.task in n.outdated for n in self.seen.tasks)
-        if proven or not (record.bakes and self.limits.bake_seconds):
-            return None
         healthy = [node for node in new if node in facts.health.healthy]
         runs = next((node for node in new if bake and node.task == bake.task), None)
         if not (node := runs or next(iter(healthy), None)):
@@ -264,7 +271,10 @@ class _Decider:
             each = known.marking(each, seen.services)
         compared = poll.memory.copies
         odd = compared.odd if compared else ()
-        move = next_move(seen.facts, each, gate, managed=self.limits.managed, odd=odd)
+        proving = [str(node.task) for node in self._proving(record)] if record else []
+        move = next_move(
+            seen.facts, each, gate, managed=self.limits.managed, odd=odd, proving=proving
+        )
         if self._is_second_release(move):
             move = Move(
                 "ECS does not show the last release yet.", due=move.due, rule=Rule.ONE_AT_A_TIME

@@ -69,10 +69,12 @@ def next_move(
     *,
     managed: bool,
     odd: Collection[str] = (),
+    proving: Collection[str] = (),
 ) -> Move:
     """Return what to do now. ``managed``: we change the members. ``odd``: the Raft ids whose copy a
-    majority has outvoted. Never raises."""
-    cluster = _Cluster(facts, services, gate, managed, odd)
+    majority has outvoted. ``proving``: the tasks of a version before the end of its bake. Never
+    raises."""
+    cluster = _Cluster(facts, services, gate, managed, odd, proving)
     return replace(cluster.move(), due=cluster.due_nodes())
 
 
@@ -106,10 +108,11 @@ class _Cluster:
         gate: Gate | None,
         managed: bool,
         odd: Collection[str],
+        proving: Collection[str],
     ) -> None:
         self.facts, self.services, self.gate, self.managed = facts, services, gate, managed
         self.seen = seen = facts.observation
-        self.odd, self.alarmed = odd, damaged_members(seen)
+        self.odd, self.alarmed, self.proving = odd, damaged_members(seen), proving
         self.known = facts.known and not seen.unsupported
         self.automatic = managed and facts.capabilities.automatic_promotion
         self.homes = {task: service for service in services for task in service.tasks}
@@ -442,21 +445,19 @@ class _Cluster:
         return None
 
     def _goal(self, victim: Node | None) -> list[str]:
-        """The addresses that should vote after this swap or repair. It adds and drops one node at
+        """The addresses that should vote after this swap or repair. It adds one node at
         most, so that no more than one voter lacks a lock."""
         keep = list(self.live)
         if self.surplus:
             keep = [node for node in keep if node is not (victim or self._one_too_many())]
         elif self.short:
             short = (one for one in self.services if self._voters_of(one) < one.desired)
-            spares = [node for one in short for node in self._spares(one)]
+            spares = [n for one in short for n in self._spares(one) if not self._outvotes_old(n)]
             zones = Counter(node.zone for node in self.live)
             spares.sort(
                 key=lambda n: (n not in self.learners, n.spot, self._on_instance(n), zones[n.zone])
             )
-            # etcd admits nobody beside a voter that does not answer.
-            hung = [n for n in self.queue[:1] if spares and not n.report and self._may_drop(n)]
-            keep = [*(node for node in keep if node not in hung), *spares[:1]]
+            keep = [*self._without_hung(), spares[0]] if spares else keep
         elif victim and (spares := self._spares(self._service(victim))):
 
             def crowds(node: Node) -> bool:
@@ -466,12 +467,24 @@ class _Cluster:
                 spares, key=lambda n: (n not in self.learners, crowds(n), n.zone != victim.zone)
             )
             stays = self._cannot_hand_over(victim)  # it is stopped once its successor votes
-            keep = [spare, *(node for node in keep if stays or node is not victim)]
+            keep = [spare, *(n for n in self._without_hung() if stays or n is not victim)]
         return [node.address for node in keep]
 
-    def _may_drop(self, node: Node) -> bool:
-        free = not self.gate or node.task in self._service(node).unproven
-        return free and not is_pinned(node, self.seen.at)
+    def _without_hung(self) -> list[Node]:
+        """The voters that stay when one is admitted. etcd admits nobody beside a voter that does
+        not answer."""
+
+        def goes(node: Node) -> bool:
+            free = not self.gate or node.task in self._service(node).unproven
+            return free and node in self.queue and not is_pinned(node, self.seen.at)
+
+        return [node for node in self.live if node.report or not goes(node)]
+
+    def _outvotes_old(self, spare: Node) -> bool:
+        """Whether its vote would take from the old version the quorum that it has by itself."""
+        old = sum(node.task not in self.proving for node in self.live)
+        second = spare.task in self.proving and old < len(self.live)
+        return second and quorum(len(self.live)) <= old < quorum(len(self.live) + 1)
 
     def _one_too_many(self) -> Node | None:
         """The voter whose removal undoes a swap that a rule holds. ``None``: a new voter is still

@@ -110,6 +110,11 @@ class Record:
         """Whether it is held, and no service has been deployed since."""
         return self.status is Status.HELD and self.held_at == primaries(services)
 
+    def holds_mixed(self, services: Services) -> bool:
+        """Whether it :meth:`holds`, and two versions run. ECS may call every service finished."""
+        mixed = unsettled(services) or len({self.is_back(one) for one in services}) > 1
+        return self.holds(services) and bool(mixed)
+
     def is_back(self, service: ServiceState) -> bool:
         """Whether a service heads for the revision from before."""
         return service.primary.revision == self.before.get(service.name)
@@ -185,7 +190,7 @@ class Record:
 
     def held(self, services: Services, why: str, *, frozen: bool = False) -> Record:
         """Return the record by which no further node is replaced."""
-        own = {one.id for one in self.targets.values()}
+        own = {one.id for one in self.targets.values() if not self.restores}
         bad = (one.primary.id for one in services if one.primary.id in own or not self.is_back(one))
         moving = {one.id for one in unsettled(services).values()}
         return replace(

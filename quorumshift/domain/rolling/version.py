@@ -234,6 +234,11 @@ def _late(
 ) -> DeploymentAssessment | None:
     waits_for = poll.waits_for.rstrip(". ")
     if seen.at - poll.memory.progress_at >= limits.node_seconds:
+        facts = seen.facts
+        blind = not any(node.report for node in facts.observation.nodes)
+        if blind and limits.managed and facts.capabilities.automatic_promotion:
+            why = "a rollback would stop new tasks that may vote"
+            return fault(HELD, f"no node answers, and {why}: {waits_for}")
         return fault(
             "NodeNotReplaced",
             f"no node was replaced for {limits.node_seconds // 60} minutes: {waits_for}",

@@ -62,7 +62,7 @@ class FleetReader:
     def hold(self) -> Hold | None:
         self._catch_up()
         services, record = self._fleet.services(), self._deployments.newest()
-        if not (record and record.holds(services) and unsettled(services)):
+        if not (record and record.holds_mixed(services)):
             return None
         cause, before = record.message.rstrip(". "), record.before[services[0].name]
         twins = why_twins(self.services()) if self._deployments.has_twins(services) else ""

@@ -4,7 +4,7 @@ the reconcilers all do that with :class:`Guard`."""
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
@@ -54,6 +54,7 @@ _FRESH_SECONDS = 5.0
 """No step is done on an older observation."""
 _WAITS_FOR_TIME = (Rule.STABILISING, Rule.BAKING, Rule.APPROVAL, Rule.FREEZE)
 """While one of these holds, an invocation describes unchanged tasks only once."""
+_ALL = tuple(StepKind)
 _MOST_EARLY = 60
 """How many polls of an execution may end before their time."""
 _WAITS = (("Terraform", 20), ("CloudFormation", 180))
@@ -84,6 +85,7 @@ class Guard:
             settings.roll_back_others,
             self.observer.compares,
         )
+        self.votes_by_itself = settings.manages_members and self.dialect.automatic_promotion
         self._identity: Identity | None = None
         self._read: Listings = {}
         self._alarms_at, self._renewed = 0.0, False
@@ -99,7 +101,7 @@ class Guard:
                 poll = replace(poll, at=self.clock.now(), waited=waited, unseen=str(error))
                 poll = replace(poll, meaning=assess_deployment(poll, self.settings.policy))
                 pause = IDLE
-                self.keep_locked()
+                self.sweep_without_log()
             news = (poll.memory.left, poll.checks, poll.phase)
             if poll.meaning != WAIT and poll.cache:  # the next states read the record from the log
                 self.clock.sleep(max(0, poll.cache.record.began + READABLE_SECONDS - poll.at))
@@ -215,26 +217,27 @@ class Guard:
         return Observation(facts, services, each, record, frozen=frozen, **more)
 
     def sweep(
-        self, record: Record | None, failed: list[str], *, acts: bool = True
+        self, record: Record | None, failed: list[str], kinds: Collection[StepKind] = _ALL
     ) -> tuple[Observation, Decision]:
-        """Do the steps that are safe beside any other actor. Adds those that fail to ``failed``."""
+        """Do the steps of these ``kinds`` that are safe beside any other actor. Adds those that
+        fail to ``failed``."""
         tried = set()
         while True:
             seen = self.observe(record)
             decision = decide(seen, Poll.without_execution(seen.at), self.limits)
             step = decision.move.step
-            if not (acts and step and decision.move.shared) or step in tried:
+            if not (step and step.kind in kinds and decision.move.shared) or step in tried:
                 self.renew(seen)
                 return seen, decision
             tried.add(step)
             if not (after := self.act(decision.poll, step, seen)[0]).steps:
                 failed.append(after.waits_for)
 
-    def keep_locked(self) -> None:
-        """Sweep with ECS and the nodes alone, because another service does not answer."""
+    def sweep_without_log(self, kinds: Collection[StepKind] = _ALL) -> None:
+        """Sweep with ECS and the nodes alone, because another service may not answer."""
         known, self._identity = self._identity, self._identity or Identity()
         with contextlib.suppress(Transient):
-            self.sweep(None, [])
+            self.sweep(None, [], kinds)
         self._identity = known
 
     def remember(self, seen: Observation, *, always: bool = False) -> None:

@@ -18,6 +18,7 @@ from quorumshift.domain.cluster.health import alarms
 from quorumshift.domain.cluster.replacement import ReplacementProgress
 from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS, find_lost_quorum
 from quorumshift.domain.errors import MissingResource, Transient
+from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.maintenance.plan import DUE, DuePlan
 from quorumshift.domain.messages import notice
 from quorumshift.domain.messages.failure import HOW_TO_END_A_HOLD, ways_out
@@ -89,10 +90,12 @@ class Reconciler:
         if scheduled:  # first, because it needs no node, no record, and no other service
             minutes = settings.policy.lock_minutes
             failed += guard.protection.renew_all(settings.ecs_services, minutes, RENEW_BELOW)
+        if guard.votes_by_itself:  # a crashing version waits for no log, and for no poll
+            guard.sweep_without_log([StepKind.REMOVE])
         try:
             return self._run(failed, scheduled=scheduled, maintains=maintains)
         except Transient:
-            guard.keep_locked()
+            guard.sweep_without_log()
             raise
 
     def _run(self, failed: list[str], *, scheduled: bool, maintains: bool) -> PeriodicResult:
@@ -105,7 +108,7 @@ class Reconciler:
             guard.clock.sleep(READABLE_SECONDS)  # its execution may have closed it just now
             record = guard.deployments.newest()
         no_cluster = self.bootstrapper.ensure() if self.bootstrapper else ""
-        seen, decision = guard.sweep(record, failed, acts=not followed)
+        seen, decision = guard.sweep(record, failed, () if followed else tuple(StepKind))
         guard.remember(seen)
         if self.bootstrapper and not (no_cluster or seen.missing):
             no_cluster = self.bootstrapper.report_loss(seen.facts.observation)
@@ -136,8 +139,7 @@ class Reconciler:
     def _must_watch(self, poll: Poll) -> bool:
         """A held version may crash at any time. If it votes by itself, each of its tasks leaves a
         dead voter, and no event may be waited for."""
-        votes_by_itself = self.guard.limits.managed and self.guard.dialect.automatic_promotion
-        return votes_by_itself and poll.rule is Rule.HELD
+        return self.guard.votes_by_itself and poll.rule is Rule.HELD
 
     def repair(self, last: Repairing | None, execution: str) -> Repairing:
         """Do one poll of the repair loop. It ends when nothing is left to do, or a deployment has
@@ -153,7 +155,7 @@ class Reconciler:
                 record = guard.deployments.newest()
                 seen = guard.observe(record)
             except Transient:
-                guard.keep_locked()
+                guard.sweep_without_log()
                 return replace(last, poll=poll, polls=last.polls + 1, pause=int(IDLE))
             decision = decide(seen, poll, guard.limits)
             if (record and record.is_open) or not self._needs_repair(decision):
@@ -176,13 +178,14 @@ class Reconciler:
     def _follow(self, found: PeriodicResult, seen: Observation, scheduled: bool) -> PeriodicResult:
         """Give a deployment an execution, unless it is held."""
         deployments, record, services = self.guard.deployments, seen.record, seen.services
-        if not (unsettled(services) or (record and record.is_open)):
+        if not (unsettled(services) or _held(seen) or (record and record.is_open)):
             return found
         if record and record.holds(services) and not (record.frozen and not seen.frozen):
             why = scheduled and (why_locks_run_out(seen) or self.maintainer.why_hold_must_end())
-            if not why or record.restores or self.guard.limits.roll_back_others is False:
+            if not why or self.guard.limits.roll_back_others is False:
                 return found
-            record = deployments.abandon(record, why, urgent=True)
+            if not record.restores:  # a rollback only needs an execution again
+                record = deployments.abandon(record, why, urgent=True)
             text = f"Deployment {record.id} was held, and is rolled back now: {why}."
             found, services = replace(found, messages=(text,)), deployments.fleet.services()
         # One that was refused or skipped may be newer than one that runs.
@@ -314,8 +317,7 @@ def _health(seen: Observation) -> str:
 
 
 def _held(seen: Observation) -> Record | None:
-    record, services = seen.record, seen.services
-    return record if record and unsettled(services) and record.holds(services) else None
+    return seen.record if seen.record and seen.record.holds_mixed(seen.services) else None
 
 
 def _has_closed(last: LastExecution, record: Record) -> bool:

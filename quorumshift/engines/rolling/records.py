@@ -102,7 +102,7 @@ class RollingDeployments:
         """The deployment that is open or held, or that ECS makes while nobody follows it."""
         services, record = self.fleet.services(), self.newest()
         moving = unsettled(services)
-        if record and (record.is_open or (moving and record.holds(services))):
+        if record and (record.is_open or record.holds_mixed(services)):
             return record.id + (BACK if record.status is Status.ROLLING_BACK else "")
         return min(moving.values(), key=lambda one: one.at).name if moving else None
 

@@ -15,7 +15,7 @@ from quorumshift.domain.deployment.marks import mark_for
 from quorumshift.domain.errors import DeploymentActive
 from quorumshift.domain.maintenance.plan import DUE
 from quorumshift.domain.request.request import CURRENT, PREVIOUS, REPLACE, Request
-from quorumshift.domain.rolling.record import LAG_SECONDS, Record, Services, id_for
+from quorumshift.domain.rolling.record import LAG_SECONDS, Record, Services, Status, id_for
 from quorumshift.domain.rolling.rules import Due
 from quorumshift.domain.rolling.services import Target, unsettled
 from quorumshift.domain.text import and_list
@@ -133,6 +133,9 @@ def new_record(
     # Alarms that fire after a deployment that was merely superseded may be this one's.
     if open_ and not open_.frozen and (open_.ended_by or open_.bad or open_.excused):
         excused = tuple(one.name for one in alarms.describe() if one.firing)
+    elif foreign and last and last.status is Status.SUCCEEDED:
+        firing = tuple(one.name for one in alarms.describe() if one.firing)
+        excused = firing if firing and _undoes(deployments, targets, last) else ()
     if resumed := bool(open_ and not is_automatic(state)):
         primaries = {one.name: one.primary for one in services if foreign}
         excused += tuple(one.task for one in deployments.fleet.failures_of(primaries))
@@ -168,6 +171,17 @@ def new_record(
     return (
         record.superseded("a later deployment") if foreign and vanished and not restores else record
     )
+
+
+def _undoes(deployments: RollingDeployments, targets: Mapping[str, Target], last: Record) -> bool:
+    """Whether the images from before the last deployment come back. A rollback for the alarm that
+    this one has caused would deploy it again."""
+
+    def image(revision: str) -> str:
+        return deployments.definitions(revision).image(revision)
+
+    before = {name: last.before.get(name, "") for name in targets}
+    return all(arn and image(arn) == image(targets[name].revision) for name, arn in before.items())
 
 
 def _replaced_unseen(

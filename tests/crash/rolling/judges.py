@@ -60,6 +60,7 @@ class RollingWatcher(Watcher):
         self.bad_since: float | None = None
         self._kept: set[Task] = set()
         self._locked: set[Task] = set()
+        self._ever_locked: set[Task] = set()
         self._locked_quorum = True
         self._alarmed = False
         self._passed: set[Task] = set()
@@ -128,6 +129,9 @@ class RollingWatcher(Watcher):
         unremoved = service.shape.joins and down & self._released and self._is_out()
         if unremoved and stopped - self._released:
             return UNLOCKED
+        unseen = (task for task in self._voted if task.address in stopped - self._released)
+        if service.shape.joins and any(not self._could_lock(task) for task in unseen):
+            return UNLOCKED
         dead_since = self._flaws[-1] if self._flaws else 0
         dead_since = max((at for at in self._flaws if at < dead_since), default=dead_since)
         if service.shape.joins and self._flaws and not self._could_act_since(dead_since):
@@ -136,6 +140,10 @@ class RollingWatcher(Watcher):
 
     def _is_out(self) -> bool:
         return any(map(self.world.calls.out, ("lambda", "ecs", "raft")))
+
+    def _could_lock(self, task: Task) -> bool:
+        """Whether a function could have locked a task that took its vote by itself."""
+        return task in self._ever_locked or self._could_act_since(self._voted[task])
 
     def _could_act_since(self, at: float) -> bool:
         """Whether a function knew of the deployment, and reached ECS and the nodes."""
@@ -171,6 +179,7 @@ class RollingWatcher(Watcher):
             if world.hub.now - self._voted[task] >= world.settings.node_bake_seconds:
                 self._baked.add(task.set.revision)
         self._voting = voting
+        self._ever_locked |= self.locked()
         # A voter whose version is going to take it down spends the tolerance already.
         sound = {t for t in self.kept() if service.flaws.get(t) not in (CRASHES, *FAIL_AS_VOTERS)}
         if len(voting) == len(world.cluster.voters()) >= world.size and sound >= {*voting}:
@@ -221,7 +230,7 @@ class RollingWatcher(Watcher):
             forward = service.primaries[task.set.group] not in service.rollbacks
             if forward and not service.is_current(task):
                 did = f"{step} gave up {task.address}"
-                if shown and not self._repairs(task):
+                if shown and not (self._repairs(task) or self._is_due(task)):
                     self.say("bad", f"{did} after the version had shown as bad")
                 self._judge_gates(did, task)
 
@@ -253,9 +262,14 @@ class RollingWatcher(Watcher):
             self.say("unbaked", f"{did} when the new version had voted for {max(tenures):.0f} s")
         forward = (one for one in new if one.set not in service.rollbacks)
         unchecked = [one.address for one in forward if one not in self._passed]
-        replaces_due = same and left < math.inf  # no new version
-        if world.settings.checks and len(unchecked) > begun and not replaces_due:
+        if world.settings.checks and len(unchecked) > begun and not self._is_due(task):
             self.say("unchecked", f"{did} before {unchecked} had passed the checks")
+
+    def _is_due(self, task: Task) -> bool:
+        """Whether AWS is going to stop it, whatever fires, and its successor is no new version."""
+        group = task.set.group
+        same = task.set.revision == self.world.service.primaries[group].revision
+        return same and group in self.world.deeds.deadlines
 
     def _repairs(self, task: Task) -> bool:
         """Whether the task gives way to a later deployment than the one that made it go wrong."""

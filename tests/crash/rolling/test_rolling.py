@@ -15,7 +15,7 @@ from quorumshift.engines.rolling.reconciler import Reconciler
 from quorumshift.usecases.maintenance import Maintainer
 from quorumshift.usecases.own_checks import OwnChecks
 from tests.crash import machines
-from tests.crash.campaign import run, tally_of_seeds
+from tests.crash.campaign import again, run, tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling.scheduler import BAD, JOINING, SHAPES
 from tests.crash.rolling.world import KINDS, ROLLING_ENGINES, RollingWorld
@@ -215,6 +215,59 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
 )
 def test_checks_freezes_and_crashes_hold_between_nodes(engine, faults, size, expected):
     assert ends(engine, faults, size) == expected.split()
+
+
+BAD_DAYS = {
+    "dead voters pile up while the log does not answer": (
+        "each-joining,outside,hold",
+        5,
+        "bad:crashes@0 reused@258.4#2 outage:logs@258.6+120#2",
+    ),
+    "dead voters pile up while a poll is dead": (
+        "each-joining",
+        3,
+        "bad:crashes@177.6 checks@0 killed@727 denied@217 ignored@31",
+    ),
+    "a rollback stops a voter that nobody can see": (
+        "joining,outside",
+        3,
+        "bad:check@0 update@358.5 checks@0 outage:raft@24.1+5661.7",
+    ),
+    "a scale-out in the bake gives the version half of the votes": (
+        "double,outside,deaf",
+        4,
+        "bad:hangs@0+280 update@995.2 checks@0 scaleIn@589.4#1 few@472+157.3",
+    ),
+    "a rollback is held while AWS drains": (
+        "one-more,outside",
+        3,
+        "drain@109.7+10800#2 stop:deploy@232.3#1 stop:deploy@240.3 protect@240.5+120#5",
+    ),
+    "a notice comes while AWS is down": (
+        "each,outside,deaf",
+        3,
+        "retire@357.5+10800 closed@0+60 outage:all@264.3+1117.1",
+    ),
+    "two voters hang": ("one-more", 5, "bad:hangs@0+180 retire@410.6+10800 task@111.4#1"),
+    "ECS calls a held deployment finished": (
+        "static,outside,older,stingy",
+        4,
+        "bad:joins@0 retire@291.4+10800 stop:deployment@375.6#1",
+    ),
+    "the operator goes back while the alarm fires": (
+        "joining,outside",
+        3,
+        "bad:alarm@412.9 revert@542.1 task@424.3#3",
+    ),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("day", BAD_DAYS)
+def test_the_quorum_outlasts_a_bad_day(day):
+    engine, size, faults = BAD_DAYS[day]
+    ran = again(read(faults, KINDS), size, f"rolling:{engine}")
+    assert (ran.wrong, ran.forced) == ((), "")
 
 
 @pytest.mark.slow
