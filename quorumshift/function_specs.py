@@ -477,4 +477,6 @@ def specs_of(configuration: Configuration) -> dict[str, FunctionSpec]:
     engine: HasFunctions = choices.engine_package(configuration.deployment.engine).ENGINE
     unused = engine.functions.unused(configuration)
     specs = {name: spec for name, spec in specs_for(engine).items() if name not in unused}
+    if not configuration.reaches_nodes:
+        specs = {name: replace(spec, reaches_nodes=False) for name, spec in specs.items()}
     return specs | ({SLACK: SLACK_SPEC} if configuration.notifications.slack_secret else {})

@@ -7,13 +7,21 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorumshift.config.choices import ENGINES, OWN_RAFT, SERVERS, engine_package, kind_package
+from quorumshift.config.choices import (
+    ANY_SERVER,
+    ENGINES,
+    OWN_RAFT,
+    SERVERS,
+    engine_package,
+    kind_package,
+)
 
 if TYPE_CHECKING:
     from quorumshift.engines.base import Engine
     from quorumshift.servers.base import ServerKind
 
 __all__ = [
+    "ANY_SERVER",
     "ENGINES",
     "OWN_RAFT",
     "SERVERS",

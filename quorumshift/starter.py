@@ -12,6 +12,7 @@ from importlib import metadata
 from pathlib import Path
 
 from quorumshift import registry
+from quorumshift.adopt import presets
 from quorumshift.domain.errors import InvalidRequest
 
 CONFIGURATION, DOCKERFILE, LAUNCHER = "quorumshift.toml", "Dockerfile", "launcher.pyz"
@@ -26,13 +27,17 @@ sys.exit(main({server!r}, {module!r}, sys.argv[1:]))
 
 
 def servers() -> tuple[str, ...]:
-    """Return the names of the server kinds that have such files."""
-    return tuple(name for name in registry.SERVERS if _folder(name).is_dir())
+    """Return the names of the server kinds that have such files, and those of the presets."""
+    return (*(name for name in registry.SERVERS if _folder(name).is_dir()), *presets.names())
 
 
 def files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
     """Return file name → content, for a service called ``name``. ``engine``: empty for the first
     that has a configuration. Raises ``InvalidRequest`` if the server kind has none for it."""
+    if server in presets.names():
+        if engine and not registry.engine(engine).reader_class():
+            raise InvalidRequest(f"{server} is deployed one node at a time; leave --engine out")
+        return {CONFIGURATION: presets.whole_file(server, name).encode()}
     folder, default = _folder(server), next(iter(registry.ENGINES))
     named = {one: CONFIGURATION if one == default else f"{one}.toml" for one in registry.ENGINES}
     known = {one: folder / file for one, file in named.items() if (folder / file).exists()}

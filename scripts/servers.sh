@@ -64,3 +64,5 @@ from_debian nats-server bookworm trixie sid
 from_conda consul 1.7.3
 from_conda nomad 1.7.7 1.9.7 1.11.3
 from_conda vault 1.21.4 2.0.1
+from_conda rabbitmq-server 4.1.3 4.2.5
+from_conda opensearch 3.5.0

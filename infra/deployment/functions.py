@@ -29,7 +29,7 @@ from infra.permissions.grants import (
     not_by_its_code,
 )
 from infra.permissions.roles import accept, exact_role
-from infra.resources import TrafficResources
+from infra.resources import NetworkResources, TrafficResources
 from quorumshift import registry
 from quorumshift.config import Configuration
 from quorumshift.config.keys import TRANSFER
@@ -108,13 +108,7 @@ class Functions(Construct):
             resources.statements(),
             alarms_via_service=configuration.scaling.alarms_via_service,
         )
-        self._in_vpc: dict[str, Any] = {
-            "vpc": imported_resources.vpc(self, network.vpc),
-            "vpc_subnets": imported_resources.subnets(self, "Private", network.private_subnets),
-            "security_groups": [
-                imported_resources.security_group(self, "Group", network.functions)
-            ],
-        }
+        self._in_vpc = self._placement(network) if configuration.reaches_nodes else {}
         libraries = artifacts.libraries
         self._layers = [self._layer(self._names, libraries, configuration)] if libraries else []
         self._specs = specs = specs_of(configuration)
@@ -130,6 +124,14 @@ class Functions(Construct):
             self.by_name[state].configure_async_invoke(
                 on_failure=destinations.SqsDestination(undelivered), **again
             )
+
+    def _placement(self, network: NetworkResources) -> dict[str, Any]:
+        group = imported_resources.security_group(self, "Group", network.functions)
+        return {
+            "vpc": imported_resources.vpc(self, network.vpc),
+            "vpc_subnets": imported_resources.subnets(self, "Private", network.private_subnets),
+            "security_groups": [group],
+        }
 
     def _layer(
         self, names: Names, libraries: Path, configuration: Configuration

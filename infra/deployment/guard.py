@@ -63,7 +63,7 @@ class GuardStack(Stack):
         )
         names = configuration.names
         arns = Arns(self, names, configuration.cluster.services)
-        if not network.functions:
+        if configuration.reaches_nodes and not network.functions:
             network = replace(network, functions=self._security_group(configuration))
         undelivered = UndeliveredEvents(self, names).queue
         notifications = NotificationTopic(self, configuration, names)

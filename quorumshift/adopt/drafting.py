@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 
 from quorumshift import registry
 from quorumshift.adapters.aws.ecs.instances import FIRST_DYNAMIC, LAST_DYNAMIC
+from quorumshift.adopt import presets
 from quorumshift.adopt.obstacles import SECRETS_MANAGER, to_do
 from quorumshift.adopt.running_service import RunningService
 from quorumshift.config.deployment import LONGEST_DEADLINE, OWN_ALARMS, Deployment
@@ -42,7 +43,7 @@ def draft_of(seen: RunningService) -> str:
         ("adopt", _adopt(seen)),
         ("adopt.secrets", _secrets(seen)),
         ("names", _names(seen)),
-        ("raft", _raft(seen)),
+        (None, [presets.text(seen.preset, seen.name).strip()]) if seen.preset else _raft(seen),
         ("load_balancer", _balancer(seen)),
         ("images", _images(seen)),
         ("deployment", _deployment(seen)),
@@ -99,10 +100,10 @@ def _port(seen: RunningService) -> int:
     behind_balancer = (seen.container.port,) if seen.container else ()
     if not seen.rolls:
         return next(iter(behind_balancer), 0)
-    usual = registry.server_kind(seen.dialect).own_keys.defaults
-    of_server = (usual["raft.port"],) if seen.server_kind else ()
+    usual = seen.raft_keys
+    of_server = (usual["port"],) if seen.server_kind else ()
     ports = (*behind_balancer, *of_server, *(seen.app.ports if seen.app else ()))
-    return next((one for one in ports if one != usual.get("raft.peer_port")), 0)
+    return next((one for one in ports if one != usual.get("peer_port")), 0)
 
 
 def _environment(seen: RunningService) -> Iterator[str]:
@@ -160,7 +161,7 @@ def _adopt(seen: RunningService) -> Iterator[str]:
 
 def _host_ports(seen: RunningService) -> str:
     """The instances' ports that lead to the server's, unless they are the same."""
-    port = registry.server_kind(seen.dialect).own_keys.defaults.get("raft.port", Raft().port)
+    port = seen.raft_keys.get("port", Raft().port)
     bound = {one.host_ports[port] for one in seen.services if port in one.host_ports} - {port}
     if 0 in bound:
         bound = bound - {0} | {FIRST_DYNAMIC, LAST_DYNAMIC}
@@ -197,10 +198,9 @@ def _images(seen: RunningService) -> Iterator[str]:
         yield _key("allow", (seen.repository,))
 
 
-def _raft(seen: RunningService) -> Iterator[str]:
-    yield from _server_keys(seen.dialect)
-    if not seen.server_kind:
-        yield f"# port = {Raft().port}"
+def _raft(seen: RunningService) -> tuple[str, list[str]]:
+    unknown = [] if seen.server_kind else [f"# port = {Raft().port}"]
+    return "raft", [*_server_keys(seen.dialect), *unknown]
 
 
 def _server_keys(kind: str) -> Iterator[str]:

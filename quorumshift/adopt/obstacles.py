@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from quorumshift import registry
+from quorumshift.adopt import presets
 from quorumshift.adopt.running_service import RunningService
 from quorumshift.config.deployment import OWN_ALARMS
 from quorumshift.config.load_balancer import passes_success, passes_success_only
@@ -29,6 +30,11 @@ SECRETS_MANAGER = ":secretsmanager:"
 
 def refuse_unsupported(seen: RunningService) -> None:
     """Raise ``InvalidRequest`` with all reasons why no file can describe this service."""
+    if seen.chosen and not seen.siblings:
+        raise InvalidRequest(
+            f"--server {seen.chosen} needs one service for each node, because a node must come "
+            "back as itself; name them all. Nothing was written"
+        )
     for one in seen.services:
         if reasons := [*_unsupported(one)]:
             raise InvalidRequest(
@@ -230,7 +236,9 @@ def _containers(seen: RunningService) -> Iterator[str]:
         yield (
             "raft.dialect and raft.port: no image or port is a known server's, so the file is for "
             f"a Raft of your own; say how to query the nodes ({OWN_RAFT_PAGE}), or name the server"
+            + ("; for any other one, draft it with --server other" if seen.siblings else "")
         )
+    yield from presets.caveats(seen.preset)
     app = seen.app
     if app is None:
         return

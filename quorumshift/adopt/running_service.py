@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
+import tomllib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
 from quorumshift import registry
+from quorumshift.adopt import presets
 from quorumshift.config.schema import rooms
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
 from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
@@ -50,6 +52,11 @@ class RunningContainer:
     def registry(self) -> EcrRegistry | None:
         """The private ECR registry of the container's image; ``None`` if it is from elsewhere."""
         return private_registry(self.image.partition("/")[0])
+
+    @property
+    def image_name(self) -> str:
+        """The last part of its image's name."""
+        return re.split("[:@]", self.image.rpartition("/")[2])[0]
 
     @property
     def is_sidecar(self) -> bool:
@@ -165,6 +172,7 @@ class RunningService:
     ``our_stack``: a stack of quorumshift with such a name.
     ``unseen``: what could not be read, one sentence each.
     ``described``: as DescribeServices returns it.
+    ``chosen``: the preset that the operator has named.
     """
 
     cluster: str
@@ -218,6 +226,7 @@ class RunningService:
     our_stack: str = ""
     unseen: tuple[str, ...] = ()
     described: Mapping[str, Any] = field(default_factory=dict, repr=False, compare=False)
+    chosen: str = ""
 
     @property
     def services(self) -> tuple[RunningService, ...]:
@@ -318,7 +327,23 @@ class RunningService:
     def server_kind(self) -> str:
         """The server kind whose usual image a container runs, or whose port it maps; empty: there
         is none. All containers of a task share its address."""
+        if self.preset:
+            return registry.ANY_SERVER
         return next(filter(None, map(_server_kind, self.containers)), "")
+
+    @property
+    def preset(self) -> str:
+        """The preset for its server; empty: there is none. Each node must have a service."""
+        found = (presets.of_image(one.image_name) for one in self.containers if self.siblings)
+        return self.chosen or next(filter(None, found), "")
+
+    @property
+    def raft_keys(self) -> Mapping[str, Any]:
+        """The keys of ``[raft]`` that its server usually has."""
+        if self.preset:
+            return tomllib.loads(presets.text(self.preset, self.name))["raft"]
+        usual = registry.server_kind(self.dialect).own_keys.defaults
+        return {key.removeprefix("raft."): usual[key] for key in usual if key.startswith("raft.")}
 
     @property
     def dialect(self) -> str:
@@ -357,7 +382,7 @@ class RunningService:
 
 def _server_kind(container: RunningContainer) -> str:
     ports = {name: own.defaults.get("raft.port") for name, own in rooms("raft").items()}
-    image = re.split("[:@]", container.image.rpartition("/")[2])[0]
+    image = container.image_name
     by_image = (name for name in ports if image in registry.server_kind(name).images)
     by_port = (name for name, port in ports.items() if port in container.ports)
     return next(by_image, "") or next(by_port, "")

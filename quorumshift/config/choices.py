@@ -26,10 +26,13 @@ SERVERS = {
     "vault": "quorumshift.servers.vault",
     "consul": "quorumshift.servers.consul",
     "nomad": "quorumshift.servers.nomad",
+    "declared": "quorumshift.servers.declared",
 }
 """``raft.dialect`` → the package that defines ``KIND``. The first is the default."""
 OWN_RAFT = "http"
 """The kind for a Raft that is built into a team's service: the default of ``raft check``."""
+ANY_SERVER = "declared"
+"""The kind for a server that is described, and has the folder ``presets``."""
 ENGINES = {
     "codedeploy": "quorumshift.engines.codedeploy",
     "ecs": "quorumshift.engines.ecs",
@@ -48,6 +51,8 @@ class KindRules(Protocol):
     def more_peer_ports(self, configuration: Configuration) -> tuple[int, ...]: ...
 
     def snapshot_port(self, configuration: Configuration) -> int: ...
+
+    def is_called(self, configuration: Configuration) -> bool: ...
 
 
 def kind_rules(name: str) -> KindRules:

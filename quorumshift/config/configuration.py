@@ -122,6 +122,12 @@ class Configuration:
         return (port,) if self.raft.snapshot_days and port != self.raft.port else ()
 
     @property
+    def reaches_nodes(self) -> bool:
+        """Whether any function calls the tasks, and so must be in their VPC."""
+        checks = any(one.path for one in self.checks)
+        return checks or choices.kind_rules(self.raft.dialect).is_called(self)
+
+    @property
     def provided_variables(self) -> dict[str, str]:
         """The variables that the stacks give the container, beside the user's own."""
         provided = {"QUORUMSHIFT_PEERS": self.peers_name} if self.peers_name else {}

@@ -51,7 +51,7 @@ class Raft:
     """``[raft]``: how the nodes are queried, and what must always hold."""
 
     dialect: str = key(next(iter(choices.SERVERS)), choices=lambda: choices.SERVERS)
-    """The kind of server; ``http`` is a Raft of your own."""
+    """The kind of server; ``http`` is a Raft of your own, and ``declared`` any other cluster."""
     without: tuple[str, ...] = key(
         (),
         pattern="|".join(OPTIONAL),

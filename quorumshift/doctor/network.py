@@ -314,6 +314,8 @@ def _places(expected: Expected, facts: Facts) -> dict[str, Placement]:
             places[name] = Placement(adopt.private_subnets, (group,) if group else ())
     if placement := placement_of(facts):
         places[_TASKS] = placement
+    if not expected.configuration.reaches_nodes:
+        places.pop(_FUNCTIONS, None)
     observe = facts[read_functions].get(expected.observe)
     if observe is not None and observe.value and observe.value.placement:
         places[_FUNCTIONS] = observe.value.placement
@@ -329,7 +331,11 @@ def _peers(facts: Facts) -> list[Placement]:
 
 
 def _needed_connections(expected: Expected) -> list[tuple[str, str, str]]:
-    return [one for one in _CONNECTIONS if expected.has_load_balancer or _BALANCER not in one]
+    there = {
+        _BALANCER: expected.has_load_balancer,
+        _FUNCTIONS: expected.configuration.reaches_nodes,
+    }
+    return [one for one in _CONNECTIONS if there.get(one[1], True)]
 
 
 def _vpc(checks: Checklist, expected: Expected, facts: Facts) -> None:

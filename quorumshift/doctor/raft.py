@@ -175,6 +175,9 @@ def check_nodes(
         fix = "start the node again; if its task is gone for good, remove it from the cluster"
         checks.require(not unreachable, _ANSWERS, answers + also, fix)
     membership = cluster.membership.value
+    if cluster.declared:
+        checks.skip("this server has none, so no quorum is seen and no copies are compared", _LIST)
+        return
     checks.require(
         cluster.membership is Membership.CONFIRMED,
         _LIST,
@@ -253,7 +256,7 @@ def _zones(checks: Checklist, facts: Facts, pending: PendingStacks) -> None:
         checks.skip(because(f"deployment {running} moves the votes"), _ZONES)
         return
     placed = [node for node in seen.cluster.voters if node.task]
-    if not placed or not all(node.zone for node in placed):
+    if seen.cluster.declared or not placed or not all(node.zone for node in placed):
         checks.skip(because("the zones of the voters are not known"), _ZONES)
         return
     zones = Counter(node.zone for node in placed)

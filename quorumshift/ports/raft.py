@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Protocol
 
-from quorumshift.domain.cluster.observation import RaftView
+from quorumshift.domain.cluster.observation import RaftView, Task
 from quorumshift.domain.cluster.policy import Capabilities
 
 if TYPE_CHECKING:
@@ -46,6 +46,16 @@ class Draining(Protocol):
 
     def drain(self, raft_id: str, via: Sequence[str]) -> None:
         """Begin to move what only this member has to others. Raises like every change."""
+
+
+class Ready(Protocol):
+    """The client of a server that lists no members. Each task is a node."""
+
+    def observe_tasks(self, tasks: Sequence[Task]) -> RaftView:
+        """Like ``RaftControl.observe``."""
+
+    def done(self, via: Sequence[str]) -> None:
+        """Switch on what ``Draining.drain`` has switched off. Raises like every change."""
 
 
 class Comparing(Protocol):

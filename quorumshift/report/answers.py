@@ -9,6 +9,7 @@ from typing import Any
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.data import table
 from quorumshift.domain.recovery.gaps import QUORUM_LOST
+from quorumshift.report.findings import is_declared
 
 Status = Mapping[str, Any]
 
@@ -32,7 +33,11 @@ def answer_rows(found: Status) -> list[tuple[str, str]]:
     """The same as labelled lines."""
     said, evidence = answers(found), table(table(found, "cluster"), "evidence")
     healthy, voters = (len(evidence.get(key) or ()) for key in ("healthy", "voters"))
-    if said["quorum"]:
+    if is_declared(evidence):
+        whole = found["cluster"]["decision"] == Decision.PROCEED
+        quorum = f"not known for this server: {healthy} nodes are ready"
+        tolerance = f"not known; {'one node may stop' if whole else 'NO more node is released'}"
+    elif said["quorum"]:
         quorum = f"yes: {healthy} of {voters} voters are healthy, and it takes {evidence['quorum']}"
         spare = {0: "NO more node", 1: "1 more node"}.get(n := said["tolerance"], f"{n} more nodes")
         tolerance = f"{spare} may fail"

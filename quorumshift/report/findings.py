@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.data import table
 from quorumshift.domain.deployment.approval import Approval, Pause, approval_of
 from quorumshift.domain.deployment.marks import StopRequest, find_stop
@@ -204,9 +205,17 @@ def short(arn: object) -> str:
     return str(arn or "").rpartition("/")[2]
 
 
+def is_declared(found: Document) -> bool:
+    """Whether a verdict's evidence, or an observation, knows only which nodes are ready."""
+    return found.get("membership") == Membership.DECLARED
+
+
 def cluster_line(found: Document) -> str:
     """The evidence of a verdict in one line: voters, learners, leader."""
     voters, learners, healthy = (texts(found, key) for key in ("voters", "learners", "healthy"))
+    if is_declared(found):
+        leads = f"; leader {found['leader']}" if found.get("leader") else ""
+        return f"nodes {', '.join(voters) or 'none'}{leads}; {len(healthy)} ready"
     learning = f"; learners {', '.join(learners)}" if learners else ""
     return (
         f"voters {', '.join(voters) or 'unknown'}{learning}; "
@@ -219,6 +228,8 @@ def tolerance_line(found: Document) -> str:
     """The evidence of a verdict, without its advice: a rolling deployment stops a voter on
     purpose, and nobody should bring that one back."""
     healthy, voters = (len(texts(found, key)) for key in ("healthy", "voters"))
+    if is_declared(found):
+        return f"{healthy} nodes are ready"
     tolerance = found.get("tolerance")
     spare = f"tolerance is {tolerance}" if isinstance(tolerance, int) else "tolerance is unknown"
     return f"{healthy} of {voters} voters are healthy; {spare}"
@@ -327,8 +338,9 @@ def _cluster(document: Document) -> Iterator[Finding]:
     counts = {colour: votes.count(colour) for colour in sorted(set(votes))}
     words = sides(document) | ({"none": "without a task"} if node_by_node(document) else {})
     text = ", ".join(f"{many} {words.get(colour, colour)}" for colour, many in counts.items())
-    yield Finding("votes", "votes", text, dict(counts))
     said = table(table(document, "observation"), "verdict")
+    kind = "nodes" if is_declared(table(said, "evidence")) else "votes"
+    yield Finding(kind, "votes", text, dict(counts))
     if found := table(said, "evidence"):
         expected = said.get("decision") == "proceed" or node_by_node(document)
         why = "" if expected else f". {_sentence(said)}"

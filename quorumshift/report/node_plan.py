@@ -95,16 +95,17 @@ def preview_nodes(
         decision, reason = PlanDecision.WAIT, first.reason if under_way else _STARTS
     else:
         decision, reason = PlanDecision.DONE, "Only current tasks vote."
-    needs_green = derive_facts(present, dialect, policy).needs_green
+    path = () if seen.declared else tuple(future.path)  # each row claims a quorum
+    needs_green = not seen.declared and derive_facts(present, dialect, policy).needs_green
     imagined = (replace(node, role=RaftRole.NON_MEMBER) for node in future.imagined)
     everybody = [node.address for node in (*present.nodes, *future.imagined) if node.task]
     return PlanPreview(
         goal=Colour.GREEN,
         safe=not stuck,
         imagined=tuple(node.address for node in future.imagined),
-        plan=Plan(decision, step, reason, "", tuple(future.path), needs_green),
+        plan=Plan(decision, step, reason, "", path, needs_green),
         outlook=PredictedOutcome.WAITS if stuck else PredictedOutcome.GOES_ON,
-        forecast=tuple(_losses(row, everybody) for row in future.path),
+        forecast=tuple(_losses(row, everybody) for row in path),
         ending=None,
         observation=replace(present, nodes=(*present.nodes, *imagined)),
         dialect=dialect,
@@ -174,7 +175,7 @@ class _Future:
         }
         health = health_of(seen, policy)
         self._leader = health.leader.address if health.leader else ""
-        self._pattern = health.leader.report if health.leader else None
+        self._pattern = next((one.report for one in (health.leader, *health.healthy) if one), None)
         self._unhealthy = {node.address for node in seen.voters if node not in health.healthy}
 
     @property
@@ -312,15 +313,15 @@ class _Future:
     def _refresh_reports(self) -> None:
         """Every member that was not unhealthy has caught up, and follows the leader."""
         leader, pattern = self.seen.node(self._leader), self._pattern
-        if leader is None or pattern is None:
+        if pattern is None or not (leader or self.seen.declared):
             return
 
         def report(node: Node) -> Report | None:
             if node.raft_id is None or node.address in self._unhealthy:
                 return node.report and replace(node.report, leader=None, voters=None)
             own = node.report.sole_copies if node.report else ()
-            follows = replace(pattern, leader=leader.raft_id, voters=None, complaint="")
-            return replace(follows, raft_id=node.raft_id, sole_copies=own)
+            follows = replace(pattern, leader=leader and leader.raft_id, voters=None, complaint="")
+            return replace(follows, raft_id=node.raft_id, sole_copies=own, needed="")
 
         nodes = (replace(node, report=report(node)) for node in self.seen.nodes)
         self.seen = replace(self.seen, nodes=tuple(nodes))
@@ -362,6 +363,8 @@ def summary(prospect: PlanPreview) -> str:
         return ""
     several = len({turn.service for turn in prospect.order}) > 1
     names = [f"{t.service} ({t.address})" if several else t.address for t in prospect.order]
+    if prospect.observation.declared:
+        return f"{', then '.join(names)}; each only while all others are ready"
     lowest = min(row.tolerance for row in prospect.plan.path)
     text = f"{', then '.join(names)}; tolerance never below {lowest}"
     if lowest < 1:
@@ -382,15 +385,16 @@ def as_text(prospect: PlanPreview, about: str, rows: Sequence[NodeRow], width: i
     if prospect.irreversible:
         head.append("This deployment cannot be undone once the last old voter has left.")
     restarted = [nodes[turn.address] for turn in prospect.order if turn.restarts]
+    does = f"{prospect.observation.verb}s"
     facts = {
         "order": summary(prospect),
-        "baking": f"the first new node votes for {prospect.bake_seconds} s before the next begins"
+        "baking": f"the first new node {does} for {prospect.bake_seconds} s before the next begins"
         if prospect.bake_seconds
         else "",
         "waits": ", ".join(
             f"{nodes[one.address]} ({one.rule})" for one in prospect.due if one.rule
         ),
-        "restart": f"{and_list(restarted)}: the task stops while it votes" if restarted else "",
+        "restart": f"{and_list(restarted)}: the task stops while it {does}" if restarted else "",
         "assumes": counted(len(prospect.imagined), "new task") if prospect.imagined else "",
     }
     parts = [

@@ -184,6 +184,8 @@ class NodeRow:
     """With rolling deployments: a name that never passes to another node. The text shows it."""
     waits_for: str = ""
     """With rolling deployments: the rule that holds it, if it is due."""
+    readiness: str = ""
+    """Of a declared node: ``ready`` or ``not ready``. The text shows it instead of the role."""
 
 
 def as_shown(rows: Sequence[NodeRow]) -> list[NodeRow]:
@@ -201,7 +203,7 @@ def node_rows(
 ) -> tuple[NodeRow, ...]:
     """All nodes, in the order of their short names. The options are those of ``unlocked_votes``."""
     names = Nodes(seen)
-    leader = health_of(seen, policy).leader
+    health = health_of(seen, policy)
     reasons = unlocked_votes(seen, policy, deploying=deploying, node_by_node=node_by_node)
     nodes = {node.address: node for node in seen.nodes}
     return tuple(
@@ -211,12 +213,13 @@ def node_rows(
             task=node.task,
             zone=node.zone,
             standing=node.role,
-            leads=node is leader,
+            leads=node is health.leader,
             ready=node.ready,
             stopping=node.stopping,
             locked_until=node.locked_until if is_locked(node, seen.at) else None,
             ours=is_ours(node, seen.at),
             why_unlocked=reasons.get(address, ""),
+            readiness=("ready" if node in health.healthy else "not ready") * seen.declared,
         )
         for address in names.order
         for node in [nodes[address]]
@@ -231,6 +234,8 @@ def count_line(
     running = [node for node in seen.nodes if node.task and node.address not in assumed]
     serving = [node for node in running if all_serve or node.colour is Colour.BLUE]
     wanted = f", {seen.desired} are wanted" if len(serving) != seen.desired else ""
+    if seen.declared:
+        return f"{_tasks(running)}{wanted}"
     line = f"{_tasks(running)}{wanted}; {seen.desired_voters} should vote, {len(seen.voters)} do"
     if seen.read_replicas:
         learn, stay = ("learns", "stays") if len(seen.read_replicas) == 1 else ("learn", "stay")
@@ -296,6 +301,7 @@ def _tasks(running: Sequence[Node]) -> str:
 
 def _cells(row: NodeRow, assumed: bool) -> tuple[str, ...]:
     raft = "-" if row.standing is RaftRole.NON_MEMBER else row.standing.value
+    raft = row.readiness or raft
     return (
         row.name,
         row.address,

@@ -20,7 +20,9 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
+    from quorumshift.doctor.checks import Group
     from quorumshift.domain.cluster.policy import Capabilities, Finding
+    from quorumshift.domain.handover.steps import StepKind
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
 
@@ -61,6 +63,10 @@ class ServerKind:
         """Return the kind's configuration keys, defaults and rules, from its module ``config``."""
         return OwnKeys()
 
+    def server(self, configuration: Configuration) -> str:
+        """Return the name of the server that runs."""
+        return self.name
+
     # Running
 
     full_capabilities: Capabilities
@@ -90,6 +96,10 @@ class ServerKind:
         until it is used."""
         raise NotImplementedError
 
+    def requests(self, settings: Settings) -> frozenset[StepKind]:
+        """Return which of ``DRAIN`` and ``DONE`` surround each restart."""
+        return frozenset()
+
     def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
         """Return the source of the cluster's snapshots. Only a kind that accepts
         ``raft.snapshot_days`` needs one."""
@@ -104,6 +114,10 @@ class ServerKind:
 
     gossips = False
     """Whether the tasks also use :meth:`more_peer_ports` with UDP."""
+
+    def is_called(self, configuration: Configuration) -> bool:
+        """Whether the client calls the nodes."""
+        return True
 
     def more_peer_ports(self, configuration: Configuration) -> tuple[int, ...]:
         """Return the TCP ports beside ``raft.peer_port`` on which the tasks call each other."""
@@ -131,6 +145,15 @@ class ServerKind:
     has_raft_check = False
     """Whether ``raft check --dialect`` offers this kind. Then it needs :meth:`raft_check`."""
 
+    def may_lose_disk(self, settings: Settings) -> bool | None:
+        """Return :attr:`rejoins_on_empty_disk`, unless the configuration knows better."""
+        return self.rejoins_on_empty_disk
+
+    def own_raft_check(self, options: Namespace, nodes: Nodes, access: Access) -> list[Group]:
+        """Return the results of ``raft check``; none: :meth:`raft_check` has the client for the
+        usual ones."""
+        return []
+
     def raft_check(
         self, options: Namespace, nodes: Nodes, access: Access
     ) -> tuple[CheckedRaft, NodeApi]:
@@ -144,6 +167,10 @@ class ServerKind:
         """Judge the node's container definition, as ECS describes it, for a rolling deployment.
         ``serving``: that of the revision which it replaces; the same if there is none, or if
         an unfinished deployment is rolled back."""
+        return ()
+
+    def judge_task(self, settings: Settings, definition: Mapping[str, Any]) -> Iterable[Finding]:
+        """The same for a whole task definition."""
         return ()
 
     def checks(self) -> ModuleType | None:

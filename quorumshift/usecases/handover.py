@@ -19,7 +19,7 @@ from quorumshift.domain.handover.memory import Iteration, StepResult
 from quorumshift.domain.handover.steps import OF_ECS, Step, StepKind
 from quorumshift.domain.text import comma_list
 from quorumshift.ports.deployments import DeploymentReader
-from quorumshift.ports.raft import Draining, RaftControl
+from quorumshift.ports.raft import Draining, RaftControl, Ready
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.retries import why_superseded
@@ -243,6 +243,8 @@ class Handover:
             self._stop_task(str(step.task).rpartition("/")[2], _WHY_STOPPED)
         elif step.kind is StepKind.ADMIT:
             self._raft.admit(step.address, via)
+        elif step.kind is StepKind.DONE:
+            cast("Ready", self._raft).done(via)
         elif step.raft_id is None:
             raise ChangeRefused(f"{step.address} has no Raft id; {step.kind} needs one")
         elif step.kind is StepKind.PROMOTE:

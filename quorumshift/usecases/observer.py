@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from quorumshift.domain.cluster.copies import Comparison, cannot_tell_now
 from quorumshift.domain.cluster.health import (
@@ -19,7 +19,7 @@ from quorumshift.domain.cluster.matching import combine, wait_after_scale_in
 from quorumshift.domain.cluster.observation import ClusterObservation, RaftView
 from quorumshift.domain.cluster.policy import LimitedContract, Policy
 from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled, Transient
-from quorumshift.ports.raft import RaftControl
+from quorumshift.ports.raft import RaftControl, Ready
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import Roster, TaskDiscovery
 
@@ -173,7 +173,10 @@ class Observer(HealthWait):
     def of_roster(self, roster: Roster) -> ClusterObservation:
         """Ask the nodes of tasks that are listed already."""
         at = self._clock.now()
-        view = self._ask([*(task.address for task in roster.tasks), *roster.stopping])
+        if hasattr(self._raft, "observe_tasks"):
+            view = cast("Ready", self._raft).observe_tasks(roster.tasks)
+        else:
+            view = self._ask([*(task.address for task in roster.tasks), *roster.stopping])
         seen = combine(
             at=at,
             tasks=roster.tasks,

@@ -11,19 +11,26 @@ from types import SimpleNamespace
 import pytest
 
 from awsstage.core.preflight import CannotStart
+from quorumshift import registry
 from quorumshift.cli.main import main
 from quorumshift_rehearsal.counting.read_back import value_of
 from quorumshift_rehearsal.load import stock
 from quorumshift_rehearsal.load.generator import Service
-from quorumshift_rehearsal.rolling.shapes import SHAPES
+from quorumshift_rehearsal.rolling.shapes import SERVICE_PER_NODE, SHAPES
 from quorumshift_rehearsal.stock import NAMES, stock_server
 from tests.config.files import ROOT
+
+PAIRS = [
+    (name, shape)
+    for name in NAMES
+    for shape in SHAPES
+    if name in registry.SERVERS or shape == SERVICE_PER_NODE
+]
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(1500)
-@pytest.mark.parametrize("shape", SHAPES)
-@pytest.mark.parametrize("server", NAMES)
+@pytest.mark.parametrize(("server", "shape"), PAIRS)
 def test_a_bad_version_a_stop_a_killed_leader_and_a_deployment_lose_nothing(server, shape):
     try:
         stock_server(server).version()
@@ -58,8 +65,11 @@ def test_a_write_that_one_node_has_lost_counts_though_the_last_read_finds_it(mon
     async def get(key):
         return next(answers)
 
+    async def nothing():
+        pass
+
     async def connect(folder, addresses):
-        return SimpleNamespace(get=get, close=lambda: asyncio.sleep(0))
+        return SimpleNamespace(get=get, close=nothing, rewind=nothing)
 
     async def count():
         generator = stock.StockGenerator(None, "", 1, 50, Service(hosts=tmp_path / "hosts"))

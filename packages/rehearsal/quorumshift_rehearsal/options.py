@@ -12,6 +12,7 @@ import tomli_w
 
 from awsstage.cloudwatch.metrics import STATISTICS
 from awsstage.core.preflight import CannotStart
+from quorumshift import registry
 from quorumshift.config import Configuration, OwnCheck, load, override
 from quorumshift.config.checks import function_name
 from quorumshift.config.keys import TLS_OFF
@@ -303,6 +304,9 @@ class Options:
         if sample.database or (self.per_node and not sample.stock and sample is not ETCD):
             which = f"--shape {SERVICE_PER_NODE}" if self.per_node else f"--engine {ROLLING}"
             raise CannotStart(f"{which} has no sample {sample.name}; use --service {ETCD.name}")
+        listed = registry.server_kind(load(self.configuration).raft.dialect).full_capabilities
+        if not (self.per_node or listed.removal):
+            raise CannotStart(f"{sample.name} runs only with --shape {SERVICE_PER_NODE}")
         if self.per_node and self.command:
             raise CannotStart(
                 f"--shape {SERVICE_PER_NODE} runs a stock server; leave --command out"

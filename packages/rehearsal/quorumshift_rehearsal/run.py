@@ -282,6 +282,7 @@ class Rehearsal:
             service.container,
             self.program.server,
             self.options.ec2,
+            getattr(self.configuration.raft.options, "ready_container", ""),
         )
         self.install(self.services, f"{registry()}/{names.repository}:{service.image_tag}")
 
@@ -533,6 +534,7 @@ class Rehearsal:
         if seconds is None:
             seconds = BOOT_SECONDS + BOOT_SECONDS_A_NODE * (self.options.nodes - 3)
             seconds += self.world.real(BOOT_SECONDS)  # ECS's own waits, which count at a low speed
+            seconds += self.program.server.boots_seconds if self.program.server else 0
         deadline = time.monotonic() + seconds
         while not holds():
             if time.monotonic() > deadline:

@@ -9,7 +9,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from quorumshift import bundle, starter
+from awsstage.core.preflight import CannotStart
+from quorumshift import bundle, registry, starter
 from quorumshift.config.keys import LEARNERS
 from quorumshift_rehearsal import stock
 from quorumshift_rehearsal.service.node import EXTENDED, LEGACY
@@ -148,11 +149,16 @@ _STOCK = (
     for name in stock.NAMES
 )
 SAMPLES = {sample.name: sample for sample in (SNAKETRON, ETCD, HTTP, PYSYNCOBJ, *_STOCK)}
-"""By name. Each server kind has a sample of its name."""
+"""By name. Each programmed server kind has a sample of its name."""
 
 
 def sample_of(configuration: Configuration) -> Sample:
-    """What stands for the configured service in a rehearsal: the sample of its server kind."""
+    """What stands for the configured service in a rehearsal: the sample of its server.
+    Raises ``CannotStart``."""
     raft = configuration.raft
-    sample = SAMPLES[raft.dialect]
+    if not (sample := SAMPLES.get(registry.server_kind(raft.dialect).server(configuration))):
+        raise CannotStart(
+            "a rehearsal has no stand-in for this server; `quorumshift raft check` tries its "
+            "declaration, and `quorumshift rehearse --service rabbitmq` shows the guard at work"
+        )
     return PYSYNCOBJ if LEARNERS in raft.without and not sample.stock else sample

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import re
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -47,7 +48,9 @@ def add_to(verb: Any) -> None:
     verb.add_argument(
         "--server",
         choices=starter.servers(),
-        help="also write the files of an image that runs this server unmodified",
+        metavar="NAME",
+        help="also write the files of an image that runs this server unmodified; or copy its "
+        f"preset, also with --from-service. One of {', '.join(starter.servers())}",
     )
     verb.add_argument(
         "--engine",
@@ -66,23 +69,27 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _run(options: argparse.Namespace) -> int:
+    from quorumshift.adopt import presets
     from quorumshift.adopt.drafting import draft
     from quorumshift.adopt.running_service import short_name
 
     target = Path(options.config)
-    if options.server and options.from_service:
+    if options.from_service and options.server not in (None, *presets.names()):
         raise InvalidRequest("--server describes a new service; leave --from-service out")
     if options.engine and not options.server:
         raise InvalidRequest("--engine needs --server; otherwise set deployment.engine in the file")
     starter.refuse_existing(target, "name another file with --config")
     name, left = short_name(options.name or Path.cwd().name), ()
     which = "" if target == default_configuration() else f" --config {target}"
-    if options.server:
+    if options.server and not options.from_service:
         files = {
             target if file == starter.CONFIGURATION else target.with_name(file): content
             for file, content in starter.files(options.server, name, options.engine or "").items()
         }
         then = f"run `quorumshift rehearse{which}`"
+        if options.server in presets.names():
+            left = presets.caveats(options.server)
+            then = f"settle each TO DO in it, then run `quorumshift doctor{which}`"
     else:
         text, left = _from_service(options) if options.from_service else (draft(name), ())
         files = {target: page(text).encode()}
@@ -138,5 +145,6 @@ def _from_service(options: argparse.Namespace) -> tuple[str, tuple[str, ...]]:
     account = Account(names, options.region or region, options.profile)
     with readable_errors(names):
         seen = read_running_service(account.client, cluster, services)
+    seen = replace(seen, chosen=options.server or "")
     refuse_unsupported(seen)
     return draft_of(seen), to_do(seen)

@@ -76,7 +76,7 @@ def _add_how_to_ask(verb: Any) -> None:
         "--api",
         type=Path,
         metavar="FILE",
-        help="ask the nodes as the table [raft.http] in this file says (docs/your-own-raft.md)",
+        help="ask the nodes as [raft.http] or [raft.declared] in this file says",
     )
     verb.add_argument(
         "--secret-file",
@@ -146,14 +146,15 @@ def _run(options: argparse.Namespace) -> int:
     _refuse_misplaced(options)
     nodes = read_nodes(options.nodes, options.spare)
     kind = registry.server_kind(options.dialect)
-    raft, api = kind.raft_check(options, nodes, _access(options, nodes))
-    policy = Policy(settle_deadline_seconds=options.patience)
-    stopped = threading.Event()
-    check = RaftCheck(raft, SystemClock(), policy, nodes.addresses, stopped.is_set, api)
-    groups = [check.reads()]
-    if options.change:
-        answer_with(lambda *_: stopped.set())  # the spare node must not stay in the cluster
-        groups.append(check.changes(nodes.spare))
+    access, stopped = _access(options, nodes), threading.Event()
+    if not (groups := kind.own_raft_check(options, nodes, access)):
+        raft, api = kind.raft_check(options, nodes, access)
+        policy = Policy(settle_deadline_seconds=options.patience)
+        check = RaftCheck(raft, SystemClock(), policy, nodes.addresses, stopped.is_set, api)
+        groups = [check.reads()]
+        if options.change:
+            answer_with(lambda *_: stopped.set())  # the spare node must not stay in the cluster
+            groups.append(check.changes(nodes.spare))
     put_out(written(as_json(groups)) if options.output == "json" else as_text(groups, coloured()))
     if stopped.is_set():
         return say("raft", "interrupted; the page says what was put back", ExitCode.INTERRUPTED)
@@ -175,8 +176,8 @@ def _refuse_misplaced(options: argparse.Namespace) -> None:
         raise InvalidRequest("--spare needs --change, because the node is admitted and removed")
     if options.max_learners < 1:
         raise InvalidRequest("--max-learners needs a number of at least 1")
-    if options.api and options.dialect != registry.OWN_RAFT:
-        raise InvalidRequest(f"--api needs --dialect {registry.OWN_RAFT}")
+    if options.api and options.dialect not in (mapped := (registry.OWN_RAFT, registry.ANY_SERVER)):
+        raise InvalidRequest(f"--api needs --dialect {' or '.join(mapped)}")
     for key in ("without", "grpc", "max_learners"):  # each stands for the key of that name
         owners = [one.name for one in _kinds().values() if f"raft.{key}" in one.own_keys.exclusive]
         given = getattr(options, key)

@@ -36,6 +36,7 @@ from quorumshift.domain.cluster.policy import (
 )
 from quorumshift.domain.text import and_list, comma_list
 
+_TRUSTED = (Membership.CONFIRMED, Membership.DECLARED)
 _PIECED_TOGETHER = (
     "The member list is inferred, as allow_inferred permits. A member that does not answer "
     "may be missing from it."
@@ -64,6 +65,8 @@ class ClusterHealth:
 
 def health_of(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
     """Find the leader that a majority follows, and the voters that are healthy under it."""
+    if observation.declared:
+        return _readiness(observation.voters)
     members = [node for node in observation.nodes if node.role is not RaftRole.NON_MEMBER]
     terms = [node.report.term for node in members if node.report]
     if not terms:
@@ -100,6 +103,21 @@ def health_of(observation: ClusterObservation, policy: Policy) -> ClusterHealth:
     }
     healthy = tuple(node for node in voters if node.address not in complaints)
     return ClusterHealth(term, leader, "", healthy, complaints)
+
+
+def _readiness(nodes: Sequence[Node]) -> ClusterHealth:
+    """A declared node is healthy by its own word, with a leader or without."""
+    said = {n.address: n.report.complaint if n.report else "does not answer" for n in nodes}
+    ready = tuple(node for node in nodes if not said[node.address])
+    leader = next((node for node in ready if _follows(node, node, 0)), None)
+    return ClusterHealth(None, leader, "", ready, {at: why for at, why in said.items() if why})
+
+
+def readiness_text(observation: ClusterObservation, health: ClusterHealth) -> str:
+    """Say how many declared nodes are ready, and why the others are not."""
+    total = max(len(observation.voters), observation.desired)
+    others = (f" {address} {why}." for address, why in sorted(health.complaints.items()))
+    return f"{len(health.healthy)} of {total} nodes are ready.{''.join(others)}"
 
 
 def claimants(observation: ClusterObservation) -> tuple[Node, ...]:
@@ -148,7 +166,7 @@ def membership_problems(
 ) -> tuple[str, ...]:
     """Return why the member list cannot be trusted, a sentence each; empty: it can."""
     reasons = tuple(observation.unknown)
-    if observation.membership is Membership.CONFIRMED or _allowed(observation, policy):
+    if observation.membership in _TRUSTED or _allowed(observation, policy):
         return reasons
     if observation.membership is Membership.UNKNOWN and reasons:  # they say why there is none
         return reasons
@@ -234,7 +252,7 @@ class HealthEvidence:
     learners: tuple[str, ...]
     """All learners."""
     quorum: int
-    """How many voters must agree."""
+    """How many voters must agree; 0: not known."""
     healthy: tuple[str, ...]
     """The healthy voters."""
     unhealthy: tuple[str, ...]
@@ -298,7 +316,7 @@ def steady(
         return Verdict(Decision.WAIT, (reason, *earlier.reasons), later.evidence)
     before, after = earlier.evidence, later.evidence
     reasons = []
-    if (before.leader, before.term) != (after.leader, after.term):
+    if (before.leader, before.term) != (after.leader, after.term) and not second.declared:
         reasons.append(
             f"Leadership moved from {before.leader} (term {before.term}) to {after.leader} "
             f"(term {after.term}) between two polls; wait until it stays."
@@ -330,13 +348,13 @@ def with_copies(verdict: Verdict, copies: Comparison) -> Verdict:
 def evidence_of(observation: ClusterObservation, health: ClusterHealth) -> HealthEvidence:
     """Collect the evidence for a verdict from one observation."""
     voters = observation.voters
-    leader = health.leader
+    leader = None if observation.declared else health.leader
     return HealthEvidence(
         term=health.term,
-        leader=leader.address if leader else None,
+        leader=health.leader.address if health.leader else None,
         voters=tuple(sorted(node.address for node in voters)),
         learners=tuple(sorted(n.address for n in observation.nodes if n.role is RaftRole.LEARNER)),
-        quorum=quorum(len(voters)),
+        quorum=0 if observation.declared else quorum(len(voters)),
         healthy=tuple(sorted(node.address for node in health.healthy)),
         unhealthy=tuple(sorted(health.complaints)),
         tolerance=health.tolerance(len(voters)) if leader else None,
@@ -375,6 +393,9 @@ def _judge_voters(
 ) -> tuple[Decision, tuple[str, ...]]:
     """Judge the number of healthy voters, assuming that the member list is right."""
     voters = observation.voters
+    if observation.declared:
+        whole = len(health.healthy) >= max(len(voters), observation.desired)
+        return Decision.PROCEED if whole else Decision.WAIT, (readiness_text(observation, health),)
     if not voters:
         return Decision.ABORT, ("The member list holds no voter. Restore the cluster first.",)
     if health.leader is None:

@@ -39,13 +39,15 @@ class Membership(StrEnum):
 
     ``CONFIRMED``: read through a quorum. ``LOCAL``: one node's own view, which may be stale.
     ``INFERRED``: derived from the nodes' reports, because the server cannot list its members.
-    ``UNKNOWN``: no node returned it.
+    ``UNKNOWN``: no node returned it. ``DECLARED``: there is none; each task counts as a voter, and
+    says only whether it is ready.
     """
 
     CONFIRMED = "confirmed"
     LOCAL = "local"
     INFERRED = "inferred"
     UNKNOWN = "unknown"
+    DECLARED = "declared"
 
 
 class NodeCapabilities(StrEnum):
@@ -103,6 +105,8 @@ class Report:
     no_room: str = ""
     """Why it has no room for its copy of the data, as the rest of a sentence that begins with its
     address."""
+    needed: str = ""
+    """Why it must not stop now, by its own word, as the rest of such a sentence."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,6 +185,8 @@ class Task:
     deployments every voter is locked, so an unreachable voter at this address is not this task."""
     instance: str = ""
     """The id of its container instance; empty: it runs on Fargate."""
+    healthy: tuple[str, ...] = ()
+    """The names of its containers that pass their health check."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -275,6 +281,21 @@ class ClusterObservation:
     def membership_unknown(self) -> bool:
         """Whether it is not known who votes now."""
         return self.membership in (Membership.LOCAL, Membership.UNKNOWN)
+
+    @property
+    def declared(self) -> bool:
+        """Whether only the nodes' readiness is known, and no quorum."""
+        return self.membership is Membership.DECLARED
+
+    @property
+    def noun(self) -> str:
+        """What messages call a voter. Nobody knows whether a declared node votes."""
+        return "node" if self.declared else "voter"
+
+    @property
+    def verb(self) -> str:
+        """The same for what it does."""
+        return "serve" if self.declared else "vote"
 
     @property
     def desired_voters(self) -> int:

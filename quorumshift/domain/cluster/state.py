@@ -61,7 +61,7 @@ def find_lost_quorum(seen: ClusterObservation) -> LostQuorum | None:
     membership is unknown."""
     voters = seen.voters
     answering = [node for node in voters if node.report]
-    confirmed = seen.membership is Membership.CONFIRMED
+    confirmed = seen.membership is Membership.CONFIRMED or seen.declared
     if not voters or confirmed or len(answering) >= quorum(len(voters)):
         return None
     others = [node for node in voters if not node.report]

@@ -40,8 +40,9 @@ class Facts:
 
     @property
     def known(self) -> bool:
-        """Whether the member list and the leader are known. The search needs both."""
-        return not self.problems and self.health.leader is not None
+        """Whether the member list and the leader are known. The search needs both. Declared nodes
+        need no leader."""
+        return not self.problems and (self.health.leader is not None or self.observation.declared)
 
     @property
     def leader(self) -> Node:

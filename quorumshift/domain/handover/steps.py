@@ -35,7 +35,8 @@ class StepKind(StrEnum):
     ``ADMIT``: adds a learner; a voter, if the Raft has no learners. ``PROMOTE``: makes a learner a
     voter. ``TRANSFER``: moves leadership to a voter. ``END``: stops the leader's task, if the Raft
     cannot move leadership. ``REMOVE``: takes a member out of the cluster. ``LOCK``, ``RELEASE``:
-    set and remove ECS task protection. ``DRAIN``: moves the data that only this node has.
+    set and remove ECS task protection. ``DRAIN``: moves the data that only this node has, or
+    sends the declared request of that name. ``DONE``: sends the one that undoes it.
     """
 
     ADMIT = "admit"
@@ -46,6 +47,7 @@ class StepKind(StrEnum):
     LOCK = "lock"
     RELEASE = "release"
     DRAIN = "drain"
+    DONE = "done"
 
 
 OF_ECS = (StepKind.LOCK, StepKind.RELEASE, StepKind.END)

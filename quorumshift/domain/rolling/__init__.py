@@ -8,6 +8,7 @@ A deployment, its rollback, a hold, ``replace``, a scale-in and the periodic rec
 3. ``decision``: which rule holds all nodes back, such as ``baking``?
 4. ``nodes``: which nodes are due, which rule holds each one, and what is the next step?
 5. ``copies``: do the members' copies of the data allow that step?
+6. ``drains``: must a declared request come first?
 
 ``rules`` has the names of the reasons, rules and phases. ``services`` describes ECS's side,
 ``memory`` what one poll passes to the next, and ``identity`` which cluster is guarded.

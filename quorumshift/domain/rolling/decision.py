@@ -19,7 +19,7 @@ from quorumshift.domain.deployment.progress import (
     answers_that_count,
 )
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.domain.rolling import copies, version
+from quorumshift.domain.rolling import copies, drains, version
 from quorumshift.domain.rolling.memory import (
     MOST_ITEMS,
     WAIT,
@@ -234,8 +234,8 @@ class _Decider:
         if done:
             return None
         moves = may_lead_first(facts) and term is None and self.now - bake.since < _TRANSFER_SECONDS
-        why = f"{node.address} must vote for {self.limits.bake_seconds} s to prove its version."
-        return Gate(Rule.BAKING, why, node.address if moves else "")
+        why = f"{node.address} must {facts.observation.verb} for {self.limits.bake_seconds} s"
+        return Gate(Rule.BAKING, f"{why} to prove its version.", node.address if moves else "")
 
     def _after_setback(self, bake: Bake, node: Node) -> Bake:
         """The bake begins again if its node has lost the leadership, or was unhealthy. A single
@@ -281,6 +281,8 @@ class _Decider:
             )
         if self.limits.compares:
             move = copies.checked(move, seen.facts, each, compared, undo=bool(gate and gate.undoes))
+        if self.limits.requests and poll.deployment.id and not poll.memory.fault:
+            move = drains.with_requests(move, seen.facts, each, poll.steps, self.limits.requests)
         rule = move.rule or next((one.rule for one in move.due), None)
         if gate and (gate.undoes or move.whole):
             rule = gate.rule
@@ -294,7 +296,8 @@ class _Decider:
     def _is_second_release(self, move: Move) -> bool:
         """Whether a voter would be released while the one before still votes. A stale answer of
         ECS may hide that release, or change the order of the nodes."""
-        step, last = move.step, next(reversed(self.poll.steps), None)
+        steps = (one for one in reversed(self.poll.steps) if one.kind not in self.limits.requests)
+        step, last = move.step, next(steps, None)
         if not (step and last and step.kind is last.kind is StepKind.RELEASE):
             return False
         voters = {node.address for node in self.seen.facts.health.healthy}

@@ -35,7 +35,7 @@ def identity_of(facts: Facts) -> Identity | None:
     """Return the identity of a healthy cluster; ``None``: it is not healthy."""
     seen, healthy = facts.observation, facts.health.healthy
     whole = facts.known and not seen.unsupported and len(healthy) >= facts.policy.minimum_voters
-    if not whole or (report := facts.leader.report) is None:
+    if not whole or seen.declared or (report := facts.leader.report) is None:
         return None
     members = tuple(sorted(str(node.raft_id) for node in seen.voters))
     return Identity(report.cluster, members, _position(facts, report, report.applied_index))
@@ -64,7 +64,7 @@ def _why_no_vote(facts: Facts, static: Sequence[ServiceTasks]) -> str:
 
 def _why_another(facts: Facts, known: Identity) -> str:
     leader = facts.health.leader
-    if not (known.members and leader and leader.report):
+    if not (known.members and leader and leader.report) or facts.observation.declared:
         return ""
     report, members = leader.report, {node.raft_id for node in facts.observation.voters}
     has_id = bool(known.cluster and report.cluster)

@@ -43,6 +43,8 @@ class Limits:
     roll_back_others: bool | None
     compares: bool = False
     """Whether the server kind can compare its members' copies."""
+    requests: frozenset[StepKind] = frozenset()
+    """See ``drains``."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,6 +28,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 
 from quorumshift.domain.cluster.copies import damaged_members, kept_by_alarm
+from quorumshift.domain.cluster.health import readiness_text
 from quorumshift.domain.cluster.observation import Colour, Node, RaftRole, quorum
 from quorumshift.domain.cluster.replacement import leaving_node
 from quorumshift.domain.handover.facts import Facts
@@ -88,6 +89,8 @@ def health_text(facts: Facts, services: Sequence[ServiceTasks]) -> str:
     seen, healthy = facts.observation, facts.health.healthy
     if not facts.known or seen.unsupported:
         return facts.verdict.sentence
+    if seen.declared:
+        return readiness_text(seen, facts.health)
     spare = len(healthy) - quorum(len(seen.voters))
     total = max(len(seen.voters), seen.desired_voters)
     text = f"{len(healthy)} of {total} voters are healthy: tolerance is {max(0, spare)}."
@@ -292,7 +295,18 @@ class _Cluster:
         others = sum(one is not node for one in self.healthy)
         if node in self.healthy and not self.whole:
             return True
+        if self.seen.declared:
+            return self._is_needed_by_its_word(node)
         return node.report is not None and others < quorum(len(self.seen.voters))
+
+    def _is_needed_by_its_word(self, node: Node) -> bool:
+        """A declared node goes only while all others are ready. But a bad version's nodes that are
+        not ready wait neither for each other, nor for their own answer."""
+        down = [one for one in self.tasks if one not in self.healthy]
+        broken = [one for one in down if one.task in self._service(one).unproven]
+        if node in broken:
+            return down != broken
+        return down not in ([], [node]) or bool(node.report and node.report.needed)
 
     # Locks
 
@@ -302,7 +316,9 @@ class _Cluster:
         for service in self.services:
             its = [node for node in unlocked if node.task in service.tasks]
             if chosen := its[: max(0, self._free_slots(service))]:
-                return lock_step(StepKind.LOCK, chosen, "ECS must not stop a task that votes.")
+                return lock_step(
+                    StepKind.LOCK, chosen, f"ECS must not stop a task that {self.seen.verb}s."
+                )
         return None
 
     def _free_slots(self, service: ServiceTasks) -> int:
@@ -334,7 +350,7 @@ class _Cluster:
         return in_the_way or not (service.surges or self._spares(service))
 
     def _cannot_hand_over(self, node: Node) -> bool:
-        return node is self.facts.leader and not self.facts.capabilities.leadership_transfer
+        return node is self.facts.health.leader and not self.facts.capabilities.leadership_transfer
 
     def _stop(self, victim: Node) -> Move:
         why = "The cluster can spare it." if victim in self.healthy else "It is not healthy."
@@ -349,7 +365,7 @@ class _Cluster:
 
     def _transfer_from(self, node: Node) -> Step | None:
         others = [one for one in self.healthy if one is not node]
-        if node is not self.facts.leader or self._cannot_hand_over(node) or not others:
+        if node is not self.facts.health.leader or self._cannot_hand_over(node) or not others:
             return None
         to = max(others, key=lambda one: one.address not in self.due)
         return _step(StepKind.TRANSFER, to, f"{node.address} leads, and is next.")
@@ -531,8 +547,10 @@ class _Cluster:
         if complaints := self.facts.health.complaints:
             return " ".join(f"{address} {why}." for address, why in sorted(complaints.items()))
         if not self.whole:
-            missing = f"{len(self.healthy)} of {self.wanted} voters are there."
+            missing = f"{len(self.healthy)} of {self.wanted} {self.seen.noun}s are there."
             return " ".join(self.seen.incomplete) or missing
+        if self.queue and (said := self.queue[0].report) and said.needed:
+            return f"{self.queue[0].address} {said.needed}."
         if unlocked := _addresses(node for node in self.healthy if not self._is_locked(node)):
             return f"ECS has no slot to protect {unlocked}."
         if self.seen.desired < self.wanted:

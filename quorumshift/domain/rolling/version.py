@@ -82,7 +82,8 @@ def remember_cluster(last: Poll, seen: Observation) -> Memory:
     memory = replace(memory, voted=dict.fromkeys(voters, now) | dict(memory.voted))
     if (left := sum(len(one.outdated) for one in seen.tasks)) != memory.left:
         memory = replace(memory, left=left, progress_at=now, elections=())
-    if facts.known and (facts.health.term, facts.leader.task) != (memory.term, memory.leader):
+    leader = facts.health.leader if facts.known else None
+    if leader and (facts.health.term or 0, leader.task) != (memory.term, memory.leader):
         moved = any(
             step.kind is StepKind.TRANSFER and now - step.at < _TRANSFER_SECONDS + now - last.at
             for step in last.steps
@@ -90,7 +91,7 @@ def remember_cluster(last: Poll, seen: Observation) -> Memory:
         if memory.leader in voters and not (moved or unproven):
             recent = (at for at in memory.elections if now - at < _FORGOTTEN_SECONDS)
             memory = replace(memory, steady_since=now, elections=(*recent, now))
-        memory = replace(memory, term=facts.health.term or 0, leader=str(facts.leader.task))
+        memory = replace(memory, term=facts.health.term or 0, leader=str(leader.task))
     since = (memory.unsupported_since or now) if facts.observation.unsupported else None
     return replace(memory, unsupported_since=since, sole_copies=_sole_copies(memory, facts))
 
@@ -180,14 +181,15 @@ def _misbehaviour(poll: Poll, seen: Observation, record: Record) -> Iterator[Dep
             where = next(
                 (f" of {name}" for name in seen.failures if one in seen.failures[name]), ""
             )
-            cause = f"a new task{where} stopped after it had got its vote: {one.reason}{code}"
+            after = "was ready" if facts.observation.declared else "had got its vote"
+            cause = f"a new task{where} stopped after it {after}: {one.reason}{code}"
             yield fault("VoterCrashed", cause, _READ_LOG)
     for node in new_nodes(seen, record, memory):
         trouble = memory.troubles.get(str(node.task))
         if trouble and trouble.seconds >= facts.policy.settle_deadline_seconds:
             why = facts.health.complaints.get(node.address) or "does not follow a leader"
-            cause = f"the new voter {node.address} was unhealthy for {trouble.seconds:.0f} s: it"
-            yield fault("VoterUnhealthy", f"{cause} {why}", _READ_LOG)
+            cause = f"the new {facts.observation.noun} {node.address} was unhealthy for"
+            yield fault("VoterUnhealthy", f"{cause} {trouble.seconds:.0f} s: it {why}", _READ_LOG)
     if memory.bake and memory.bake.setbacks >= MOST_SETBACKS:
         cause = "the first new voter was unhealthy, or lost the leadership, twice during its bake"
         yield fault("VoterUnhealthy", cause, _READ_LOG)

@@ -154,7 +154,7 @@ def check_server(checks: Checklist, expected: Expected, facts: Facts, _: Pending
         cluster = seen.cluster
         if not any(node.raft_id for node in cluster.nodes) and any(n.ready for n in cluster.nodes):
             checks.fail("server", f"no task answers as {kind} on port {port}", fix)
-    elif definition is not None:
+    elif definition is not None and expected.configuration.reaches_nodes:
         mapped = {each for one in definition.containers for each in one.ports}
         if mapped and not mapped & {*expected.raft_ports}:
             images = listed(one.image for one in definition.containers if one.ports)

@@ -17,6 +17,7 @@ from quorumshift.domain.request.images import lacking
 
 if TYPE_CHECKING:
     from quorumshift.config.settings import Settings
+    from quorumshift.servers.base import ServerKind
 
 Json = Mapping[str, Any]
 CONTROLLER, NETWORK_MODE = "controller", "network mode"
@@ -49,7 +50,8 @@ def judge(
     )
     found = [_percentages(settings, service, votes_by_itself).judge()] if desired else []
     if definition and settings.membership == STATIC:
-        found.append(_disk(kind.name, kind.rejoins_on_empty_disk, definition, node))
+        found.append(_disk(kind, kind.may_lose_disk(settings), definition, node))
+        found += kind.judge_task(settings, definition)
     if definition and (definition.get("networkMode") or "bridge") != "awsvpc":
         found += _host_ports(settings, service, definition)
     if node:
@@ -139,7 +141,7 @@ def _percentages(settings: Settings, service: Json, votes_by_itself: bool) -> Pe
     return Percentages(service, voters, settings.membership == STATIC, votes_by_itself)
 
 
-def _disk(server: str, rejoins: bool | None, definition: Json, node: Json) -> Finding:
+def _disk(kind: ServerKind, rejoins: bool | None, definition: Json, node: Json) -> Finding:
     """Whether a node finds its data again, or can do without."""
     mounts = node.get("mountPoints") or ()
     written = {one.get("sourceVolume") for one in mounts if not one.get("readOnly")}
@@ -147,7 +149,7 @@ def _disk(server: str, rejoins: bool | None, definition: Json, node: Json) -> Fi
     if kept := [one["name"] for one in volumes if _outlives(one) == "instance"]:
         return Finding("disk", f"the volume {kept[0]} outlives the task; the data must be on it")
     if rejoins:
-        return Finding("disk", f"a node of {server} may come back on an empty one")
+        return Finding("disk", "a node may come back on an empty one")
     if local := [one["name"] for one in volumes if _outlives(one) == "task"]:
         fix = "make sure that a placement constraint keeps the task on that instance"
         return Finding("disk", f"the volume {local[0]} is on one instance", fix, unsure=True)
@@ -158,11 +160,11 @@ def _disk(server: str, rejoins: bool | None, definition: Json, node: Json) -> Fi
             "vote can lose committed writes"
         )
         return Finding("disk", seen, fix, unsure=True)
-    fix = (
-        'keep its data on a volume such as EFS, or set cluster.membership = "managed" if a new '
-        "task waits to be admitted under a new id"
-    )
-    return Finding("disk", f"{seen}, which {server} does not survive", fix)
+    other = 'cluster.membership = "managed" if a new task waits to be admitted under a new id'
+    if not kind.full_capabilities.removal:
+        other = f"raft.{kind.name}.empty_disk = true if its makers allow that"
+    fix = f"keep its data on a volume such as EFS, or set {other}"
+    return Finding("disk", f"{seen}, which can lose committed writes", fix)
 
 
 def _outlives(volume: Json) -> str:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
+from quorumshift import registry
 from quorumshift.adapters.aws.streams import READABLE_SECONDS
 from quorumshift.domain.cluster.matching import wait_after_scale_in
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
@@ -84,6 +85,7 @@ class Guard:
             settings.node_bake_seconds,
             settings.roll_back_others,
             self.observer.compares,
+            registry.server_kind(settings.dialect).requests(settings),
         )
         self.votes_by_itself = settings.manages_members and self.dialect.automatic_promotion
         self._identity: Identity | None = None
@@ -335,7 +337,8 @@ class Guard:
     def _check(self, poll: Poll, record: Record, node: Node) -> Poll:
         """Run the team's own checks on a new voter, and log the result."""
         checked = (*poll.memory.checked, str(node.task))
-        found = HookResult(f"Node {len(checked)}", True, f"{node.address} has got its vote.")
+        joined = "is ready" if poll.cluster and poll.cluster.declared else "has got its vote"
+        found = HookResult(f"Node {len(checked)}", True, f"{node.address} {joined}.")
         if own := self.own_checks:
             url = f"http://{node.address}:{self.settings.port}"
             found = replace(own, test_url=url).ask(record.deployment(), found)
@@ -369,7 +372,7 @@ class Guard:
             if max(needed if memory.checked else 0, taken / 0.75) >= minutes * 60 > taken:
                 text = (
                     f"If {tool} started it, {tool} may stop waiting in {minutes - taken / 60:.0f} "
-                    f"minutes, and {memory.left} nodes are left. The quorum is guarded all the "
+                    f"minutes, and {memory.left} nodes are left. The cluster is guarded all the "
                     "same, also in a rollback."
                 )
                 poll = self._notify_once(poll, tool, "takes long", text)

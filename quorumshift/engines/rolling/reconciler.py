@@ -31,6 +31,7 @@ from quorumshift.domain.recovery.gaps import (
 )
 from quorumshift.domain.recovery.periodic import RENEW_BELOW
 from quorumshift.domain.rolling.decision import Decision, decide
+from quorumshift.domain.rolling.drains import done_step
 from quorumshift.domain.rolling.memory import Observation, Poll
 from quorumshift.domain.rolling.nodes import health_text
 from quorumshift.domain.rolling.record import LAG_SECONDS, Record, Services, Status, id_for
@@ -113,6 +114,8 @@ class Reconciler:
         if self.bootstrapper and not (no_cluster or seen.missing):
             no_cluster = self.bootstrapper.report_loss(seen.facts.observation)
         found = PeriodicResult((), tuple(failed))
+        if record and not followed and StepKind.DONE in guard.limits.requests:
+            found = self._send_done(found, seen, record)
         if not (followed or seen.missing):
             found = self._follow(found, seen, scheduled=scheduled)
         if not (no_cluster or (record and record.is_open)) and self._needs_repair(decision):
@@ -120,6 +123,19 @@ class Reconciler:
         if maintains and not (no_cluster or seen.missing):
             found = self._maintain(found, seen)
         return self._report(found, seen, quiet=bool(no_cluster)) if scheduled else found
+
+    def _send_done(self, found: PeriodicResult, seen: Observation, last: Record) -> PeriodicResult:
+        """Undo the drain of a deployment that has ended halfway. It is tried until a node takes it,
+        and then never again: the operator may switch the same thing off."""
+        stream, ending = self.guard.deployments.undrained, f"{last.id} {last.status}"
+        step = None if last.is_finished else done_step(seen.facts, "The deployment has ended.")
+        if not step or stream.read() == ending:
+            return found
+        after, _ = self.guard.act(Poll.without_execution(seen.at), step, seen)
+        if not after.steps:
+            return replace(found, failed=(*found.failed, after.waits_for))
+        stream.write(ending)
+        return replace(found, actions=(*found.actions, "sent done"))
 
     def _maintain(self, found: PeriodicResult, seen: Observation) -> PeriodicResult:
         busy = bool(unsettled(seen.services) or (seen.record and seen.record.is_open))
@@ -234,7 +250,7 @@ class Reconciler:
         gaps = [gap for gap in self._gaps(seen) if gap.code in codes]
         gaps += self._gaps_of_hold(seen)
         if found.failed:
-            cause = f"A vote could not be locked: {found.failed[0].rstrip('. ')}"
+            cause = f"A step of the guard has failed: {found.failed[0].rstrip('. ')}"
             gaps.append(
                 Gap("lock-failed", cause, "run `quorumshift doctor`", first_expiry(cluster))
             )

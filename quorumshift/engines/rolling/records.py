@@ -62,6 +62,7 @@ class RollingDeployments:
         group = settings.evidence_group
         self.log = Stream(Record, "deployments", logs, group, clock)
         self.identity = Stream(Identity, "identity", logs, group, clock)
+        self.undrained = Stream(str, "done", logs, group, clock)
         self.reported = Stream(Reported, "health", logs, group, clock)
 
     def newest_first(self) -> Iterator[Record]:

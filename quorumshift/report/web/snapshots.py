@@ -278,13 +278,13 @@ def _node(
     node: Node, name: str, seen: ClusterObservation, leader: str, healthy: set[str]
 ) -> dict[str, Any]:
     votes, leading = node.role is RaftRole.VOTER, seen.node(leader)
-    follows = node.report and node.role is not RaftRole.NON_MEMBER
+    follows = node.report and node.role is not RaftRole.NON_MEMBER and not seen.declared
     return {
         "name": name,
         "address": node.address,
         "colour": node.colour.value,
         "zone": node.zone,
-        "standing": node.role.value,
+        "standing": "node" if seen.declared and votes else node.role.value,
         "leads": node.address == leader,
         "healthy": node.address in healthy if votes else node.ready,
         "lag": lag_of(node, leading) if follows and leading and leading.report else None,

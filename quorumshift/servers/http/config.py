@@ -11,12 +11,12 @@ import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
-from urllib.parse import quote
 
 from quorumshift.config.checks import MOST_CHARACTERS, length_of
 from quorumshift.config.keys import LEARNERS, STATIC, TRANSFER, OwnKeys
 from quorumshift.config.raft import STATIC_NEEDS
 from quorumshift.domain.text import and_list
+from quorumshift.servers.mapping import CHANGE, PATH, PLACEHOLDER, POINTER, pick, request_of
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -42,17 +42,11 @@ _TO_HAND_OVER = {
 }
 """Key → what would go wrong without it."""
 _CALL_OF = {LEARNERS: "promote", TRANSFER: "transfer"}
-_PATH = r"/[A-Za-z0-9._~/:@+,;=&%?-]*"
-_POINTER = r"#(/([^/~]|~[01])*)+"
-_PLACEHOLDER = re.compile(r"\{(id|address)\}")
 _FORMS = {
-    "status": (_PATH, 'a path, such as "/status"'),
-    **dict.fromkeys(FACTS, (f"({_PATH})?{_POINTER}", 'like "#/raft/term" or "/nodes#/list"')),
-    **dict.fromkeys(_OF_A_MEMBER, (_POINTER, 'a pointer into one member, such as "#/id"')),
-    **dict.fromkeys(
-        _CHANGES,
-        (rf"(POST|PUT|DELETE) {_PATH}( \{{.*)?", """like 'POST /promote {"id": "{id}"}'"""),
-    ),
+    "status": (PATH, 'a path, such as "/status"'),
+    **dict.fromkeys(FACTS, (f"({PATH})?{POINTER}", 'like "#/raft/term" or "/nodes#/list"')),
+    **dict.fromkeys(_OF_A_MEMBER, (POINTER, 'a pointer into one member, such as "#/id"')),
+    **dict.fromkeys(_CHANGES, (CHANGE, """like 'POST /promote {"id": "{id}"}'""")),
     "never": (r"[45]\d\d( [45]\d\d)*", 'HTTP statuses, such as "400 409"'),
 }
 
@@ -76,10 +70,10 @@ class AdminApi:
             if text is None:
                 if name in _TO_READ:
                     yield name, f"is missing; it must be {form}"
-            elif not re.fullmatch(pattern, _PLACEHOLDER.sub("1", text)):
+            elif not re.fullmatch(pattern, PLACEHOLDER.sub("1", text)):
                 yield name, f"must be {form}"
             elif name in _CHANGES:
-                if not _PLACEHOLDER.search(text):
+                if not PLACEHOLDER.search(text):
                     yield name, "must say which node is meant, with {id} or {address}"
                 try:
                     self.request(name, "1", "10.0.0.1")
@@ -110,25 +104,11 @@ class AdminApi:
 
     def pick(self, name: str, answer: Any) -> Any:
         """Return what this key's pointer (RFC 6901) points at. Raises ``ValueError``."""
-        for part in self.table[name].partition("#/")[2].split("/"):
-            step = part.replace("~1", "/").replace("~0", "~")
-            if isinstance(answer, list):
-                answer = {str(at): one for at, one in enumerate(answer)}
-            if not isinstance(answer, dict) or step not in answer:
-                raise ValueError(
-                    f"raft.http.{name} is {self.table[name]!r}, and the answer has no {step!r}"
-                )
-            answer = answer[step]
-        return answer
+        return pick(f"raft.http.{name}", self.table[name], answer)
 
     def request(self, change: str, raft_id: str, address: str) -> tuple[str, str, dict[str, Any]]:
         """Return method, path and body of a membership change. Raises ``ValueError``."""
-        method, _, rest = self.table[change].partition(" ")
-        path, _, body = rest.partition(" ")
-        values = {"id": raft_id, "address": address}
-        path = _PLACEHOLDER.sub(lambda found: quote(values[found[1]], safe=""), path)
-        body = _PLACEHOLDER.sub(lambda found: json.dumps(values[found[1]])[1:-1], body)
-        return method, path, json.loads(body or "{}")
+        return request_of(self.table[change], {"id": raft_id, "address": address})
 
     def means_never(self, status: int) -> bool:
         """Whether a change that is answered with this HTTP status need not be tried again."""

@@ -80,6 +80,7 @@ class StockGenerator(Generator):
         keys = iter(self.acknowledged)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(seconds):
+                await self._store.rewind()
                 await asyncio.gather(*(read(keys) for _ in range(_READERS)))
                 await self._store.close()
         lost = self._wrong | {key for key, value in found.items() if value != value_of(key)}

@@ -7,7 +7,7 @@ by their names in Cloud Map, and their data are on EFS, so a node comes back und
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -79,6 +79,8 @@ class NodeServices:
     """``None``: etcd."""
     ec2: str | None = None
     """The network mode on instances; ``None``: Fargate."""
+    sidecar: str = ""
+    """The name of a container that carries the server's ``ready_command``; empty: there is none."""
 
     @property
     def hosts(self) -> list[str]:
@@ -157,8 +159,19 @@ class NodeServices:
             "memory": "512",
             "executionRoleArn": self.network.execution_role,
             "volumes": [{"name": "data", "efsVolumeConfiguration": {"fileSystemId": volume}}],
-            "containerDefinitions": [container],
+            "containerDefinitions": [container, *self._sidecars(image)],
         }
+
+    def _sidecars(self, image: str) -> Iterator[dict[str, Any]]:
+        if self.sidecar and self.server:
+            check = {"command": ["CMD", *self.server.ready_command], "interval": 5, "retries": 1}
+            yield {
+                "name": self.sidecar,
+                "image": image,
+                "essential": False,
+                "entryPoint": ["/bin/sleep", "infinity"],
+                "healthCheck": check,
+            }
 
 
 def _etcd_node(name: str, hosts: Mapping[str, str], volume: str) -> dict[str, str]:

@@ -12,7 +12,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from awsstage.core.preflight import CannotStart
-from quorumshift_rehearsal.stock.base import Image, ListedMember, NodeView, StockServer, Store
+from quorumshift_rehearsal.stock.base import (
+    Image,
+    ListedMember,
+    NodeView,
+    StockServer,
+    Store,
+    ask_json,
+)
 
 if TYPE_CHECKING:
     from aiohttp import ClientResponse
@@ -44,17 +51,12 @@ class AutopilotServer(StockServer):
         folder = world.directory / f"image-{version}"
         if not folder.exists():
             folder.mkdir()
-            (folder / self.name).symlink_to(self._program_of(version))
+            (folder / self.name).symlink_to(self.program_of(self.name, version))
             (folder / "wget").symlink_to(self._wget())
             (folder / _SCRIPT).write_bytes(starter.files(self.name, "sample")[_SCRIPT])
             (folder / _SCRIPT).chmod(0o755)
         path = os.pathsep.join((str(folder), os.defpath))
         return Image((str(folder / _SCRIPT),), {"PATH": path, "CHECKPOINT_DISABLE": "1"})
-
-    def _program_of(self, version: str) -> Path:
-        """The first image may have an older binary, so that a test can upgrade it."""
-        older = os.environ.get("QUORUMSHIFT_TEST_OLD_SERVER") if version == "1" else None
-        return Path(older) if older else self.program(self.name)
 
     def _wget(self) -> Path:
         if found := shutil.which("wget"):
@@ -74,14 +76,8 @@ class AutopilotServer(StockServer):
         }
 
     def look(self, folder: Path, address: str, seconds: float) -> NodeView:
-        connection = http.client.HTTPConnection(address, self.ports[0], timeout=seconds)
-        try:
-            connection.request("GET", "/v1/agent/self")
-            said = {key.lower(): one for key, one in json.load(connection.getresponse()).items()}
-        except (http.client.HTTPException, ValueError) as error:
-            raise OSError(f"no status: {error!r}") from None
-        finally:
-            connection.close()
+        answer = ask_json(address, self.ports[0], "/v1/agent/self", seconds=seconds)
+        said = {key.lower(): one for key, one in answer.items()}
         raft, leads_at = said["stats"]["raft"], said["stats"][self.name]["leader_addr"]
         members = [
             ListedMember(raft_id, host, suffrage == "Voter")
@@ -98,7 +94,7 @@ class AutopilotServer(StockServer):
         return _HttpStore(self, addresses)
 
 
-class _HttpStore:
+class _HttpStore(Store):
     """Sends each request to one server's HTTP API, as HashiCorp's own client does. A value is
     stored in the form of a Nomad variable."""
 

@@ -7,11 +7,14 @@ is the team's own, and is adopted.
 
 from __future__ import annotations
 
+import http.client
+import json
+import os
 import shutil
 import subprocess
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from awsstage.core.preflight import CannotStart
 
@@ -27,6 +30,30 @@ address = _task["Networks"][0]["IPv4Addresses"][0]
 """
 """The start of a Python entrypoint. On AWS a server listens on all addresses; here the tasks share
 one machine, so it must listen on ``address``."""
+
+
+def ask_json(
+    address: str,
+    port: int,
+    path: str,
+    method: str = "GET",
+    body: Any = None,
+    seconds: float = 10,
+    headers: Mapping[str, str] | None = None,
+) -> Any:
+    """Call a server's HTTP API. Raises ``OSError``, also for a status that is no success."""
+    connection = http.client.HTTPConnection(address, port, timeout=seconds)
+    try:
+        sent = {"Content-Type": "application/json", **(headers or {})}
+        connection.request(method, path, body and json.dumps(body), sent)
+        response = connection.getresponse()
+        if response.status >= http.client.MULTIPLE_CHOICES:
+            raise OSError(f"HTTP {response.status}")
+        return json.loads(response.read() or "null")
+    except (http.client.HTTPException, ValueError) as error:
+        raise OSError(f"no usable answer: {error!r}") from None
+    finally:
+        connection.close()
 
 
 class Image(NamedTuple):
@@ -55,15 +82,20 @@ class NodeView(NamedTuple):
     members: Sequence[ListedMember]
 
 
-class Store(Protocol):
+class Store:
     """The server's usual client. Many calls run at once, none is repeated, and a failure raises any
     ``Exception``. The load gives up after ten seconds."""
 
     async def put(self, key: str, value: str) -> str | None:
         """Return when the write is acknowledged: the address that was asked, if that is known."""
+        raise NotImplementedError
 
     async def get(self, key: str) -> str | None:
         """Read what was acknowledged, never something older; ``None``: there is no such key."""
+        raise NotImplementedError
+
+    async def rewind(self) -> None:
+        """Prepare to read every key once more; nothing is written after that."""
 
     async def close(self) -> None:
         """Close the connections."""
@@ -79,6 +111,10 @@ class StockServer:
     """All on which a node listens."""
     joins_itself = False
     """Whether a new task joins without us. Else one service has no ``--baseline``."""
+    boots_seconds = 0.0
+    """How much longer than others its first tasks need."""
+    ready_command: tuple[str, ...] = ()
+    """A health check that passes while the node at ``localhost`` serves."""
     asks_every = 0.25
     """The observer's interval, in seconds."""
 
@@ -127,6 +163,11 @@ class StockServer:
         if found := shutil.which(name):
             return Path(found).resolve()
         raise CannotStart(f"{name} is not on the PATH; install it: {self.install}")
+
+    def program_of(self, name: str, version: str) -> Path:
+        """The same for an image. The first may have an older one, so that a test can upgrade it."""
+        older = os.environ.get("QUORUMSHIFT_TEST_OLD_SERVER") if version == "1" else None
+        return Path(older) if older else self.program(name)
 
     def output(self, *command: str | Path, **environment: str) -> str:
         """Run a program, with only these variables; return what it printed."""

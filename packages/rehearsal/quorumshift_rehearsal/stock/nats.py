@@ -139,7 +139,7 @@ async def _connect(address: str) -> Client:
     )
 
 
-class _Streams:
+class _Streams(Store):
     """Keeps one connection. When it closes, the next goes to another address of Cloud Map."""
 
     def __init__(self, addresses: Callable[[], list[str]]) -> None:

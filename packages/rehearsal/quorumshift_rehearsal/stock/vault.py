@@ -197,7 +197,7 @@ def _call(
     return said | {"node_id": response.getheader("X-Vault-Raft-Node-Id")}
 
 
-class _Secrets:
+class _Secrets(Store):
     """A client of the KV engine. It stays with one node, and after a failure finds an unsealed one:
     Cloud Map also lists tasks that have not joined yet, or have been removed."""
 

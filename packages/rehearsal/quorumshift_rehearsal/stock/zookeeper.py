@@ -24,6 +24,7 @@ from quorumshift_rehearsal.stock.base import (
     ListedMember,
     NodeView,
     StockServer,
+    Store,
 )
 
 if TYPE_CHECKING:
@@ -50,12 +51,14 @@ with open("zoo.cfg", "w") as file:
 os.execvp("zkServer.sh", ["zkServer.sh", "start-foreground", os.path.abspath("zoo.cfg")])
 """
 """Does what the official image's entrypoint does with these variables."""
+_SERVES = f'exec 3<>"/dev/tcp/${{0#//}}/{CLIENT_PORT}" && echo srvr >&3 && grep -q ^Mode: <&3'
 
 
 class ZooKeeper(StockServer):
     name = "zookeeper"
     install = "apt install zookeeper"
     ports = (CLIENT_PORT, PEER_PORT, ELECTION_PORT)
+    ready_command = ("/bin/bash", "-c", _SERVES, "//localhost")
 
     def __init__(self) -> None:
         self._leader = ""
@@ -157,8 +160,8 @@ def _word(address: str, word: str, seconds: float) -> str:
             return answer.read()
 
 
-class Znodes:
-    """A znode for each key, through kazoo (implements ``base.Store``)."""
+class Znodes(Store):
+    """A znode for each key, through kazoo."""
 
     def __init__(self, addresses: Callable[[], list[str]]) -> None:
         from kazoo.client import KazooClient

@@ -226,6 +226,12 @@ def _listed(ecs: Any, cluster: str, service: str, desired: str) -> list[str]:
     )
 
 
+def _healthy(task: dict[str, Any]) -> set[str]:
+    """The containers that run and pass their health check. One that has exited keeps its status."""
+    running = (one for one in task.get("containers") or () if one.get("lastStatus") != _STOPPED)
+    return {one["name"] for one in running if one.get("healthStatus") == "HEALTHY"}
+
+
 def record_of(task: dict[str, Any]) -> LockRecord | None:
     """The record of our last lock, from the task's tags."""
     records = map(read_lock_record, tags_named(TAG, task.get("tags")).values())
@@ -289,6 +295,7 @@ class EcsService:
                 foreign_until=foreign_until(record_of(task), until),
                 zone=str(task.get("availabilityZone") or ""),
                 instance=task_id(task.get("containerInstanceArn") or ""),
+                healthy=tuple(sorted(_healthy(task))),
                 spot=task.get("capacityProviderName") == SPOT,
                 successor=deployment is None
                 and address in ended
@@ -417,9 +424,7 @@ class EcsService:
         if health == "UNKNOWN":
             # A check has not run yet, or there is none that counts for ECS. A sidecar may keep it
             # so for good (ECS API Reference, HealthCheck), so the containers decide.
-            containers = task.get("containers") or []
-            healthy = {one["name"] for one in containers if one.get("healthStatus") == "HEALTHY"}
-            return self._must_be_healthy(str(task["taskDefinitionArn"])) <= healthy
+            return self._must_be_healthy(str(task["taskDefinitionArn"])) <= _healthy(task)
         return bool(health == "HEALTHY")
 
     def _must_be_healthy(self, task_definition: str) -> frozenset[str]:

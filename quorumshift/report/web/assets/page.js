@@ -147,6 +147,7 @@ function renderTraffic({ traffic, stages }) {
 function renderCluster({ nodes, cluster, sides }) {
   draw("quorum", cluster, (seen) => {
     if (!seen) return ["Nobody has looked at it yet."];
+    if (seen.quorum === 0) return [`${seen.healthy} nodes are ready. Whether they are a quorum is not known`];
     const many = `${seen.voters} ${seen.voters === 1 ? "voter" : "voters"}, ${seen.healthy} healthy; ${seen.quorum} must agree`;
     const more = seen.tolerance ?? -1;
     const spare = more < 0 ? "no quorum is known" : more === 0 ? "none may fail" : `${more} may fail`;
@@ -267,13 +268,13 @@ function curve(part, height) {
 }
 
 function greenShare(nodes) {
-  const votes = nodes.filter((node) => node.standing === "voter");
+  const votes = nodes.filter((node) => ["voter", "node"].includes(node.standing));
   // In a rolling rollback every task that it replaces is green, and keeps the name of its version.
   const isNew = (node) => node.colour === "green" && !(story.nodeByNode && node.name.startsWith("b"));
   return votes.length ? votes.filter(isNew).length / votes.length : 0;
 }
 
-const THICKNESS = { leader: 18, voter: 10, learner: 3, outside: 3 };
+const THICKNESS = { leader: 18, voter: 10, node: 10, learner: 3, outside: 3 };
 
 /** A rolling deployment as a row for each node, with a bar for each role that it had. */
 function renderLanes() {

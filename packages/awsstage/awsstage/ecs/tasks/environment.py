@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import sys
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -38,13 +39,19 @@ class Host(Protocol):
 
 
 def environment(
-    world: World, host: Host, task: TaskRecord, image: images.Image, disk: Path, instances: Path
+    world: World,
+    host: Host,
+    task: TaskRecord,
+    image: images.Image,
+    disk: Path,
+    instances: Path,
+    sidecar: Mapping[str, Any] | None = None,
 ) -> dict[str, str]:
     """The whole environment of a task's process.
 
     Raises :class:`CannotResolve`.
     """
-    container = task.container
+    container = sidecar or task.container
     variables = {
         **_inherited(image, disk, host.stage_variables),
         **_aws(world),

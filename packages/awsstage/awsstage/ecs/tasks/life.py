@@ -26,6 +26,7 @@ from awsstage.ecs.tasks.record import (
     TaskRecord,
     now,
 )
+from awsstage.ecs.tasks.sidecars import Sidecar
 
 PROVISIONING_SECONDS = 5.0
 PULLING_SECONDS = 5.0
@@ -37,6 +38,7 @@ NOTICE = 0.03
 STOP_TIMEOUT = 30
 MOST_STOP_TIMEOUT = 120
 """Fargate's default, and its limit (developer guide, container timeouts)."""
+_OF_A_START = (images.CannotPull, environment.CannotResolve, health.CannotCheck, CannotRun)
 
 
 class _CannotStart(Exception):
@@ -70,6 +72,7 @@ class TaskLife:
         self._process: subprocess.Popen[bytes] | None = None
         self._bridge: subprocess.Popen[bytes] | None = None
         self._container: Container | None = None
+        self._sidecars: list[Sidecar] = []
         self._over = threading.Event()
         self._thread = threading.Thread(target=self._run, name=f"task-{task.number}", daemon=True)
 
@@ -119,6 +122,7 @@ class TaskLife:
         self._container = Container(world, self._host.reaper, variables, self._disk, self.log)
         self._process = self._start(self._container, image)
         task.pid = self._process.pid
+        self._start_sidecars()
         task.times["startedAt"] = now()
         self._to(RUNNING)
         targets.register(world, self._balancers, task.address)
@@ -129,6 +133,16 @@ class TaskLife:
                 name=f"health-{task.number}",
                 daemon=True,
             ).start()
+
+    def _start_sidecars(self) -> None:
+        task = self.task
+        for definition in task.task_definition["containerDefinitions"][1:]:
+            try:
+                one = Sidecar(self._world, self._host, task, definition, self._disk, self.log)
+            except _OF_A_START as error:
+                raise _CannotStart(f"CannotStartContainerError: {error}") from error
+            self._sidecars.append(one)
+            one.watch(self._over, lambda: self._changed(task))
 
     def _start_bridge(self) -> None:
         task = self.task
@@ -178,9 +192,6 @@ class TaskLife:
         self,
     ) -> tuple[images.Image, dict[str, str], health.HealthCheck | None]:
         world, task = self._world, self.task
-        count = len(task.task_definition["containerDefinitions"])
-        if count != 1:
-            raise _CannotStart(f"the stage runs tasks of one container, this has {count}")
         self._disk.mkdir(parents=True)
         try:
             image = images.pull(world, task.container["image"])
@@ -206,6 +217,8 @@ class TaskLife:
             return
         proving = None if task.container.get("healthCheck") else PROVED_SECONDS
         while process.poll() is None and not task.stopping.wait(NOTICE):
+            if any(one.ends_task for one in self._sidecars):
+                task.end("Essential container in task exited", CONTAINER_EXITED)
             if proving is not None and not task.proved:
                 task.proved = (now() - task.times["startedAt"]).total_seconds() >= max(
                     1.0, self._world.real(proving)
@@ -238,6 +251,8 @@ class TaskLife:
         task.times["executionStoppedAt"] = now()
         if self._container is not None:
             self._container.end()
+        for one in self._sidecars:
+            one.end()
         if self._bridge is not None:
             self._bridge.kill()
             self._bridge.wait()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import threading
 import time
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
@@ -67,6 +68,7 @@ class TaskRecord:
     ``protected_until``: epoch seconds; in the past once its protection has ended.
     ``times``: DescribeTasks' time stamps by name.
     ``told``, ``noticed``: its state as last reported to the event log and to EventBridge.
+    ``sidecars``: each describes a further container, once it has started.
     """
 
     arn: str
@@ -99,6 +101,7 @@ class TaskRecord:
     times: dict[str, datetime] = field(default_factory=lambda: {"createdAt": now()})
     told: tuple[str, ...] = ()
     noticed: tuple[str, ...] = ()
+    sidecars: list[Callable[[], dict[str, Any]]] = field(default_factory=list)
     stopping: threading.Event = field(default_factory=threading.Event)
     _leaves: tuple[float, str, bool] = _NEVER
     _lock: threading.Lock = field(default_factory=threading.Lock)
@@ -110,7 +113,7 @@ class TaskRecord:
 
     @property
     def container(self) -> dict[str, Any]:
-        """The definition of its one container."""
+        """The definition of its first container. The others are sidecars."""
         return dict(self.task_definition["containerDefinitions"][0])
 
     @property
@@ -186,7 +189,7 @@ class TaskRecord:
             "availabilityZone": self.place.zone,
             "clusterArn": self.cluster_arn,
             "connectivity": "CONNECTED",
-            "containers": [self._container(network)],
+            "containers": [self._container(network), *(describe() for describe in self.sidecars)],
             "cpu": definition.get("cpu"),
             "memory": definition.get("memory"),
             "desiredStatus": self.desired_status,

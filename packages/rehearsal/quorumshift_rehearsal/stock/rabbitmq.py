@@ -1,0 +1,220 @@
+"""RabbitMQ with two quorum queues, a service for each node.
+
+A write is a confirmed message to both. One queue is consumed at once, which serves the reads. The
+other keeps every message through all restarts, and is consumed in the end.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+import logging
+import os
+import sys
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from awsstage.cloudmap import hosts as cloud_map
+from quorumshift_rehearsal.stock.base import (
+    OWN_ADDRESS,
+    Image,
+    ListedMember,
+    NodeView,
+    StockServer,
+    Store,
+    ask_json,
+)
+
+if TYPE_CHECKING:
+    from awsstage.core.world import World
+    from quorumshift.config import Configuration
+
+_AMQP, _HTTP, _PEERS, _EPMD = 5672, 15672, 25672, 4369
+_USER, _GUARD = "rehearsal", "guard"
+"""Each is also its own password."""
+_LIVE, _KEPT, _EXCHANGE = "live", "kept", "amq.fanout"
+_ENTRYPOINT = f"""{OWN_ADDRESS}
+import socket, sys, time
+def is_named():
+    try:
+        return socket.gethostbyname(os.environ["RABBITMQ_NODENAME"].partition("@")[2]) == address
+    except OSError:
+        return False
+while not is_named():
+    time.sleep(0.1)
+epmd = socket.create_server((address, {_EPMD}))
+if not os.fork():
+    while True:
+        with epmd.accept()[0] as asking:
+            if asking.recv(999)[2:3] == b"n":
+                asking.sendall(({_EPMD}).to_bytes(4, "big"))
+peers = os.environ["PEERS"].split()
+lines = [f"cluster_formation.classic_config.nodes.{{n}} = {{one}}" for n, one in enumerate(peers, 1)]
+lines += ["cluster_formation.peer_discovery_backend = classic_config", "log.console = true"]
+lines += [f"listeners.tcp.1 = {{address}}:{_AMQP}", f"management.tcp.ip = {{address}}"]
+lines += [f"distribution.listener.interface = {{address}}", "log.file = false"]
+lines += ["default_user = {_USER}", "default_pass = {_USER}"]
+with open("rabbitmq.conf", "w") as file:
+    file.write("\\n".join(lines))
+with open("enabled_plugins", "w") as file:
+    file.write("[rabbitmq_management].")
+os.environ.update(
+    HOME=os.getcwd(),
+    RABBITMQ_CONFIG_FILE=os.path.abspath("rabbitmq.conf"),
+    RABBITMQ_ENABLED_PLUGINS_FILE=os.path.abspath("enabled_plugins"),
+    RABBITMQ_LOG_BASE=os.getcwd(),
+    ERL_CRASH_DUMP=os.path.abspath("crash.dump"),
+    ERL_FLAGS=os.environ["ERL_FLAGS"] + " -kernel inet_dist_use_interface {{%s}}" % address.replace(".", ","),
+)
+os.execv(sys.argv[1], sys.argv[1:])
+"""  # noqa: E501 # a program
+"""Erlang's port mapper always takes 127.0.0.1 too, so only one task could run it. The nodes do
+without, on a fixed port, and a stub answers the one question that RabbitMQ still asks."""
+_ERLANG = (
+    f"-start_epmd false -erl_epmd_port {_PEERS} -setcookie {_USER} "
+    "+S 1:1 +SDcpu 1:1 +SDio 2 +sbwt none +sbwtdcpu none +sbwtdio none"
+)
+
+
+class RabbitMq(StockServer):
+    name = "rabbitmq"
+    install = "micromamba install -c conda-forge rabbitmq-server"
+    ports = (_AMQP, _HTTP, _PEERS, _EPMD)
+    boots_seconds = 90.0
+    asks_every = 0.5
+
+    def version(self) -> str:
+        """See ``StockServer``. Its own command would start Erlang."""
+        plugins = self.program("rabbitmq-server").parents[1] / "plugins"
+        return next(plugins.glob("rabbit-[0-9]*")).name.removeprefix("rabbit-")
+
+    def overrides(self, plain: Configuration, *, per_node: bool) -> dict[str, Any]:
+        """See ``StockServer``."""
+        return {"raft.secret": f"{plain.service.name}/{_GUARD}"}
+
+    def prepare(self, world: World, configuration: Configuration) -> None:
+        """See ``StockServer``."""
+        user = json.dumps({"username": _GUARD, "password": _GUARD})
+        secrets = world.client("secretsmanager")
+        secrets.create_secret(Name=configuration.raft.secret, SecretString=user)
+
+    def image(self, world: World, version: str, *, per_node: bool) -> Image:
+        """See ``StockServer``. conda-forge's build brings its own Erlang."""
+        home = self.program_of("rabbitmq-server", version).resolve().parents[1]
+        path = os.pathsep.join((str(home.parents[1] / "bin"), os.defpath))
+        variables = {"PATH": path, "ERL_FLAGS": _ERLANG, "LANG": "C.UTF-8"}
+        return Image([sys.executable, "-c", _ENTRYPOINT, f"{home}/sbin/rabbitmq-server"], variables)
+
+    def node(self, name: str, hosts: Mapping[str, str], volume: str) -> dict[str, str]:
+        """See ``StockServer``."""
+        return {
+            "RABBITMQ_NODENAME": f"rabbit@{hosts[name]}",
+            "RABBITMQ_USE_LONGNAME": "true",
+            "RABBITMQ_MNESIA_BASE": f"{volume}/{name}",
+            "PEERS": " ".join(f"rabbit@{host}" for host in hosts.values()),
+        }
+
+    def set_up(self, world: World, configuration: Configuration, addresses: Sequence[str]) -> bool:
+        """Create the queues on all nodes, and the guard's user."""
+        at, size = addresses[0], len(addresses)
+        for address in addresses:
+            _api(address, "health/checks/is-in-service")
+        if sum(one["running"] for one in _api(at, "nodes")) < size:
+            return False
+        _api(at, f"users/{_GUARD}", "PUT", {"password": _GUARD, "tags": "monitoring"})
+        kind = {"x-queue-type": "quorum", "x-quorum-initial-group-size": size}
+        for queue in (_LIVE, _KEPT):
+            _api(at, f"queues/%2F/{queue}", "PUT", {"durable": True, "arguments": kind})
+            _api(at, f"bindings/%2F/e/{_EXCHANGE}/q/{queue}", "POST", {"routing_key": ""})
+        return True
+
+    def look(self, folder: Path, address: str, seconds: float) -> NodeView:
+        """See ``StockServer``. The Raft group is that of the queue that keeps the messages."""
+        said = _api(address, f"queues/%2F/{_KEPT}?disable_stats=true", seconds=seconds)
+        members = [ListedMember(one, one.partition("@")[2]) for one in said.get("members", ())]
+        hosts = folder / cloud_map.FILE
+        for one in members:
+            if address in cloud_map.read_hosts(hosts, [one.address]):
+                self._names[address] = one.raft_id
+        if self._names.get(address) not in said.get("online", ()):
+            raise OSError("its replica does not run")
+        leader = said["leader"] if said.get("leader") in said["online"] else None
+        return NodeView(self._names[address], 0, leader, members)
+
+    def __init__(self) -> None:
+        self._names: dict[str, str] = {}
+
+    async def connect(self, folder: Path, addresses: Callable[[], list[str]]) -> Store:
+        """See ``StockServer``."""
+        return _Queues(addresses)
+
+
+def _api(
+    address: str, path: str, method: str = "GET", body: Any = None, seconds: float = 10
+) -> Any:
+    user = {"Authorization": f"Basic {base64.b64encode(f'{_USER}:{_USER}'.encode()).decode()}"}
+    return ask_json(address, _HTTP, f"/api/{path}", method, body, seconds, user)
+
+
+class _Queues(Store):
+    """Through aio-pika. After a connection has broken, the next call opens another."""
+
+    def __init__(self, addresses: Callable[[], list[str]]) -> None:
+        for name in ("aio_pika", "aiormq"):
+            logging.getLogger(name).setLevel(logging.CRITICAL)
+        self._addresses, self._opening = addresses, asyncio.Lock()
+        self._connection: Any = None
+        self._channel: Any = None
+        self._address, self._rewound = "", False
+        self._values: dict[str, str] = {}
+        self._came: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
+
+    async def _open(self) -> Any:
+        import aio_pika
+
+        async with self._opening:
+            if self._channel is None or self._channel.is_closed:
+                await self.close()
+                self._channel, self._address = None, self._addresses()[0]
+                self._connection = await aio_pika.connect(f"amqp://{_USER}:{_USER}@{self._address}")
+                channel = await self._connection.channel(on_return_raises=True)
+                await (await channel.get_queue(_LIVE)).consume(self._take)
+                self._channel = channel
+        return self._channel
+
+    async def _take(self, message: Any) -> None:
+        if not self._rewound:
+            self._values[message.message_id] = message.body.decode()
+            self._came[message.message_id].set()
+        await message.ack()
+
+    async def put(self, key: str, value: str) -> str:
+        import aio_pika
+
+        exchange = await (await self._open()).get_exchange(_EXCHANGE, ensure=False)
+        await exchange.publish(
+            aio_pika.Message(value.encode(), message_id=key, delivery_mode=2), ""
+        )
+        return self._address
+
+    async def get(self, key: str) -> str | None:
+        if not self._rewound:
+            await self._open()
+            await self._came[key].wait()
+        return self._values.get(key)
+
+    async def rewind(self) -> None:
+        queue = await (await self._open()).get_queue(_KEPT)
+        self._rewound, self._values = True, {}
+        while message := await queue.get(no_ack=True, fail=False):
+            self._values[message.message_id] = message.body.decode()
+
+    async def close(self) -> None:
+        if self._connection:
+            await self._connection.close()
+
+
+SERVER = RabbitMq()

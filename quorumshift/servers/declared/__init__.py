@@ -1,0 +1,93 @@
+"""Any clustered server, by what ``[raft.declared]`` says of it.
+
+It has no member list. Each task is a node, and says only whether it is ready. So the guard keeps
+"never two nodes down", and sees neither a quorum nor the copies of the data.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.config.keys import OwnKeys
+from quorumshift.domain.cluster.policy import Capabilities, Finding
+from quorumshift.servers.base import ServerKind
+
+if TYPE_CHECKING:
+    from argparse import Namespace
+
+    from quorumshift.adapters.access import Access
+    from quorumshift.config.configuration import Configuration
+    from quorumshift.config.settings import Settings
+    from quorumshift.doctor.checks import Group
+    from quorumshift.domain.handover.steps import StepKind
+    from quorumshift.ports.raft import RaftControl
+    from quorumshift.probe.nodes import Nodes
+    from quorumshift.servers.base import AwsClients
+
+
+class Declared(ServerKind):
+    name = "declared"
+
+    # Configuration
+
+    @property
+    def own_keys(self) -> OwnKeys:
+        from quorumshift.servers.declared.config import KEYS
+
+        return KEYS
+
+    def server(self, configuration: Configuration) -> str:
+        return configuration.raft.options.server or self.name
+
+    # Running
+
+    full_capabilities = Capabilities(
+        name=name,
+        learners_at_a_time=0,
+        leadership_transfer=False,
+        removal=False,
+        membership_list=False,
+    )
+
+    def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
+        from quorumshift.servers.declared.control import DeclaredNodes
+
+        port, dialect = settings.raft_port, self.full_capabilities
+        return DeclaredNodes(settings.raft_options, port, access, dialect)
+
+    def requests(self, settings: Settings) -> frozenset[StepKind]:
+        from quorumshift.domain.handover.steps import StepKind
+
+        both = (StepKind.DRAIN, StepKind.DONE)
+        return frozenset(one for one in both if getattr(settings.raft_options, one))
+
+    # Provisioning
+
+    def is_called(self, configuration: Configuration) -> bool:
+        return bool(configuration.raft.options.calls)
+
+    # Doctor, probe and adoption
+
+    manual = "docs/any-server.md"
+    has_raft_check = True
+
+    def may_lose_disk(self, settings: Settings) -> bool:
+        return bool(settings.raft_options.empty_disk)
+
+    def judge_task(self, settings: Settings, definition: Mapping[str, Any]) -> Iterable[Finding]:
+        if name := settings.raft_options.ready_container:
+            containers = definition.get("containerDefinitions") or ()
+            if any(one["name"] == name and one.get("healthCheck") for one in containers):
+                yield Finding("ready", f"the container {name} has a health check")
+            else:
+                seen = f"no container {name} has a health check, so no node would ever be ready"
+                yield Finding("ready", seen, "add it, or correct raft.declared.ready_container")
+
+    def own_raft_check(self, options: Namespace, nodes: Nodes, access: Access) -> list[Group]:
+        from quorumshift.servers.declared.doctor import try_declaration
+
+        return try_declaration(options, nodes, access, self.full_capabilities)
+
+
+KIND = Declared()
