@@ -35,7 +35,7 @@ from tests.crash.campaign import (
     tally_of_seeds,
 )
 from tests.crash.faults import Schedule, read, tell
-from tests.crash.rolling.world import KINDS, ROLLING, ROLLING_ENGINES
+from tests.crash.rolling.world import DECLARED_ENGINES, KINDS, ROLLING, ROLLING_ENGINES
 
 _AT_ONCE = 50
 _PARTS = 40
@@ -58,7 +58,7 @@ def main() -> int:
     parser.add_argument("--size", type=int, help="tasks of the service")
     parser.add_argument(
         "--engine",
-        choices=(CODEDEPLOY, *BY_ECS, ROLLING, *ROLLING_ENGINES),
+        choices=(CODEDEPLOY, *BY_ECS, ROLLING, "declared", *ROLLING_ENGINES, *DECLARED_ENGINES),
         metavar="ENGINE",
         default=CODEDEPLOY,
         help="who deploys; the seeds of ecs try all that AWS does not document, and those of "
@@ -67,7 +67,8 @@ def main() -> int:
     given = parser.parse_args()
     if given.faults is not None:
         return _one(read(given.faults, KINDS), given.size or 3, given.engine)
-    engines = {ECS: BY_ECS, ROLLING: ROLLING_ENGINES}.get(given.engine, (given.engine,))
+    several = {ECS: BY_ECS, ROLLING: ROLLING_ENGINES, "declared": DECLARED_ENGINES}
+    engines = several.get(given.engine, (given.engine,))
     if given.seed is not None:
         engine = engine_of(given.seed, engines)
         return _one(seeded(given.seed, engine), given.size or size_of(given.seed), engine)

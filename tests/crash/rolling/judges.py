@@ -329,6 +329,8 @@ class RollingWatcher(Watcher):
                 return f"{len(service.tasks)} tasks run"
             if misplaced := self._misplaced():
                 return misplaced
+        if self.world.server and self.world.server.drained:
+            return "what a drain has switched off is still off"
         # docs/guarantees.md: during a hold, ECS has no slot for a voter that joined by itself.
         full = service.shape.joins and self.is_held() and len(self.locked()) >= service.desired
         for task in () if full else self.voting():

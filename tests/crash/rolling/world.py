@@ -2,7 +2,8 @@
 (somebody else deploys), ``deaf`` (all events are lost), ``same`` (the revision that runs is
 deployed again), ``hold`` (``roll_back_others = false``), ``older`` (the file lacks that key),
 ``unbaked`` (no bake), ``passive`` (``replace_due_nodes = false``), ``asks`` (an approval is
-configured) and ``stingy`` (ECS renews no lock of an outdated task). All else is as in a file
+configured), ``stingy`` (ECS renews no lock of an outdated task), ``declared`` (the server is
+known only by a declaration) and ``early`` (it then says "ready" at once). All else is as in a file
 that ``init`` writes."""
 
 from __future__ import annotations
@@ -35,6 +36,7 @@ from tests.crash.deeds import Deeds
 from tests.crash.faults import Fault, Schedule
 from tests.crash.functions import TIMEOUT
 from tests.crash.machines import DEPLOY, HANDOVER, Execution
+from tests.crash.rolling.declared import DECLARATION, IN_TURN, Nodes, Server
 from tests.crash.rolling.ecs import RollingAws
 from tests.crash.rolling.judges import OLD, RollingWatcher, judge
 from tests.crash.rolling.scheduler import (
@@ -64,6 +66,10 @@ ROLLING_ENGINES = tuple(
     )
 )
 """Their number is a prime, so that a seed's engine does not decide its size."""
+DECLARED_ENGINES = tuple(
+    f"{ROLLING}:static,declared{who}"
+    for who in ("", ",outside", ",outside,deaf", ",outside,older", ",deaf")
+)
 BREAKER, UPDATE, REVERT, CHECKS, CLOSED = "breaker", "update", "revert", "checks", "closed"
 TWINS, RETIRE, DRAIN = "twins", "retire", "drain"
 KINDS = (*BAD, BREAKER, UPDATE, REVERT, TWINS, RETIRE, DRAIN, CHECKS, CLOSED)
@@ -188,6 +194,10 @@ class RollingWorld(World):
             self.raft.dialect = AUTOMATIC
             self.raft.admit = lambda address, via: None
             self._shortcuts = {**self._shortcuts, "quorumshift.wiring.Wiring.dialect": AUTOMATIC}
+        self.server = Server(self, early="early" in how) if "declared" in how else None
+        if self.server:
+            self.raft.drain, self.raft.done = self.server.drain, self.server.done
+            self._shortcuts = {**self._shortcuts, **IN_TURN}
         self.machines.variants = {DEPLOY: "guard", HANDOVER: "repair"}
         self.functions.timeouts = TIMEOUT | {name: _SPECS[name].timeout_seconds for name in _POLLS}
         until = BEGAN + self.settings.policy.lock_minutes * 60
@@ -203,8 +213,10 @@ class RollingWorld(World):
 
     def _make_settings(self, engine: str) -> Settings:
         checked = any(one.kind in (CHECKS, FAILS_CHECK) for one in self.schedule)
+        declared = {"dialect": "declared", "raft_options": DECLARATION}
         return replace(
             SERVICE,
+            **(declared if "declared" in self._how else {}),
             checks=(OwnCheck("ready", "/ready"),) * checked,
             freezes="; ".join(" - ".join(map(_minute, one)) for one in self.freezes),
             engine=engine,
@@ -296,6 +308,7 @@ class RollingWorld(World):
     # Raft
 
     def _wrapped(self, raft: Any) -> Any:
+        raft = Nodes(self.server, raft) if self.server else raft
         return registry.engine(ROLLING).raft(self, raft)  # it reads only the settings
 
     def _observe(self, addresses: Sequence[str]) -> RaftView:

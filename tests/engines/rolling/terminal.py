@@ -6,11 +6,13 @@ import contextlib
 import io
 import json
 from collections.abc import Callable, Iterator
+from dataclasses import asdict
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 from unittest import mock
 
+import tomli_w
 from greenlet import getcurrent
 
 from quorumshift.cli.main import main
@@ -28,8 +30,8 @@ format = 3
 [service]
 name = "sample"
 [raft]
-dialect = "etcd"
 port = 2379
+{server}
 [deployment]
 engine = "rolling"
 {deployment}
@@ -87,7 +89,10 @@ class Terminal:
         self.world, self.folder, self.printed = world, folder, ""
         if (others := world.settings.roll_back_others) is not None:
             deployment += f"\nroll_back_others = {json.dumps(others)}"
-        text = _CONFIGURATION.format(alarm=ALARM, deployment=deployment)
+        server = f'dialect = "{world.settings.dialect}"\n'
+        if world.server:
+            server += tomli_w.dumps({"raft": {"declared": asdict(world.settings.raft_options)}})
+        text = _CONFIGURATION.format(alarm=ALARM, deployment=deployment, server=server)
         if services := list(world.settings.services):
             membership = world.settings.membership
             text += _PER_NODE.format(services=json.dumps(services), membership=membership)

@@ -59,10 +59,13 @@ lines += [f"distribution.listener.interface = {{address}}", "log.file = false"]
 lines += ["default_user = {_USER}", "default_pass = {_USER}"]
 with open("rabbitmq.conf", "w") as file:
     file.write("\\n".join(lines))
+with open(os.open(".erlang.cookie", os.O_WRONLY | os.O_CREAT, 0o400), "w") as file:
+    file.write("{_USER}")
 with open("enabled_plugins", "w") as file:
     file.write("[rabbitmq_management].")
 os.environ.update(
     HOME=os.getcwd(),
+    RABBITMQ_DIST_PORT=str({_PEERS} + int(address.rpartition(".")[2])),
     RABBITMQ_CONFIG_FILE=os.path.abspath("rabbitmq.conf"),
     RABBITMQ_ENABLED_PLUGINS_FILE=os.path.abspath("enabled_plugins"),
     RABBITMQ_LOG_BASE=os.getcwd(),
@@ -72,9 +75,10 @@ os.environ.update(
 os.execv(sys.argv[1], sys.argv[1:])
 """  # noqa: E501 # a program
 """Erlang's port mapper always takes 127.0.0.1 too, so only one task could run it. The nodes do
-without, on a fixed port, and a stub answers the one question that RabbitMQ still asks."""
+without, on a fixed port, and a stub answers the one question that RabbitMQ still asks.
+``RABBITMQ_DIST_PORT`` is then only checked for being free on all addresses."""
 _ERLANG = (
-    f"-start_epmd false -erl_epmd_port {_PEERS} -setcookie {_USER} "
+    f"-start_epmd false -erl_epmd_port {_PEERS} -dist_listen false "
     "+S 1:1 +SDcpu 1:1 +SDio 2 +sbwt none +sbwtdcpu none +sbwtdio none"
 )
 
@@ -106,6 +110,8 @@ class RabbitMq(StockServer):
         home = self.program_of("rabbitmq-server", version).resolve().parents[1]
         path = os.pathsep.join((str(home.parents[1] / "bin"), os.defpath))
         variables = {"PATH": path, "ERL_FLAGS": _ERLANG, "LANG": "C.UTF-8"}
+        # Only the server listens, and not the helper that it starts to find its peers.
+        variables["RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS"] = "-dist_listen true"
         return Image([sys.executable, "-c", _ENTRYPOINT, f"{home}/sbin/rabbitmq-server"], variables)
 
     def node(self, name: str, hosts: Mapping[str, str], volume: str) -> dict[str, str]:

@@ -1,0 +1,112 @@
+"""The crash matrix for a server that is only declared."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.engines.rolling.reconciler import Reconciler
+from tests.crash.campaign import run, tally_of_seeds
+from tests.crash.faults import read
+from tests.crash.rolling import world
+from tests.crash.rolling.declared import DECLARATION
+from tests.crash.rolling.scheduler import BAD
+from tests.crash.rolling.test_rolling import ends
+from tests.engines.rolling.test_bad_days import cluster, followers, hang, voters
+
+__all__ = ["cluster"]
+OUTSIDE = "static,declared,outside"
+
+
+def kinds(engine, faults):
+    return run(read(faults, world.KINDS), engine=f"rolling:{engine}").kinds
+
+
+@pytest.mark.parametrize("size", [3, 5])
+def test_each_node_is_drained_and_released_and_the_leader_is_last(size):
+    played = world.RollingWorld(size=size, engine=f"rolling:{OUTSIDE}", strict=True)
+    leader = played.cluster.nodes[played.cluster.leader].address
+    assert played.run().wrong == ()
+    steps = played.first.data["observation"]["steps"]
+    assert [one["kind"] for one in steps if one["kind"] != "lock"] == [
+        "done",
+        *["drain", "release", "done"] * size,
+    ]
+    assert [one["address"] for one in steps if one["kind"] == "release"][-1] == leader
+
+
+@pytest.mark.parametrize("bad", BAD)
+def test_a_bad_version_is_rolled_back(bad):
+    assert ends(OUTSIDE, f"{bad}@0+20") == ["RolledBack"]
+
+
+@pytest.mark.parametrize(
+    ("faults", "end"),
+    [("", "Deployed"), ("bad:joins@0", "RolledBack"), ("bad:hangs@0+9", "RolledBack")],
+)
+def test_spare_makes_up_for_a_node_that_says_ready_too_early(faults, end):
+    assert ends(f"{OUTSIDE},early", faults) == [end]
+
+
+def test_without_spare_such_a_node_costs_the_quorum_as_the_manual_says(monkeypatch):
+    monkeypatch.setattr(world, "DECLARATION", replace(DECLARATION, spare=""))
+    assert "quorum" in kinds(f"{OUTSIDE},early", "bad:joins@0")
+
+
+@pytest.mark.parametrize("faults", ["bad:joins@0", "stop:deploy@20"])
+def test_what_a_drain_switches_off_is_switched_on_after_a_hold(faults, monkeypatch):
+    assert kinds(f"{OUTSIDE},older", faults) == ()
+    monkeypatch.setattr(Reconciler, "_send_done", lambda self, found, *_: found)
+    assert "astray" in kinds(f"{OUTSIDE},older", faults)
+
+
+def test_no_node_is_released_while_another_does_not_answer(cluster):
+    at = cluster(OUTSIDE)
+    first, down = voters(at), followers(at)
+    for task in down:
+        at.world.server.state = _silent(at.world.server.state, task.address)
+    at.somebody_deploys()
+    at.wait(600)
+    assert voters(at) == first == [one for one in first if one.locked(at.world.hub.now)]
+    assert "1 nodes are ready" in at.run(0, "status")
+
+
+def _silent(state, address):
+    return lambda asked, reports: None if asked == address else state(asked, reports)
+
+
+def test_a_node_that_hangs_goes_first(cluster):
+    at = cluster(OUTSIDE)
+    hang(at, down := followers(at)[-1])
+    at.somebody_deploys()
+    at.until_ended()
+    assert (at.world.service.stopped[0][1], at.world.first.ended.at) == (down, "Deployed")
+
+
+def test_aws_s_retirement_replaces_one_node_at_a_time():
+    assert ends("static,declared", "retire@900+7200") == ["Deployed"] * 4
+
+
+def test_no_output_claims_a_quorum(cluster):
+    at = cluster(OUTSIDE)
+    status = at.json(0, "status")
+    assert (status["quorum"], status["tolerance"], status["next"]) == (None, None, "nothing")
+    assert at.json(0, "plan")["plan"]["path"] == []
+    for command in ("status", "plan", "verify", "replace node-2 --yes"):
+        at.run(0, command)
+    at.world.update_all(at.world.register("next"))
+    at.wait(100)
+    for command in ("status", "plan", "watch", "history", f"report -o {at.folder}/page.html"):
+        at.run(0, command)
+    said = " ".join([at.printed, *(text for _, _, text in at.world.aws.messages)])
+    claims = r".{30}(?:tolerance (?:is|never)|must agree|it takes \d|in term|voters are|may fail).*"
+    assert re.findall(claims, said) == []
+    assert "quorum not known for this server: 3 nodes are ready" in " ".join(said.split())
+
+
+@pytest.mark.parametrize("part", range(2))
+def test_schedules_of_several_end_safely(part):
+    found = tally_of_seeds(range(part * 15, (part + 1) * 15), world.DECLARED_ENGINES)
+    assert not found.wrong, "\n".join(found.wrong)

@@ -1,0 +1,84 @@
+"""Real servers that are only declared. ``test_stock.py`` has their bad days."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from awsstage.core.preflight import CannotStart
+from quorumshift.adopt import presets
+from quorumshift.cli.main import main
+from quorumshift_rehearsal.stock import stock_server
+
+SERVERS = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", "/nonexistent"))
+BY_CONTAINER = """[raft]
+dialect = "declared"
+port = 2181
+peer_port = 2888
+stabilisation_seconds = 2
+[raft.declared]
+server = "zookeeper"
+ready_container = "ready"
+"""
+
+
+def rehearse(server, *options, **variables):
+    try:
+        stock_server(server).version()
+    except CannotStart as error:
+        pytest.skip(str(error))
+    program = Path(sys.executable).with_name("quorumshift")
+    command = [program, "rehearse", "--rate", "20", "--output", "json", *options]
+    ran = subprocess.run(command, capture_output=True, text=True, env=os.environ | variables)
+    assert ran.stdout, ran.stderr[-6000:]
+    return json.loads(ran.stdout)
+
+
+def kept(result):
+    writes = result["writes"]
+    assert writes["acknowledged"] > 100
+    return result["outcome"], writes["lost"] + writes["unreadable"], result["quorum"]["lostSeconds"]
+
+
+@pytest.mark.slow
+def test_rabbitmq_is_upgraded_from_4_1_to_4_2():
+    old = SERVERS / "rabbitmq-server-4.1.3/bin/rabbitmq-server"
+    if not old.exists():
+        pytest.skip("run scripts/servers.sh")
+    options = ("--service", "rabbitmq", "--engine", "rolling", "--shape", "service-per-node")
+    result = rehearse(
+        "rabbitmq", *options, "--deployed-by", "outside", QUORUMSHIFT_TEST_OLD_SERVER=str(old)
+    )
+    assert kept(result) == ("Deployed", 0, 0)
+    logs = sorted(Path(result["logs"], "tasks").glob("*.log"))
+    assert ["RabbitMQ 4.1.3" in one.read_text() for one in logs] == [True] * 3 + [False] * 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("server", ["rabbitmq", "opensearch"])
+def test_without_the_guard_the_quorum_is_lost(server):
+    assert rehearse(server, "--service", server, "--baseline")["quorum"]["lostSeconds"] > 1
+
+
+@pytest.mark.slow
+def test_zookeeper_is_guarded_through_container_health_alone(tmp_path):
+    text, file = presets.whole_file("other", "zk"), tmp_path / "quorumshift.toml"
+    file.write_text(text.replace(presets.text("other", "zk"), BY_CONTAINER))
+    result = rehearse("zookeeper", "--config", file, "--deployed-by", "outside")
+    assert kept(result) == ("Deployed", 0, 0)
+
+
+def test_a_server_without_a_stand_in_is_refused_with_what_to_do(tmp_path, capsys):
+    (file := tmp_path / "quorumshift.toml").write_text(presets.whole_file("kafka", "log"))
+    assert main(["rehearse", "--config", str(file)]) == 2
+    assert "raft check" in capsys.readouterr().err
+
+
+def test_a_declared_server_has_one_shape(capsys):
+    assert main(["rehearse", "--service", "rabbitmq", "--shape", "one-service"]) == 2
+    assert "only with --shape service-per-node" in capsys.readouterr().err
