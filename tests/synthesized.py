@@ -153,6 +153,9 @@ GUARDS_ONE = {
     "adopt.functions_security_group": "sg-0123456789abcdef1",
 }
 """One service with all nodes, whose tasks have no role. Its owner lets the functions in."""
+_DECLARED = {"raft.dialect": "declared", "raft.http": {}, "raft.without": []}
+READY_BY_HTTP = {**_DECLARED, "raft.declared.ready": "/ready"}
+READY_BY_ECS = {**_DECLARED, "raft.declared.ready_container": "probe"}
 CREATED_ROLLING = {
     "service.name": "created",
     "load_balancer.plain_http": False,
@@ -199,6 +202,7 @@ def _described() -> list[Described]:
         *((HTTP, BOOTSTRAPPED | more) for more in ({}, BY_ECS, BY_ECS | WITHOUT_RECONCILE)),
         *((SMALLEST, changed) for changed in (STOCK, STOCK_BY_ECS, AT_THE_LIMITS)),
         *((ROLLING, changed) for changed in ({}, GUARDS_NINE, GUARDS_ONE)),
+        *((ROLLING, changed) for changed in (READY_BY_HTTP, READY_BY_ECS)),
         (SMALLEST, CREATED_ROLLING),
     ]
 

@@ -14,6 +14,7 @@ from tests.engines.rolling.accounts import RollingAccount
 from tests.engines.rolling.test_adoption import NODES, failed, file
 from tests.infra.test_guard import functions, guard
 from tests.pages.blocks import ROOT
+from tests.synthesized import READY_BY_ECS, READY_BY_HTTP
 
 __all__ = ["file"]
 ALL = f"main/{','.join(NODES)}"
@@ -71,11 +72,8 @@ def test_container_health_needs_the_container_and_no_way_into_the_vpc(file):
     assert (failed(checks), [name for name in checks if "of functions" in name]) == ({}, [])
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("key", "inside"), [("ready", True), ("ready_container", False)])
-def test_the_functions_are_in_the_vpc_only_if_they_call_a_node(key, inside):
-    value = "/ready" if inside else "probe"
-    keys = {"raft.dialect": "declared", "raft.http": {}, "raft.without": []}
-    template = guard({**keys, f"raft.declared.{key}": value})
+@pytest.mark.parametrize(("keys", "inside"), [(READY_BY_HTTP, True), (READY_BY_ECS, False)])
+def test_the_functions_are_in_the_vpc_only_if_they_call_a_node(keys, inside):
+    template = guard(keys)
     assert any("VpcConfig" in one for one in functions(template).values()) == inside
     assert bool(template.of("AWS::EC2::SecurityGroup")) == inside

@@ -46,9 +46,12 @@ with open("config/jvm.options", "w") as file:
 os.environ.update(OPENSEARCH_PATH_CONF=os.path.abspath("config"), OPENSEARCH_TMPDIR=os.getcwd())
 given = {{key: value for key, value in os.environ.items() if "." in key}}
 given.update({{"network.host": address, "path.logs": os.path.abspath("logs")}})
-os.execv(sys.argv[1], [sys.argv[1], *(f"-E{{key}}={{value}}" for key, value in given.items())])
+user = ["unshare", "--map-user=1000", "--map-group=1000"] if os.getuid() == 0 else []
+command = [*user, sys.argv[1], *(f"-E{{key}}={{value}}" for key, value in given.items())]
+os.execvp(command[0], command)
 """
-"""As in the official image, a variable with a dot in its name is a setting."""
+"""As in the official image, a variable with a dot in its name is a setting, and the server is not
+root. A task's user namespace has one user, so it takes another namespace to change that."""
 
 
 class OpenSearch(StockServer):
