@@ -81,7 +81,7 @@ class Raft:
     """What the nodes' certificates must name; empty: the node's address."""
     secret: str = key("", **OPTIONAL_SECRET)
     """JSON with any of ``ca``, ``certificate`` and ``key`` (PEM, no passphrase); ``username`` and
-    ``password`` (etcd, role ``root``); ``token`` (``http``, bearer). Without ``ca``, the system's
+    ``password`` (etcd: role ``root``); ``token`` (bearer). Without ``ca``, the system's
     authorities are trusted. You create the secret; it is read again every five minutes."""
     http: Mapping[str, str] = key({})
     """Maps an existing admin API for the server kind ``http`` (docs/your-own-raft.md)."""

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import contextlib
+import io
 import re
 from pathlib import Path
 
 import pytest
 
+from quorumshift.cli.main import main
 from tests.adapters.aws.api import refusal
 from tests.cli.test_adoption import run
 from tests.engines.rolling.accounts import RollingAccount
 from tests.engines.rolling.terminal import terminal
 from tests.pages.blocks import blocks, is_excerpt, shown
+from tests.servers.declared.test_nodes import serving
 
 
 def before_the_guard(lines, folder):
@@ -44,10 +48,20 @@ def before_a_retirement(lines, folder):
     return [at.printed.partition("\n")[2]]
 
 
+def declared_node(lines, folder):
+    """The page's own declaration, against a node on this machine."""
+    page = (one for one in blocks() if one.page == "docs/any-server.md")
+    Path("quorumshift.toml").write_text(next(one.text for one in page if one.language == "toml"))
+    with serving() as node, contextlib.redirect_stdout(io.StringIO()) as printed:
+        assert main(lines[0].replace("10.0.0.1:8080", node.address).split()) == 0
+    return [printed.getvalue().replace("127.0.0.1", "10.0.0.1")]
+
+
 BAKING = guarded(deploying_for=120)
 SITUATIONS = {
     ("README.md", "Guard a running cluster", "init"): before_the_guard,
     ("README.md", "Guard a running cluster", "status"): BAKING,
+    ("docs/any-server.md", "Guard your server", "raft"): declared_node,
     ("docs/rolling.md", "Guard a running cluster", "init"): before_the_guard,
     ("docs/rolling.md", "Guard a running cluster", "status"): guarded(),
     ("docs/rolling.md", "Deploy", "plan"): guarded(),

@@ -140,7 +140,7 @@ _STOCK = (
     replace(
         ETCD,
         name=name,
-        about="the unmodified server from the PATH",
+        about="from the PATH",
         etcd=False,
         rate=50,
         speed=20.0,  # it starts and stops in real time, within ECS's limits

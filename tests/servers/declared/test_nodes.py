@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -17,7 +18,8 @@ from quorumshift.servers.declared.config import Declaration
 from quorumshift.servers.declared.control import DeclaredNodes
 
 JSON, HTML = "application/json", "text/html"
-STATE = {"status": "green", "role": 1, "ok": True, "ip": "127.0.0.1", "list": [{"a/b": 2}]}
+STATE = {"status": "green", "term": 1, "ok": True, "ip": "127.0.0.1", "list": [{"a/b": 2}]}
+STATE["role"] = "leader"
 ANSWERS = {
     "/ready": (200, JSON, "{}"),
     "/empty": (204, JSON, ""),
@@ -48,14 +50,22 @@ class Node(BaseHTTPRequestHandler):
         pass
 
 
-@pytest.fixture
-def node():
+@contextlib.contextmanager
+def serving():
     with ThreadingHTTPServer(("127.0.0.1", 0), Node) as server:
         server.asked, server.otherwise = [], (404, JSON, "{}")
         server.address = f"127.0.0.1:{server.server_port}"
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        try:
+            yield server
+        finally:
+            server.shutdown()
+
+
+@pytest.fixture
+def node():
+    with serving() as server:
         yield server
-        server.shutdown()
 
 
 def client(node, credentials=NodeCredentials, **keys):
@@ -71,7 +81,7 @@ def client(node, credentials=NodeCredentials, **keys):
         ("/empty = 200 | 204", ""),
         ("/state#/status = green | yellow", ""),
         ("/state#/ok = true", ""),
-        ("/state#/role = 1", ""),
+        ("/state#/term = 1", ""),
         ("/state#/list/0/a~1b = 2", ""),
         ("/state#/ip = {address}", ""),
         ("/empty", "GET /empty answered 204"),
@@ -155,7 +165,7 @@ def check(node, tmp_path, capsys, table, *more):
     ("table", "code", "said"),
     [
         ('ready = "/ready"', 0, "GET /ready answered 200: ready"),
-        ('ready = "/ready"\nleader = "/state#/role = 2"', 0, "#/role = 1: it does not lead"),
+        ('ready = "/ready"\nleader = "/state#/role = 2"', 0, "#/term = 1: it does not lead"),
         ('ready = "/ready"\nspare = "/busy"', 4, "503: it must not stop now"),
         ('ready = "/wrong"', 4, "GET /wrong answered 404, an unknown path"),
         ('ready = "/state#/up = true"', 4, "the answer has no 'up'"),
