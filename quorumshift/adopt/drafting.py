@@ -200,7 +200,10 @@ def _images(seen: RunningService) -> Iterator[str]:
 
 def _raft(seen: RunningService) -> tuple[str, list[str]]:
     unknown = [] if seen.server_kind else [f"# port = {Raft().port}"]
-    return "raft", [*_server_keys(seen.dialect), *unknown]
+    own = registry.server_kind(seen.dialect).own_keys
+    needed = (*own.drafted, *(() if seen.siblings else own.drafted_if_managed))
+    lines = (one.replace("NAME", seen.name) for one in needed)
+    return "raft", [*_server_keys(seen.dialect), *lines, *unknown]
 
 
 def _server_keys(kind: str) -> Iterator[str]:

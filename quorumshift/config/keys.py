@@ -107,6 +107,10 @@ class OwnKeys(NamedTuple):
     """Returns what follows from an engine."""
     upgrade: Callable[[dict[str, Any], Origin], Iterable[str]] = lambda *_: ()
     """Adapts the tables of a file without a format to an engine's rules, and yields warnings."""
+    drafted: tuple[str, ...] = ()
+    """Lines of ``[raft]`` without which no draft loads. ``NAME`` stands for ``service.name``."""
+    drafted_if_managed: tuple[str, ...] = ()
+    """More of them, where one service runs all nodes."""
 
 
 def key(default: Any = MISSING, **rule: Any) -> Any:

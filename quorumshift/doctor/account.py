@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from quorumshift.doctor.checks import REDEPLOY, Checklist, Fact, PendingStacks, check, listed
 from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.expected import Expected
+from quorumshift.doctor.pasting import secret
 from quorumshift.doctor.queries import Aws, Facts, look_up, query, query_each, read_identity
 from quorumshift.doctor.service import read_service
 
@@ -124,9 +125,11 @@ def check_secrets(
     for name, fact in facts[read_secrets].items():
         label = name.rpartition(":secret:")[2]
         generated = name in expected.generated_secrets
-        create = f"aws secretsmanager create-secret --name {label}, or correct its name"
-        fix, not_yet = (REDEPLOY, pending.service) if generated else (create, "")
-        usable = checks.value(fact, label, "it does not exist", fix, not_yet)
+        if fact.absent and not generated:
+            fix = "write its JSON into secret.json, and create it; or correct its name"
+            checks.fail(label, "it does not exist", fix, secret(label))
+            continue
+        usable = checks.value(fact, label, "it does not exist", REDEPLOY, pending.service)
         if usable is not None:
             checks.require(
                 usable,

@@ -27,8 +27,8 @@ from quorumshift.doctor.checks import (
 )
 from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.pasting import ingress
-from quorumshift.doctor.queries import Aws, Facts, query
+from quorumshift.doctor.pasting import ingress, interface_endpoints
+from quorumshift.doctor.queries import Aws, Facts, query, read_identity
 from quorumshift.doctor.service import Placement, placement_of, read_instances, read_service
 from quorumshift.doctor.traffic import read_balancer
 from quorumshift.function_specs import specs_of
@@ -37,6 +37,8 @@ LEAST_ZONES = 3
 """With three zones, no zone has a majority of three voters that are spread evenly."""
 _OF_TASKS = frozenset({"ecr.api", "ecr.dkr", "logs", "s3", "secretsmanager"})
 """The VPC endpoints for a task's image, log and secrets."""
+_GATEWAYS = {"s3", "dynamodb"}
+"""Their endpoints go into route tables."""
 _ENDPOINT_NAMES = {"cloudwatch": "monitoring", "ecr": "ecr.api"}
 _HTTPS = 443
 _INTERNET_GATEWAY = "igw-"
@@ -424,11 +426,13 @@ def _route_to_aws(
         needed |= {"ec2"}
     found, groups = endpoints.value or {}, facts[read_security_groups].value or {}
     if lacking := needed - found.keys():
+        region, in_zone = facts[read_identity].required.region, {one.zone: one.id for one in mine}
         checks.fail(
             name,
             f"{listed(without)} has no route to AWS, and no endpoint for {listed(lacking)}",
             "route 0.0.0.0/0 of these subnets to a NAT gateway, or add the VPC endpoints; an "
             "internet gateway only serves tasks with a public address",
+            interface_endpoints(region, mine[0].vpc, in_zone.values(), lacking - _GATEWAYS),
         )
         return
     unnamed = listed(one for one in needed if not found[one].private_dns)

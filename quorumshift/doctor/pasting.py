@@ -45,3 +45,51 @@ def ingress(group: str, sources: Iterable[tuple[str, int]]) -> Paste:
             "}",
         ]
     return tuple(commands), tuple(terraform)
+
+
+def account_setting(name: str, value: str) -> Paste:
+    """The default of a setting of ECS, for the whole account."""
+    return (f"aws ecs put-account-setting-default --name {name} --value {value}",), (
+        f'resource "aws_ecs_account_setting_default" "{name}" {{',
+        f'name = "{name}"',
+        f'value = "{value}"',
+        "}",
+    )
+
+
+def secret(name: str) -> Paste:
+    """A secret, whose value the operator writes into the file ``secret.json``."""
+    words = ["aws", "secretsmanager", "create-secret", "--name", name]
+    return (shlex.join([*words, "--secret-string", "file://secret.json"]),), (
+        'resource "aws_secretsmanager_secret" "guard" {',
+        f'name = "{name}"',
+        "}",
+        'resource "aws_secretsmanager_secret_version" "guard" {',
+        "secret_id = aws_secretsmanager_secret.guard.id",
+        'secret_string = file("secret.json")',
+        "}",
+    )
+
+
+def interface_endpoints(
+    region: str, vpc: str, subnets: Iterable[str], services: Iterable[str]
+) -> Paste:
+    """Endpoints with private DNS, in a subnet of each zone. They get the VPC's default
+    security group."""
+    commands, terraform, where = [], [], sorted(subnets)
+    for service in sorted(services):
+        name = f"com.amazonaws.{region}.{service}"
+        commands.append(
+            f"aws ec2 create-vpc-endpoint --vpc-id {vpc} --vpc-endpoint-type Interface "
+            f"--service-name {name} --private-dns-enabled --subnet-ids {' '.join(where)}"
+        )
+        terraform += [
+            f'resource "aws_vpc_endpoint" "{service.replace(".", "_")}" {{',
+            f'vpc_id = "{vpc}"',
+            'vpc_endpoint_type = "Interface"',
+            f'service_name = "{name}"',
+            "private_dns_enabled = true",
+            f"subnet_ids = {json.dumps(where)}",
+            "}",
+        ]
+    return tuple(commands), tuple(terraform)

@@ -385,7 +385,7 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     "no secret": (
         {"secrets": {"app/token": Fact(True), "app/database": Fact()}},
         {"secrets/app/database"},
-        "create-secret",
+        "create it",
     ),
     "a dying secret": (
         {"secrets": {"app/token": Fact(False), "app/database": Fact(True)}},

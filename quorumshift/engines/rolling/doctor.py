@@ -10,7 +10,7 @@ from quorumshift.config.settings import Settings, evidence_group
 from quorumshift.doctor.checks import Checklist, PendingStacks, because, check, listed, numbers
 from quorumshift.doctor.deployment import check_active, check_named_alarms, read_active
 from quorumshift.doctor.expected import EngineNeeds, Expected
-from quorumshift.doctor.pasting import service_update
+from quorumshift.doctor.pasting import account_setting, service_update
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.raft import check_healthy, read_observation
 from quorumshift.doctor.service import read_definition, read_service
@@ -119,8 +119,11 @@ def check_retirement(checks: Checklist, _: Expected, facts: Facts, __: PendingSt
         checks.skip(wait.unknown or "ECS does not report it", name)
     else:
         seen = f"AWS stops tasks {wait.value} days after its notice"
-        fix = f"aws ecs put-account-setting-default --name {_WAIT} --value 7"
-        checks.require(wait.value != "0", name, seen, fix)
+        if wait.value == "0":
+            fix = f"set the account's {_WAIT} to 7; that restarts no task"
+            checks.fail(name, seen, fix, account_setting(_WAIT, "7"))
+        else:
+            checks.ok(name, seen)
 
 
 @check("deployment")

@@ -34,4 +34,5 @@ KEYS = OwnKeys(
     },
     defaults={"raft.port": CLIENT_PORT, "raft.peer_port": ROUTE_PORT},
     check=_check,
+    drafted=('secret = "NAME/guard" # JSON with a username and password of the system account',),
 )

@@ -47,4 +47,5 @@ KEYS = OwnKeys(
     },
     defaults={"raft.port": API_PORT, "raft.peer_port": CLUSTER_PORT},
     check_readable=_check_login,
+    drafted=('secret = "NAME/guard" # JSON with a token; or set raft.vault.role instead',),
 )

@@ -71,4 +71,8 @@ KEYS = OwnKeys(
     },
     defaults={"raft.port": CLIENT_PORT, "raft.peer_port": PEER_PORT},
     check=_check,
+    drafted_if_managed=(
+        f"launcher = true # TO DO: in one service, the image must have the launcher ({PAGE})",
+        "bootstrap_port = 2381",
+    ),
 )

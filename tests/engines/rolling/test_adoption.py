@@ -111,7 +111,7 @@ SPOILT = {
     "blue/green": (second(deploymentConfiguration={"strategy": "CANARY"}), "db-2 cannot be adopted", 2, "deployment/strategy (db-2)", 'engine = "ecs"'),
     "in another cluster": (lambda a: a.services.pop("db-2"), "no service db-2 in the cluster main", 2, "service/service (db-2)", "one ECS cluster"),
     "the usual percentages": (second(deploymentConfiguration={}), "db-2: minimumHealthyPercent 100 and maximumPercent 200", 0, "deployment/percentages (db-2)", "to 0 and maximumPercent to 100"),
-    "no volume": (lambda a: a.definitions["db-2"].pop("volumes"), "", 0, "deployment/disk (db-2)", "etcd does not survive"),
+    "no volume": (lambda a: a.definitions["db-2"].pop("volumes"), "", 0, "deployment/disk (db-2)", "can lose committed writes"),
     "another container": (lambda a: a.app_of("db-2").update(name="db"), "", 0, "service/container (db-2)", "cluster.other_containers"),
     "another server": (lambda a: a.app_of("db-2").update(portMappings=[{"containerPort": 2181}]), "", 0, "Raft/server (db-2)", "maps 2181, and not etcd's 2379"),
     "a closed group": (own_group, "db-2 is not in it", 0, "network/tasks ↔ tasks (db-2)", "2380 not into sg-cccccccc"),
@@ -174,7 +174,9 @@ def test_an_unknown_server_is_not_taken_for_etcd(file, names, image, port):
     for name in names:
         account.app_of(name).update(image=image, portMappings=[{"containerPort": port}])
     code, said = account.init(file, f"main/{','.join(names)}")
-    assert (code, load(file).raft.dialect, "docs/your-own-raft.md" in said) == (0, "http", True)
+    dialect = "declared" if names == NODES else "http"  # a preset needs a service for each node
+    assert (code, load(file).raft.dialect) == (0, dialect)
+    assert ("docs/your-own-raft.md" in said) == (dialect == "http")
     assert "etcd" not in str(account.doctor(file))
 
 
@@ -239,3 +241,15 @@ def test_a_closed_peer_port_comes_with_the_rule_that_opens_it(tmp_path):
     rule = f"--group-id {group} --protocol tcp --port 2380 --source-group {group}\n"
     assert page.count(f"aws ec2 authorize-security-group-ingress {rule}") == 1
     assert f'referenced_security_group_id = "{group}"' in page
+
+
+@pytest.mark.parametrize("names", [("db",), NODES], ids=len)
+@pytest.mark.parametrize(
+    "image", ["etcd", "zookeeper", "nats", "vault", "consul", "nomad", "rabbitmq", "acme/ledger"]
+)
+def test_a_draft_always_loads(image, names, file):
+    account = RollingAccount(*names)
+    for name in names:
+        account.app_of(name).update(image=f"{image}:1", portMappings=[])
+    assert account.init(file, f"main/{','.join(names)}")[0] == 0
+    assert load(file).ecs_services == names

@@ -165,7 +165,7 @@ def check(node, tmp_path, capsys, table, *more):
     ("table", "code", "said"),
     [
         ('ready = "/ready"', 0, "GET /ready answered 200: ready"),
-        ('ready = "/ready"\nleader = "/state#/role = 2"', 0, "#/term = 1: it does not lead"),
+        ('ready = "/ready"\nleader = "/state#/term = 2"', 0, "#/term = 1: it does not lead"),
         ('ready = "/ready"\nspare = "/busy"', 4, "503: it must not stop now"),
         ('ready = "/wrong"', 4, "GET /wrong answered 404, an unknown path"),
         ('ready = "/state#/up = true"', 4, "the answer has no 'up'"),

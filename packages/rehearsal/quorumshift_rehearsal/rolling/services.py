@@ -97,23 +97,28 @@ class NodeServices:
             add_instances(engine, self.cluster, network.subnets, network.security_group, count)
         if not self._has_interfaces:
             point_names_at_instances(self.world, engine, registries)
-        for number, name in enumerate(self.names):
+        for name in self.names:
             revision = ecs.register_task_definition(**self.definition(name, image, volume))
-            subnet = network.subnets[number % len(network.subnets)]
-            where = {"subnets": [subnet], "securityGroups": [network.security_group]}
-            awsvpc = {
-                "serviceRegistries": [{"registryArn": registries[name]}],
-                "networkConfiguration": {"awsvpcConfiguration": where},
-            }
-            ecs.create_service(
-                cluster=self.cluster,
-                serviceName=name,
-                taskDefinition=revision["taskDefinition"]["taskDefinitionArn"],
-                desiredCount=1,
-                launchType="EC2" if self.ec2 else "FARGATE",
-                deploymentConfiguration={"minimumHealthyPercent": 0, "maximumPercent": 100},
-                **(awsvpc if self._has_interfaces else {}),
-            )
+            arn = revision["taskDefinition"]["taskDefinitionArn"]
+            ecs.create_service(taskDefinition=arn, **self.service(name, registries[name]))
+
+    def service(self, name: str, registry: str) -> dict[str, Any]:
+        """The other arguments of CreateService for one node."""
+        subnets = self.network.subnets
+        subnet = subnets[self.names.index(name) % len(subnets)]
+        where = {"subnets": [subnet], "securityGroups": [self.network.security_group]}
+        awsvpc = {
+            "serviceRegistries": [{"registryArn": registry}],
+            "networkConfiguration": {"awsvpcConfiguration": where},
+        }
+        return {
+            "cluster": self.cluster,
+            "serviceName": name,
+            "desiredCount": 1,
+            "launchType": "EC2" if self.ec2 else "FARGATE",
+            "deploymentConfiguration": {"minimumHealthyPercent": 0, "maximumPercent": 100},
+            **(awsvpc if self._has_interfaces else {}),
+        }
 
     @property
     def _has_interfaces(self) -> bool:

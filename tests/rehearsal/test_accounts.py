@@ -1,0 +1,191 @@
+"""Five teams run real servers, each in its own way. They follow the README: ``init``, the fixes
+that ``doctor`` prints, and ``install``. No task restarts, and then their own tool deploys.
+
+python -m tests.rehearsal.test_accounts NAME FOLDER [PROGRAM]
+"""
+
+import contextlib
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from awsstage.core.preflight import CannotStart
+from awsstage.core.processes import die_with_parent
+from awsstage.core.quick import import_moto
+from awsstage.stage import Stage
+from awsstage.testing.isolation import NO_ACCOUNT
+from quorumshift_rehearsal.observer import Observer
+from quorumshift_rehearsal.programs import images
+from quorumshift_rehearsal.rolling.services import NodeServices, create_network
+from quorumshift_rehearsal.samples import ROOT
+from quorumshift_rehearsal.stock import nats, stock_server
+from quorumshift_rehearsal.waiting import wait_for
+
+SPEED, SECONDS = 20, 600
+NODES = ("node-1", "node-2", "node-3")
+BIN = Path(sys.executable).parent
+
+
+class DefaultPercentages(NodeServices):
+    def service(self, name, registry):
+        return super().service(name, registry) | {"deploymentConfiguration": {}}
+
+
+class BehindBalancer(NodeServices):
+    def service(self, name, registry):
+        elb, port = self.world.client("elbv2"), self.server.ports[0]
+        if name == self.names[0]:
+            made = elb.create_load_balancer(
+                Name="team", Subnets=self.network.subnets, Type="network", Scheme="internal"
+            )
+            (group,) = elb.create_target_group(
+                Name="team", Protocol="TCP", Port=port, VpcId=self.network.vpc, TargetType="ip"
+            )["TargetGroups"]
+            elb.create_listener(
+                LoadBalancerArn=made["LoadBalancers"][0]["LoadBalancerArn"],
+                Protocol="TCP",
+                Port=port,
+                DefaultActions=[{"Type": "forward", "TargetGroupArn": group["TargetGroupArn"]}],
+            )
+        (group,) = elb.describe_target_groups(Names=["team"])["TargetGroups"]
+        target = {"containerName": self.container, "containerPort": port}
+        return super().service(name, registry) | {
+            "loadBalancers": [{"targetGroupArn": group["TargetGroupArn"], **target}],
+            "healthCheckGracePeriodSeconds": 600,
+        }
+
+
+class WithSidecar(NodeServices):
+    def definition(self, name, image, volume):
+        definition = super().definition(name, image, volume)
+        exporter = {"name": "exporter", "image": image, "essential": False}
+        definition["containerDefinitions"].append(exporter | {"entryPoint": ["/bin/sleep", "1d"]})
+        return definition
+
+
+ACCOUNTS = {
+    "default-percentages": ("zookeeper", DefaultPercentages, None, None, 3),
+    "host-networking": ("zookeeper", NodeServices, "host", None, 0),
+    "load-balancer": ("consul", BehindBalancer, None, None, 0),
+    "sidecar": ("nats", WithSidecar, None, nats.USER, 1),
+    "efs": ("rabbitmq", NodeServices, None, {"username": "guard", "password": "guard"}, 1),
+}
+"""Name → server, services, network mode on EC2, the guard's user, and commands to paste."""
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1200)
+@pytest.mark.parametrize("name", ACCOUNTS)
+def test_a_running_cluster_is_guarded_without_a_restart(name, tmp_path):
+    """In a process of its own, because a process can have only one stage."""
+    try:
+        stock_server(ACCOUNTS[name][0]).version()
+    except CannotStart as error:
+        pytest.skip(str(error))
+    command = [sys.executable, "-m", "tests.rehearsal.test_accounts", name, tmp_path]
+    assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0
+
+
+def bring_up(stage, kind, server, ec2):
+    world = stage.world
+    services = kind(
+        world, create_network(world), "main", NODES, "team.internal", "app", server, ec2
+    )
+    services.create(push(world, server, "1"), stage.ecs)
+
+    def is_set_up():
+        addresses = sorted(one.address for one in tasks(stage) if one.last_status == "RUNNING")
+        with contextlib.suppress(OSError):
+            return len(addresses) == len(NODES) and server.set_up(world, None, addresses)
+        return False
+
+    wait_for(world, is_set_up, "the team's cluster", SECONDS)
+    observer = Observer(world, world.directory, etcd=False, stock=server.name)
+    observer.start()
+    wait_for(world, lambda: is_whole(stage, observer), "three voters", SECONDS)
+    return services, observer
+
+
+def push(world, server, version):
+    image = server.image(world, version, per_node=True)
+    return images.push_stock(world, server.name, f"v{version}", version, image)
+
+
+def tasks(stage):
+    return {one for one in stage.ecs.tasks() if one.last_status != "STOPPED"}
+
+
+def is_whole(stage, observer):
+    found = stage.client("ecs").describe_services(cluster="main", services=NODES)["services"]
+    states = [each["rolloutState"] for one in found for each in one["deployments"]]
+    seen = observer.snapshot()
+    answering = sum(one.answering for one in seen.members)
+    return bool(seen.leader) and answering == len(NODES) and states == ["COMPLETED"] * len(NODES)
+
+
+def deploy_commands(stage, services, image):
+    """What a pipeline does: a revision for each service, and all are updated at once."""
+    ecs = stage.client("ecs")
+    volume = stage.client("efs").describe_file_systems()["FileSystems"][0]["FileSystemId"]
+    for name in NODES:
+        ecs.register_task_definition(**services.definition(name, image, volume))
+        yield f"aws ecs update-service --cluster main --service {name} --task-definition {name}"
+
+
+def play(name, folder, program):
+    server_name, kind, ec2, user, to_paste = ACCOUNTS[name]
+    server, home = stock_server(server_name), folder / "team"
+    (home / "libraries" / "python").mkdir(parents=True)
+    (folder / "stage").mkdir()
+    with Stage(folder / "stage", SPEED) as stage:
+        stage.ecs.stage_variables = False
+        path = os.pathsep.join((str(program.parent), str(BIN), os.environ["PATH"]))
+        variables = {**os.environ, **NO_ACCOUNT, **stage.variables, "PATH": path}
+
+        def typed(line, codes=(0,)):
+            ran = subprocess.run(
+                line, shell=True, cwd=home, env=variables, capture_output=True, text=True
+            )
+            print(f"$ {line}\n{ran.stdout[-3000:]}{ran.stderr[-3000:]}", flush=True)
+            assert ran.returncode in codes
+            return ran.stdout
+
+        services, observer = bring_up(stage, kind, server, ec2)
+        before = tasks(stage)
+        typed("quorumshift init --from-service main/node-1")
+        report = json.loads(typed("quorumshift doctor --output json", (0, 4)))
+        failed = [
+            one for all_ in report["groups"] for one in all_["checks"] if one["state"] == "ng"
+        ]
+        assert [one for one in failed if not (one["commands"] and one["terraform"])] == []
+        pasted = [line for one in failed for line in one["commands"]]
+        assert len(pasted) == to_paste, pasted
+        (home / "secret.json").write_text(json.dumps(user))
+        for line in pasted:
+            typed(line)
+
+        # The only edit: the bake is shortened like AWS's waits.
+        file = home / "quorumshift.toml"
+        bake = f"[deployment]\nnode_bake_seconds = {stage.world.real(300):.0f}\n"
+        file.write_text(file.read_text().replace("[deployment]\n", bake))
+        assert "3 of 3 voters are locked" in typed(
+            "quorumshift install --yes --libraries libraries"
+        )
+        assert tasks(stage) == before
+
+        lines = deploy_commands(stage, services, push(stage.world, server, "2"))
+        (home / "deploy.sh").write_text("".join(f"{one} >/dev/null\n" for one in lines))
+        assert "Deployed" in typed("quorumshift wait -- sh -e deploy.sh")
+        assert (tasks(stage) & before, len(tasks(stage))) == (set(), len(NODES))
+        assert observer.finish().quorum_lost_seconds == 0
+        assert not (errors := stage.events("error")), errors
+
+
+if __name__ == "__main__":
+    die_with_parent()
+    import_moto()
+    play(sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3]) if sys.argv[3:] else BIN / "quorumshift")
