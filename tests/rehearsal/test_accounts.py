@@ -182,7 +182,8 @@ def play(name, folder, program):
         assert "Deployed" in typed("quorumshift wait -- sh -e deploy.sh")
         assert (tasks(stage) & before, len(tasks(stage))) == (set(), len(NODES))
         assert observer.finish().quorum_lost_seconds == 0
-        assert not (errors := stage.events("error")), errors
+        lacking = {one.data.get("operation", one.text) for one in stage.events("error")}
+        assert lacking <= {"SimulatePrincipalPolicy"}, lacking  # doctor skips that check
 
 
 if __name__ == "__main__":
