@@ -16,6 +16,8 @@ NOT_FOR_LAMBDA = ("adopt", "cli", "doctor", "install", "launcher", "probe", "rep
 contract keeps handlers from importing them."""
 _PARTS = ("doctor.py", "cdk.py")
 """An engine's or a server kind's part of ``doctor`` or of the CDK app, which cannot run alone."""
+_OF_COMMANDS = ("starter.py", "config/reading.py")
+"""Single modules that the same contract keeps from the handlers."""
 
 
 def root() -> Path:
@@ -37,6 +39,7 @@ def function_sources(root: Path) -> dict[str, Path]:
         for folder in (root / "tasks", package)
         for file in folder.rglob("*.py")
         if left_out.isdisjoint(file.relative_to(folder).parts) and file.name not in _PARTS
+        if file.relative_to(folder).as_posix() not in _OF_COMMANDS
     }
 
 

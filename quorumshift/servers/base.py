@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
-    from quorumshift.doctor.checks import Group
     from quorumshift.domain.cluster.policy import Capabilities, Finding
     from quorumshift.domain.handover.steps import StepKind
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
@@ -149,9 +148,9 @@ class ServerKind:
         """Return :attr:`rejoins_on_empty_disk`, unless the configuration knows better."""
         return self.rejoins_on_empty_disk
 
-    def own_raft_check(self, options: Namespace, nodes: Nodes, access: Access) -> list[Group]:
-        """Return the results of ``raft check``; none: :meth:`raft_check` has the client for the
-        usual ones."""
+    def own_raft_check(self, options: Namespace, nodes: Nodes, access: Access) -> list[Any]:
+        """Return the groups of checks of ``raft check``; none: :meth:`raft_check` has the client
+        for the usual ones. ``doctor`` imports this module, so their class is not named."""
         return []
 
     def raft_check(

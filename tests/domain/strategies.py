@@ -141,7 +141,8 @@ def observations(draw: st.DrawFn, members: int = 7) -> ClusterObservation:
         )
         for address in addresses
     ]
-    membership = draw(st.sampled_from([Membership.CONFIRMED] * 6 + list(Membership)))
+    listed = [one for one in Membership if one is not Membership.DECLARED]  # never handed over
+    membership = draw(st.sampled_from([Membership.CONFIRMED] * 6 + listed))
     return ClusterObservation(NOW, tuple(nodes), draw(st.integers(1, 5)), membership)
 
 

@@ -122,7 +122,7 @@ def test_our_deployment_is_refused_for_a_service_and_for_the_new_revision(monkey
         return state.handler(event, None)
 
     assert register("a")["to"].endswith("/a:7")
-    with pytest.raises(DeploymentRefused, match=r"service a .* etcd does not survive"):
+    with pytest.raises(DeploymentRefused, match=r"service a .* can lose committed writes"):
         register("new")
     account.percentages("c", 100, 100)
     with pytest.raises(DeploymentRefused, match=r"service c .* maximumPercent to 100"):

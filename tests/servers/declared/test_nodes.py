@@ -139,6 +139,7 @@ def test_the_secret_is_sent(node, known, header):
     assert node.asked[0][3] == header
 
 
+@pytest.mark.seam("declared")
 def test_drain_goes_to_its_node_and_done_to_the_first_that_takes_it(node):
     keys = {"drain": 'PUT /ready {"at": "{address}"}', "done": "POST /empty"}
     nodes = client(node, ready="/ready", **keys)
