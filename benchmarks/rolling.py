@@ -23,17 +23,19 @@ from typing import cast
 
 from awsstage.core.quick import import_moto
 from benchmarks.page import Section, measured_by, spread, table
+from quorumshift.adopt import presets
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.errors import Transient
-from quorumshift.ports.raft import Draining
+from quorumshift.domain.handover.steps import StepKind
+from quorumshift.ports.raft import Draining, Ready
 from quorumshift.wiring import Wiring
 from quorumshift_rehearsal import ROLLING
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.images import NEW_TAG
 from quorumshift_rehearsal.result import Outcome
 from quorumshift_rehearsal.rolling.deploying import Outside, Unguarded, update_service
-from quorumshift_rehearsal.rolling.shapes import SHAPES
+from quorumshift_rehearsal.rolling.shapes import SERVICE_PER_NODE, SHAPES
 from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.running import RunningService
 from quorumshift_rehearsal.samples import ETCD, SAMPLES, Sample
@@ -110,7 +112,12 @@ def measure_servers(match: str, runs: int, jobs: int, command: str) -> Section:
     """The stock servers. ``match``: a regular expression for ``SERVER SHAPE``. ``jobs``: how many
     stages run side by side."""
     rows, missed = [], []
-    chosen = [one for one in itertools.product(NAMES, SHAPES) if re.search(match, " ".join(one))]
+    chosen = [
+        (server, shape)
+        for server, shape in itertools.product(NAMES, SHAPES)
+        if re.search(match, f"{server} {shape}")
+        and (shape == SERVICE_PER_NODE or server not in presets.names())
+    ]
     with ThreadPoolExecutor(jobs) as pool:
         found = pool.map(lambda one: _apart(one[1], 3, runs, runs, one[0]), chosen)
     for (server, shape), one in zip(chosen, found, strict=True):
@@ -218,6 +225,7 @@ class _Script:
         self._wiring = Wiring(settings, lambda name, *_: now.world.client(name))
         self._raft = self._wiring.raft
         self._can = self._raft.dialect
+        self._requests = self._wiring.server_kind.requests(settings)
         self._old = {one.address: one for one in now.ecs.tasks() if one.wanted}
         self._voters = set(self._old)
 
@@ -239,6 +247,8 @@ class _Script:
             else:
                 self._swap(old)
             self._until(lambda gone=old: len(_voters(now) - {gone}) == len(self._old))
+            if StepKind.DONE in self._requests:
+                self._repeat(lambda: cast("Ready", self._raft).done(sorted(_voters(now))))
             self._stabilise()
         self._until(Unguarded(now).ended)
         if not configuration.cluster.services:
@@ -253,7 +263,11 @@ class _Script:
     def _stabilise(self) -> None:
         def healthy() -> bool:
             view = self._raft.observe(sorted(_voters(self._now)))
-            well = sum(bool(one.leader) and not one.complaint for one in view.reports.values())
+            well = sum(
+                bool(one.leader or not self._can.membership_list)
+                and not (one.complaint or one.needed)
+                for one in view.reports.values()
+            )
             return well == len(self._old) and not view.incomplete
 
         self._until(healthy)
@@ -291,7 +305,9 @@ class _Script:
     def _drain(self, old: str) -> None:
         voters = sorted(_voters(self._now))
         report = self._raft.observe(voters).reports.get(old)
-        if report and report.sole_copies:
+        if StepKind.DRAIN in self._requests:
+            cast("Draining", self._raft).drain(old, voters)
+        elif report and report.sole_copies:
             cast("Draining", self._raft).drain(report.raft_id, voters)
             raise Transient(f"{old} still has {report.sole_copies}")
 

@@ -24,6 +24,7 @@ _WILDCARDS = {
     ":log-group:": "log streams of one log group get their names when they are created",
     ":task-set/": "ECS makes the ids of a service's task sets",
     ":task/": "ECS makes the ids of a cluster's tasks",
+    ":container-instance/": "ECS makes the ids of a cluster's instances",
     ":task-definition/": "every deployment registers a new revision of each service's family",
     ":execution:": "executions of one state machine get their names when they start",
     ":deploymentconfig:*": "a request may name any CodeDeploy configuration",

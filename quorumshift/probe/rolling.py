@@ -48,14 +48,17 @@ class RollingProbes(AccountProbes):
         }
 
     def _protects_draining(self) -> str:
-        kept, other = sorted(self._sandbox.tasks())
-        self._protect(kept)
+        tasks = sorted(self._sandbox.tasks())
+        self._protect(*tasks)
         deployment = self._sandbox.drain_instance()
-        self._note(f"protected 1 of {TASKS} tasks, and drained their instance")
-        self._follow(deployment, lambda _: self._is_gone(other))
-        self._watch(deployment, lambda _: self._is_gone(kept), HELD_SECONDS)
-        stays = not self._is_gone(kept)
-        self._release(kept)
+        self._note(f"protected {TASKS} tasks, and drained their instance")
+
+        def one_is_gone(_: Seen) -> bool:
+            return any(map(self._is_gone, tasks))
+
+        stays = not one_is_gone(self._watch(deployment, one_is_gone, HELD_SECONDS))
+        self._release(*tasks)
+        self._follow(deployment, one_is_gone)  # else something other than the lock kept them
         return str(stays).lower()
 
     def _protects_outdated(self) -> str:

@@ -1,6 +1,6 @@
 """Records what a release offers and what it stores.
 
-    python -m tests.releases.record tests/releases/0.2.0
+    python -m tests.releases.record tests/releases/VERSION
 
 Run it once, when the release is made. Never edit a record to make a test pass: keep the old name.
 

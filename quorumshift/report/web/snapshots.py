@@ -8,10 +8,11 @@ stays small.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.cluster.health import assess, lag_of
-from quorumshift.domain.cluster.observation import ClusterObservation, Node, RaftRole
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.data import from_json, table, to_json
@@ -89,6 +90,7 @@ class SnapshotSeries:
         hour is counted from here: rather a poll too early than too late."""
         self._says = ""
         self._node_by_node = False
+        self._old: set[str] = set()
         self._looked = 0.0
         """When the displayed state of the cluster was observed."""
 
@@ -203,7 +205,20 @@ class SnapshotSeries:
             seen = from_json(ClusterObservation, told)
         except ValueError:  # of another version, or cut off
             return {}
+        if self._node_by_node and "poll" not in table(document, "rollback"):
+            seen = self._with_old_ones_blue(seen, document)
         return self._cluster(seen, table(verdict(document), "evidence"))
+
+    def _with_old_ones_blue(
+        self, seen: ClusterObservation, document: Document
+    ) -> ClusterObservation:
+        """A tool updates one service after the other, and until its turn a task is not outdated,
+        so it is green. The locks have kept the first voters, so those have the old version."""
+        record = table(table(table(document, "deployment"), "cache"), "record")
+        if not self._names and len(table(record, "targets")) < len(table(record, "before")):
+            self._old = {one.task for one in seen.voters if one.task and is_locked(one, seen.at)}
+        nodes = (replace(n, colour=Colour.BLUE) if n.task in self._old else n for n in seen.nodes)
+        return replace(seen, nodes=tuple(nodes))
 
     def _cluster(self, seen: ClusterObservation, judged: Document) -> dict[str, Any]:
         """Return the nodes and the cluster's figures; empty if a later observation is already

@@ -384,6 +384,16 @@ HARD_TO_READ = """() => {
 }"""
 
 
+def test_a_service_that_is_updated_a_moment_later_is_shown_as_old(page: Page, tmp_path) -> None:
+    with terminal("static", tmp_path) as at:
+        at.somebody_deploys()
+        at.wait(120)
+        at.run(0, f"report -o {tmp_path}/page.html")
+    page.goto((tmp_path / "page.html").as_uri())
+    names = [one.split()[0] for one in page.locator("#lanes dt").all_inner_texts()]
+    assert names == ["b1", "b2", "b3", "g1"]
+
+
 def test_a_rolling_deployment_shows_its_steps_and_no_traffic(page: Page, tmp_path: Path) -> None:
     with terminal("static", tmp_path) as at:
         rolled_back_after_a_node(at)

@@ -278,6 +278,7 @@ const THICKNESS = { leader: 18, voter: 10, node: 10, learner: 3, outside: 3 };
 
 /** A rolling deployment as a row for each node, with a bar for each role that it had. */
 function renderLanes() {
+  if (!story.nodeByNode) return;
   const lanes = new Map();
   const looks = frames.filter((frame, at) => frame.nodes && frame.nodes !== frames[at - 1]?.nodes);
   looks.forEach((frame, at) => {
@@ -291,7 +292,7 @@ function renderLanes() {
       lanes.set(node.name, lane);
     }
   });
-  $("over-time").hidden = !story.nodeByNode || !lanes.size;
+  $("over-time").hidden = !lanes.size;
   $("lanes").replaceChildren(...[...lanes].flatMap(([name, lane]) => laneRow(name, lane)));
 }
 
