@@ -124,7 +124,7 @@ def _task(task: TaskRecord) -> dict[str, Any]:
 
 
 def _container(task: TaskRecord) -> dict[str, Any]:
-    (described,) = task.describe()["containers"]
+    described = task.describe()["containers"][0]
     labels = {
         "cluster": task.cluster_arn,
         "container-name": described["name"],
