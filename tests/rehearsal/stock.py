@@ -83,6 +83,9 @@ def act(rehearsal, name, behaviour, fault, who):
     repository = now.configuration.names.repository
     before, began = set(read_instances(world.directory).values()), world.events.now()
     new = rehearsal.program.push(world, repository, name, f"2-{name}", behaviour).partition("@")[2]
+    joins = rehearsal.program.server.joins_itself and not rehearsal.options.per_node
+    if joins and fault == "kill-blue-leader":  # by the first lock, the new node leads
+        fault += "@before"
     now = replace(now, request={"image": f"{repository}:{name}"})
     deploying = Guarded(now) if who == "ours" else Outside(now, name)
     injector = _Injector(

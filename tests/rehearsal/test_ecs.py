@@ -119,7 +119,7 @@ def test_a_signal_for_the_server_spares_its_supervisor(service: Stage, engine: E
 
     service.create()
     service.steady()
-    (life,) = (life for one in engine.services() for life in one.lives() if life.task.wanted)
+    (life,) = engine.service(service.name, service.name).lives()
     child = int(life.log.read_text().split()[1])
     engine.signal_server(life.task.arn, signal.SIGSTOP)
     until(lambda: is_frozen(child))

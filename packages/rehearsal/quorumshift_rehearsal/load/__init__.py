@@ -47,7 +47,9 @@ class Load:
         """Returns once a request has been answered well. Raises ``ReporterFailed``."""
         self._child.start()
         seen = self._child.wait_for(
-            lambda seen: seen.total > seen.failed or seen.at > _FIRST_ANSWER_SECONDS,
+            lambda seen: (
+                seen.total > seen.failed or (seen.failed > 0 and seen.at > _FIRST_ANSWER_SECONDS)
+            ),
             "an answered request",
             _START_SECONDS,
         )

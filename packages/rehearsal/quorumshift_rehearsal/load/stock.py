@@ -6,7 +6,8 @@ import asyncio
 import contextlib
 import random
 import sys
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable, Iterator
+from typing import Any
 
 from awsstage.cloudmap.hosts import read_hosts
 from quorumshift_rehearsal.counting.read_back import value_of
@@ -67,20 +68,25 @@ class StockGenerator(Generator):
         """Read each key. One that cannot be read is asked for again."""
         found: dict[str, str | None] = {}
 
+        async def insist(what: str, call: Callable[..., Awaitable[Any]], *given: str) -> Any:
+            while True:
+                try:
+                    return await call(*given)
+                except Exception as error:  # noqa: BLE001 # each client has errors of its own
+                    print(f"{what} cannot be read back: {error!r}", file=sys.stderr)
+                    await asyncio.sleep(0.5)
+
+        def get(key: str) -> Awaitable[str | None]:
+            return asyncio.wait_for(self._store.get(key), TIMEOUT_SECONDS)
+
         async def read(keys: Iterator[str]) -> None:
             for key in keys:
-                while key not in found:
-                    try:
-                        async with asyncio.timeout(TIMEOUT_SECONDS):
-                            found[key] = await self._store.get(key)
-                    except Exception as error:  # noqa: BLE001 # each client has errors of its own
-                        print(f"{key} cannot be read back: {error!r}", file=sys.stderr)
-                        await asyncio.sleep(0.5)
+                found[key] = await insist(key, get, key)
 
         keys = iter(self.acknowledged)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(seconds):
-                await self._store.rewind()
+                await insist("the store", self._store.rewind)
                 await asyncio.gather(*(read(keys) for _ in range(_READERS)))
                 await self._store.close()
         lost = self._wrong | {key for key, value in found.items() if value != value_of(key)}

@@ -214,7 +214,8 @@ class _Queues(Store):
 
     async def rewind(self) -> None:
         queue = await (await self._open()).get_queue(_KEPT)
-        self._rewound, self._values = True, {}
+        if not self._rewound:  # a second try goes on
+            self._rewound, self._values = True, {}
         while message := await queue.get(no_ack=True, fail=False):
             self._values[message.message_id] = message.body.decode()
 

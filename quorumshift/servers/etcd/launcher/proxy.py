@@ -17,7 +17,7 @@ import base64
 import contextlib
 import json
 import re
-from collections.abc import AsyncIterator, Coroutine, Iterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Coroutine, Iterator, Sequence
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
@@ -375,9 +375,10 @@ class Forwarder:
                         sent = "POST", head.target.decode(), head.headers, request.body
                         answer = await server.ask(*sent)
                         if answer.status_code < HTTPStatus.INTERNAL_SERVER_ERROR:
-                            answering, pieces = True, self._noted(server.pieces(), leader)
+                            answering, pieces = True, self._noted(server, leader)
                             status, headers = answer.status_code, answer.headers
-                            return await request.client.stream(status, headers, pieces)
+                            async with contextlib.aclosing(pieces):
+                                return await request.client.stream(status, headers, pieces)
                         error = await server.body(_ERROR_BYTES)
         except wire.NotSent as unsent:
             raise _Retry(str(unsent)) from None
@@ -397,16 +398,17 @@ class Forwarder:
         request.client.respond(answer.status_code, answer.headers, error)
         return None
 
-    async def _noted(self, pieces: AsyncIterator[bytes], leader: Leader) -> AsyncIterator[bytes]:
+    async def _noted(self, server: wire.Outgoing, leader: Leader) -> AsyncGenerator[bytes]:
         """Pass an answer on, and note the revision and the term with which it begins."""
         first = True
-        async for piece in pieces:
-            if first and (header := _HEADER.search(piece, 0, 256)):
-                self._revision = int(header[1])
-                if int(header[2]) > leader.term:
-                    self._view.doubt(leader)
-            first = False
-            yield piece
+        async with contextlib.aclosing(server.pieces()) as pieces:
+            async for piece in pieces:
+                if first and (header := _HEADER.search(piece, 0, 256)):
+                    self._revision = int(header[1])
+                    if int(header[2]) > leader.term:
+                        self._view.doubt(leader)
+                first = False
+                yield piece
 
     async def _settle(self, request: Request, dead: Leader, before: int) -> None:
         """Decide a put whose connection broke; ``before``: a revision from before it was sent."""
