@@ -343,15 +343,16 @@ def a_node_is_replaced(stage: Stage) -> None:
     after = until(lambda: settled(stage))
     assert address not in {node["address"] for node in after}
     assert len({node["address"] for node in before} & {node["address"] for node in after}) == 2
-    until(lambda: is_spread(stage), 300)
+    until(lambda: zones_are_settled(stage), 300)
 
 
-def is_spread(stage: Stage) -> bool:
-    """ECS may have put the further task beside another voter. Then the guard deploys by itself."""
+def zones_are_settled(stage: Stage) -> bool:
+    """ECS may have put the further task beside another voter. Then the guard deploys, once."""
     found = stage.json(0, "status")
     deploys = found["execution"] and found["execution"]["ending"] == "running"
     zones = [node["zone"] for node in found["nodes"]]
-    return len(set(zones)) == len(zones) == 3 and not deploys
+    has_tried = found["due"] and found["due"]["rule"] == "backoff"
+    return (len(set(zones)) == len(zones) == 3 or has_tried) and not deploys
 
 
 def settled(stage: Stage) -> Any:

@@ -242,8 +242,8 @@ def not_guarded(service: str, gaps: Iterable[str]) -> Notification:
 
 
 def nodes_due(service: str, text: str) -> Notification:
-    """Report that AWS is going to stop voters, and why they are not replaced now."""
-    return compose(service, "AWS is going to stop voters", _about(), text, (STATUS,))
+    """Report that voters are due, and why they are not replaced now."""
+    return compose(service, "voters must be replaced", _about(), text, (STATUS,))
 
 
 def cleaned_up(service: str, execution: str, now: str) -> Notification:

@@ -83,7 +83,7 @@ def test_if_all_voters_are_stopping_a_task_that_is_ready_takes_over(cluster, sha
 
 
 WEEK = 7 * 24 * HOUR
-WAITS = "AWS is going to stop voters"
+WAITS = "voters must be replaced"
 
 
 def executions(at):
