@@ -108,7 +108,9 @@ def _sources() -> dict[str, Path]:
     """The files that an assembly is made from, by their names below :data:`ROOT` or beside the
     product."""
     app = {file.relative_to(ROOT).as_posix(): file for one in _APP for file in ROOT.glob(one)}
-    return app | bundle.function_sources(ROOT)
+    shipped = bundle.function_sources(ROOT)
+    reading = shipped["quorumshift/config/settings.py"].with_name("reading.py")  # not for Lambda
+    return app | shipped | {"quorumshift/config/reading.py": reading}
 
 
 def _add(digest: Any, part: bytes) -> None:
