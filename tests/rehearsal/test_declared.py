@@ -62,7 +62,9 @@ def test_rabbitmq_is_upgraded_from_4_1_to_4_2():
 @pytest.mark.slow
 @pytest.mark.parametrize("server", ["rabbitmq", "opensearch"])
 def test_without_the_guard_the_quorum_is_lost(server):
-    assert rehearse(server, "--service", server, "--baseline")["quorum"]["lostSeconds"] > 1
+    unguarded, guarded = rehearse(server, "--service", server, "--baseline").values()
+    assert unguarded["quorum"]["lostSeconds"] > 1
+    assert kept(guarded) == ("Deployed", 0, 0)
 
 
 @pytest.mark.slow
