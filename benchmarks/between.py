@@ -62,7 +62,7 @@ def measure(match: str, wanted: int | None, command: str) -> page.Section:
 
 def _rehearse(name: str) -> Result:
     load = "--rate", str(RATE), "--writes", str(_writes(name))
-    return rehearse("--service", "etcd", "--between", name, *load).result
+    return rehearse("--service", "etcd", "--between", name, *load)
 
 
 def _writes(name: str) -> int:

@@ -113,7 +113,7 @@ def main() -> int:
 
 def _rehearse(scenario: str) -> tuple[str, dict[str, list[str]]]:
     """How it ended, and what was used."""
-    result = rehearse("--rate", RATE, *scenario.split()).result
+    result = rehearse("--rate", RATE, *scenario.split())
     return f"{result['outcome']}, {result['duration']['seconds']} s", used_in(Path(result["logs"]))
 
 

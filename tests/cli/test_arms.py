@@ -2,17 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
-
 import pytest
 
-from benchmarks.__main__ import baseline_missed
 from quorumshift.cli.main import parser
 from quorumshift_rehearsal.command import arms
 from quorumshift_rehearsal.deploying.ways import Way
-from quorumshift_rehearsal.result import Outcome, Quorum, Result
+from quorumshift_rehearsal.result import Result
 from tests.report.matching import fitting
-from tests.report.test_side_by_side import BAD, BOTH, GOOD
+from tests.report.test_side_by_side import BAD, GOOD
 
 Arms = dict[str, tuple[int, Result | None]]
 
@@ -43,13 +40,3 @@ def test_an_arm_without_a_result_ends_it(
 ) -> None:
     assert compared(monkeypatch, {"baseline": (1, None)}) == 1
     assert capsys.readouterr().out == ""
-
-
-def test_the_benchmark_says_what_the_comparison_fails_to_show() -> None:
-    assert baseline_missed(BOTH) == []
-    worse = replace(GOOD, outcome=Outcome.FAILED, quorum=Quorum(0.2, lost_at_end=False))
-    assert baseline_missed({"baseline": GOOD, "quorumshift": worse}) == [
-        "the baseline kept its quorum",
-        "Failed instead of Deployed",
-        "0.2 s without quorum",
-    ]

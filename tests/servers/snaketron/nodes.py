@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import socket
 import threading
-from collections.abc import Awaitable, Callable, Coroutine, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
 from typing import Any, TypeVar
 
 from google.protobuf.message import Message
@@ -154,3 +155,20 @@ def _said(reply: Message | GRPCError | None) -> Message | None:
 def member(node_id: str, address: str, *, learner: bool = False) -> pb.RaftMember:
     """One entry of a status."""
     return pb.RaftMember(node_id=node_id, grpc_addr=f"{address}:50051", is_learner=learner)
+
+
+@contextlib.contextmanager
+def blackhole(address: str, port: int) -> Iterator[None]:
+    """Listen at ``address`` with a backlog that is full: the kernel answers nobody any more."""
+    with contextlib.ExitStack() as stack:
+        server = stack.enter_context(socket.socket())
+        server.bind((address, port))
+        server.listen(0)
+        while True:
+            filler = stack.enter_context(socket.socket())
+            filler.settimeout(0.2)
+            try:
+                filler.connect((address, port))
+            except TimeoutError:
+                break
+        yield

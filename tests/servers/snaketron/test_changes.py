@@ -12,11 +12,10 @@ from google.protobuf.message import Message
 from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 
-from benchmarks.verify import blackhole
 from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift.servers.snaketron.control import NOT_THE_LEADER
-from tests.servers.snaketron.nodes import FIRST, Script
+from tests.servers.snaketron.nodes import FIRST, Script, blackhole
 from tests.servers.snaketron.world import NOT_UP, SILENT, TIMEOUT, World, new, old
 
 JOIN, PROMOTE = "RequestJoinAsLearner", "RequestPromotion"

@@ -14,13 +14,12 @@ from h2.connection import H2Connection
 from h2.events import StreamEnded
 
 from awsstage.core.block import take_block
-from benchmarks.verify import blackhole
 from quorumshift.domain.cluster.observation import Membership
 from quorumshift.domain.errors import Transient
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift.servers.snaketron.control import SnaketronRaft
 from tests.servers.etcd.strangers import PORT, answer, listening
-from tests.servers.snaketron.nodes import RelayNodes, Script
+from tests.servers.snaketron.nodes import RelayNodes, Script, blackhole
 from tests.servers.snaketron.world import new
 
 TIMEOUT = 0.2

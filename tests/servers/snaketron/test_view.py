@@ -9,7 +9,6 @@ from typing import Any
 
 import pytest
 
-from benchmarks.verify import blackhole
 from quorumshift.domain.cluster.health import Decision, assess
 from quorumshift.domain.cluster.matching import combine
 from quorumshift.domain.cluster.observation import (
@@ -28,7 +27,7 @@ from quorumshift.domain.errors import MissingResource, Transient
 from quorumshift.servers.snaketron import relay
 from quorumshift.servers.snaketron.control import SnaketronRaft
 from tests.servers.bench import ids, standings
-from tests.servers.snaketron.nodes import Script, member
+from tests.servers.snaketron.nodes import Script, blackhole, member
 from tests.servers.snaketron.world import NOT_UP, SILENT, TIMEOUT, World, new, old
 
 LEARNER, VOTER = RaftRole.LEARNER, RaftRole.VOTER

@@ -1,1 +1,0 @@
-"""quorumshift beside the tools in use today: ``make bench ARGS='--only peers'``."""
