@@ -368,6 +368,20 @@ def test_what_another_stack_uses_is_not_removed(world: World) -> None:
         client.update_stack(StackName=name, TemplateBody=json.dumps({"Resources": topics}))
 
 
+def test_the_policy_of_a_queue_is_changed(world: World) -> None:
+    client, sqs, name = world.client("cloudformation"), world.client("sqs"), unique("queue")
+    for call, effect in ((client.create_stack, "Allow"), (client.update_stack, "Deny")):
+        policy = {"Statement": [{"Effect": effect, "Action": "sqs:SendMessage"}]}
+        made = {
+            "Queue": resource("SQS::Queue", QueueName=name),
+            "Policy": resource("SQS::QueuePolicy", Queues=[ref("Queue")], PolicyDocument=policy),
+        }
+        call(StackName=name, TemplateBody=json.dumps({"Resources": made}))
+        url = sqs.get_queue_url(QueueName=name)["QueueUrl"]
+        found = sqs.get_queue_attributes(QueueUrl=url, AttributeNames=["Policy"])
+        assert json.loads(found["Attributes"]["Policy"]) == policy
+
+
 def test_a_change_that_nobody_built_is_refused(world: World) -> None:
     client, name = world.client("cloudformation"), unique("changed")
     for display in ("one", "two"):

@@ -4,6 +4,7 @@ import urllib.request
 
 import pytest
 from botocore.exceptions import ClientError
+from moto import mock_aws
 
 from awsstage.testing.instances import OnInstances
 from awsstage.testing.service import PORT, engine, stage, until
@@ -69,3 +70,14 @@ def test_a_sixth_unfinished_deployment_is_refused(on):
 
 def _is_current(on, task):
     return task["startedBy"] == on.stage.described()["deployments"][0]["id"]
+
+
+def test_instances_that_moto_has_forgotten_stop_no_later_service(world, engine):
+    """``mock_aws`` clears all records of its process, also those of a stage."""
+    OnInstances(stage(world, engine), 1)
+    with mock_aws():
+        pass
+    later = OnInstances(stage(world, engine), 1)
+    later.create("host", 1, PORT)
+    assert len(later.running(1)) == 1
+    later.stage.end()

@@ -272,6 +272,11 @@ def _change_alarm(world: World, name: str, properties: Properties) -> None:
     _send(world, "cloudwatch", "PutMetricAlarm", {**properties, "AlarmName": name})
 
 
+def _change_queue_policy(world: World, url: str, changed: Properties) -> None:
+    policy = {"Policy": json.dumps(changed["PolicyDocument"])}
+    world.client("sqs").set_queue_attributes(QueueUrl=url, Attributes=policy)
+
+
 def _change_dashboard(world: World, name: str, changed: Properties) -> None:
     _send(world, "cloudwatch", "PutDashboard", {**changed, "DashboardName": name})
 
@@ -304,6 +309,7 @@ _CHANGES: dict[str, tuple[frozenset[str], Callable[[World, str, Properties], Non
     ),
     "AWS::Events::Rule": (frozenset({"Description", "EventPattern"}), _change_rule),
     "AWS::Scheduler::Schedule": (frozenset({"Description"}), _change_schedule),
+    "AWS::SQS::QueuePolicy": (frozenset({"PolicyDocument"}), _change_queue_policy),
     "AWS::CloudWatch::Alarm": (frozenset({"AlarmDescription"}), _change_alarm),
     "AWS::CloudWatch::Dashboard": (frozenset({"DashboardBody"}), _change_dashboard),
     _LISTENER: (

@@ -117,7 +117,9 @@ class Hosts:
         """One pass: report each change of a status, and have the tasks of draining instances
         replaced. A pending one stops at once."""
         changed = {
-            one: now for one, was in self._statuses.items() if (now := _record(one).status) != was
+            one: record.status
+            for one, was in self._statuses.items()
+            if (record := _record(one)) and record.status != was
         }
         self._statuses.update(changed)
         for instance, status in changed.items():
@@ -139,10 +141,11 @@ class Hosts:
 
 
 def _record(instance: Instance) -> Any:
+    """moto's record; ``None`` after a ``mock_aws`` in this process, which clears them all."""
     from moto.ecs.models import ecs_backends
 
-    of_cluster = ecs_backends[ACCOUNT][REGION].container_instances[instance.cluster]
-    return of_cluster[instance.arn.rpartition("/")[2]]
+    of_cluster = ecs_backends[ACCOUNT][REGION].container_instances.get(instance.cluster, {})
+    return of_cluster.get(instance.arn.rpartition("/")[2])
 
 
 def _allows(constraints: Iterable[Mapping[str, str]], instance: Instance) -> bool:
