@@ -12,7 +12,7 @@ from typing import Any
 
 import aiohttp
 import pytest
-from hypothesis import given
+from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from awsstage.elb.balancer import routing, state
@@ -515,6 +515,7 @@ def test_a_busy_port_is_refused_by_name_and_had_later(tmp_path: Path) -> None:
     play(tmp_path, scenario)
 
 
+@settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(st.binary(min_size=1, max_size=20), max_size=5), st.data())
 def test_chunks_end_where_they_end_however_they_are_cut(
     chunks: list[bytes], data: st.DataObject

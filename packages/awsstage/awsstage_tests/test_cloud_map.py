@@ -96,6 +96,7 @@ def test_tasks_of_both_task_sets_are_registered_and_an_answer_has_eight(service,
 
 
 @pytest.mark.slow
+@pytest.mark.may_skip
 def test_a_program_that_is_not_python_resolves_names_too(service, registry):
     allowed = subprocess.run(["unshare", "-Urm", "mount", "--bind", "/etc/hosts", "/etc/hosts"])
     if allowed.returncode != 0:

@@ -19,6 +19,7 @@ from awsstage.cloudwatch.alarms import AlarmEngine
 from awsstage.codedeploy.engine import CodeDeployEngine
 from awsstage.core.block import Block, take_block
 from awsstage.core.disk import no_room
+from awsstage.core.limits import Limit
 from awsstage.core.preflight import CannotStart, check_ports
 from awsstage.core.world import AWS_PORT, World
 from awsstage.ecr.images import registry
@@ -535,9 +536,9 @@ class Rehearsal:
             seconds = BOOT_SECONDS + BOOT_SECONDS_A_NODE * (self.options.nodes - 3)
             seconds += self.world.real(BOOT_SECONDS)  # ECS's own waits, which count at a low speed
             seconds += self.program.server.boots_seconds if self.program.server else 0
-        deadline = time.monotonic() + seconds
+        limit = Limit(seconds)
         while not holds():
-            if time.monotonic() > deadline:
+            if limit.is_over():
                 raise Broken(
                     f"waited {seconds:.0f} s for {what}; the logs in {self.world.directory} "
                     "tell why it did not happen"
@@ -575,6 +576,8 @@ class Rehearsal:
         )
 
     def wait_for_end(self) -> None:
-        """Return when the rehearsal is asked to end."""
-        with contextlib.suppress(KeyboardInterrupt):
-            self.world.stopping.wait()
+        """Return when the rehearsal is asked to end. Python handles a signal only in the main
+        thread, and does not wake that when the kernel has chosen another. Hence the polling."""
+        with contextlib.suppress(KeyboardInterrupt, Interrupted):
+            while True:
+                self._pause(0.1)

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable
 
+from awsstage.core.limits import Limit
 from awsstage.core.world import World
 
 POLL_SECONDS = 0.05
@@ -22,11 +22,11 @@ def wait_for(
     seconds: float,
     left: Callable[[], str] = str,
 ) -> None:
-    """Return when ``holds()`` does. Raises :class:`NotSeen` after ``seconds`` real ones, with what
-    is ``left()`` to do, or when the rehearsal ends."""
-    deadline = time.monotonic() + seconds
+    """Return when ``holds()`` does. Raises :class:`NotSeen` after a ``Limit`` of ``seconds``, with
+    what is ``left()`` to do, or when the rehearsal ends."""
+    limit = Limit(seconds)
     while not holds():
-        if time.monotonic() > deadline:
+        if limit.is_over():
             why = f": {left()}" if left() else ""
             raise NotSeen(f"waited {seconds:.0f} s for {what}, which did not happen{why}")
         if world.stopping.wait(POLL_SECONDS):

@@ -16,6 +16,7 @@ from awsstage.codedeploy.hooks import Hooks
 from awsstage.codedeploy.models import Colour, Deployment, now
 from awsstage.codedeploy.task_sets import TaskSets
 from awsstage.core.acting import Actor, StageEnds
+from awsstage.core.limits import Limit
 from awsstage.core.world import World
 
 # What the thread of a deployment and that of a rollback have in common.
@@ -144,24 +145,24 @@ class Scaling:
     """Made when the shift begins."""
 
     def __init__(self, world: World, sets: TaskSets) -> None:
-        self._limit = max(LEAST, world.real(LIMIT))
+        self._seconds = max(LEAST, world.real(LIMIT))
         self._sets = sets
         self._desired = sets.service()["desiredCount"]
-        self._deadline = float("inf")
+        self._limit: Limit | None = None
 
     def refresh(self) -> None:
         """Raises :class:`EventFailed` when a change of the desired count takes too long."""
         service = self._sets.service()
         if service["desiredCount"] != self._desired:
             self._desired = service["desiredCount"]
-            self._deadline = time.monotonic() + self._limit
+            self._limit = Limit(self._seconds)
         if all(
             one["stabilityStatus"] == "STEADY_STATE"
             and one["runningCount"] == one["computedDesiredCount"]
             for one in service["taskSets"]
         ):
-            self._deadline = float("inf")
-        if time.monotonic() > self._deadline:
+            self._limit = None
+        if self._limit and self._limit.is_over():
             raise EventFailed(
                 "TIMEOUT",
                 f"The service was scaled to {self._desired} while its traffic shifted, and was not"

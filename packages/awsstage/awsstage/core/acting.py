@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from awsstage.core.limits import Limit
 from awsstage.core.world import World
 
 POLL_SECONDS = 0.1
@@ -65,9 +66,9 @@ class Actor:
 
     def poll(self, holds: Callable[[], bool], aws_seconds: float = float("inf")) -> bool:
         """Whether it held in time; ``holds`` may call AWS."""
-        deadline = time.monotonic() + self.world.real(aws_seconds)
+        limit = Limit(self.world.real(aws_seconds))
         while not holds():
-            if time.monotonic() > deadline:
+            if limit.is_over():
                 return False
             self.wait(lambda: False, POLL_SECONDS * self.world.speed)
         return True

@@ -44,7 +44,7 @@ class Victims:
     def blue_follower(self) -> str:
         """Raises :class:`NotSeen` when no blue follower votes any more."""
         leader, blue = self.leader(), self._running(blue=True)
-        found = [address for address in self._voters() if address in blue and address != leader]
+        found = [address for address in self.voters() if address in blue and address != leader]
         if not found:
             raise NotSeen("no blue follower votes; strike earlier")
         return found[0]
@@ -67,7 +67,7 @@ class Victims:
     def follower(self) -> str:
         """A voter that answers and does not lead."""
         leader = self.leader()
-        return next(address for address in self._voters() if address != leader)
+        return next(address for address in self.voters() if address != leader)
 
     def kill(self, address: str, what: str) -> None:
         """SIGKILL, and wait until ECS and the cluster's observer both see it."""
@@ -101,7 +101,7 @@ class Victims:
     def kill_majority(self) -> None:
         """SIGKILL to the leader and to so many others, at once, that no quorum is left."""
         leader = self.leader()
-        voters = sorted(self._voters(), key=lambda address: address != leader)
+        voters = sorted(self.voters(), key=lambda address: address != leader)
         dead = voters[: len(voters) - quorum(len(voters)) + 1]
         self._world.events.say("fault", f"{', '.join(dead)} crash at once: the quorum is lost")
         for task in [self._ecs.task_at(address) for address in dead]:
@@ -117,7 +117,7 @@ class Victims:
         count = len(self._running(blue=True)) + 1
 
         def followed() -> bool:
-            voters, tasks = set(self._voters()), self._running(blue=True)
+            voters, tasks = set(self.voters()), self._running(blue=True)
             return voters == tasks and len(voters) == count
 
         wait_for(self._world, followed, "a vote for the new task", SUCCESSION_SECONDS)
@@ -133,7 +133,8 @@ class Victims:
             if task.pid is not None and task.wanted and (task.task_set in self._blue) is blue
         }
 
-    def _voters(self) -> list[str]:
+    def voters(self) -> list[str]:
+        """The addresses of the voters that answer."""
         return [
             member.address
             for member in self._observe().members

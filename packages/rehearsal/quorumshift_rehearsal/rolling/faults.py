@@ -16,6 +16,7 @@ from quorumshift_rehearsal.faults.moments import Moment, Phase
 from quorumshift_rehearsal.faults.table import Action, Fault
 from quorumshift_rehearsal.rolling.late_failure import CRASH, HANG, LateFailure
 from quorumshift_rehearsal.rolling.shapes import alarm_of
+from quorumshift_rehearsal.waiting import wait_for
 
 IN_BOTH_SHAPES = (
     *("bad-image", "alarm", "stop", "second", "preempt", "no-events", "lost-task", "api-outage"),
@@ -24,6 +25,8 @@ IN_BOTH_SHAPES = (
 IN_ONE_SERVICE = (*IN_BOTH_SHAPES, "scale-in", "scale-out", "damaged-copy")
 IN_SERVICE_PER_NODE = (*IN_BOTH_SHAPES, "twins")
 _SIGNALS = {Action.CRASH_LATE: CRASH, Action.HANG: HANG}
+_KILLS = (Action.KILL_BLUE_LEADER, Action.KILL_BLUE_FOLLOWER)
+_VOTE_SECONDS = 180.0
 _BEFORE, _DURING = Moment(Phase.BEFORE), Moment(Phase.DURING)
 _FIRST_LOCK = Moment(Phase.STEP, 1, StepKind.LOCK)
 
@@ -52,7 +55,10 @@ def _can_come(moment: Moment) -> bool:
 class RollingInjector(FaultInjector):
     """``before``: the first poll. ``release-N``: the Nth task has lost its lock. ``lock-N``: the
     Nth new task has got one. ``during`` is ``lock-1``. The function waits until the fault has
-    struck."""
+    struck.
+
+    A restarted node is locked before its vote counts again. To kill another in between takes two
+    nodes down, which three cannot survive. So a kill ``during`` comes with that vote."""
 
     @contextlib.contextmanager
     def during(self, fault: Fault | None) -> Iterator[None]:
@@ -75,6 +81,7 @@ class RollingInjector(FaultInjector):
         wanted = _FIRST_LOCK if moment == _DURING else moment
         seen = {(task.arn, True) for task in self._ecs.tasks()}
         count: Counter[StepKind] = Counter()
+        restarts = bool(self._configuration.cluster.services)
 
         def listen(event: Event) -> None:
             said = event.data
@@ -89,10 +96,22 @@ class RollingInjector(FaultInjector):
                 return
             self._came.append(str(now))
             if now == wanted and self._claim():
-                self._try(lambda: self._do(fault.action, moment, None))
+                needs_vote = restarts and moment == _DURING and fault.action in _KILLS
+                if needs_vote and not self._votes(said["task"]):
+                    self._start(lambda: strike_at_vote(said["task"]))
+                else:
+                    self._try(lambda: self._do(fault.action, moment, None))
                 self._done.set()
 
+        def strike_at_vote(task: str) -> None:
+            wait_for(self._world, lambda: self._votes(task), "the new node's vote", _VOTE_SECONDS)
+            self._do(fault.action, moment, None)
+
         return listen
+
+    def _votes(self, task: str) -> bool:
+        voters = self._victims.voters()
+        return any(one.arn == task and one.address in voters for one in self._ecs.tasks())
 
     def _do(self, action: Action, moment: Moment, step: Step | None) -> None:
         if action is Action.FIRE_ALARM:

@@ -11,6 +11,7 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
+from awsstage.core.limits import Limit
 from awsstage.core.world import World
 from awsstage.ecr import images
 from awsstage.ecs.tasks import environment, health, processes, targets
@@ -241,7 +242,8 @@ class TaskLife:
             self._to("STOPPING")
         timeout = min(MOST_STOP_TIMEOUT, task.container.get("stopTimeout", STOP_TIMEOUT))
         grace = 0.0 if world.stopping.is_set() else world.real(timeout)  # nobody waits for the end
-        processes.terminate(self._process, max(processes.LEAST_STOP_TIMEOUT, grace))
+        limit = Limit(max(processes.LEAST_STOP_TIMEOUT, grace))
+        processes.terminate(self._process, limit.is_over)
         task.exit_code = processes.exit_code(self._process.returncode)
 
     def _end(self) -> None:

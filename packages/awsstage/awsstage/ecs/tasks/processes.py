@@ -11,20 +11,21 @@ import signal
 import subprocess
 import sys
 import threading
+from collections.abc import Callable
 from pathlib import Path
 
 LEAST_STOP_TIMEOUT = 2.0
 """Real seconds between SIGTERM and SIGKILL: draining is real."""
 
 
-def terminate(process: subprocess.Popen[bytes], grace: float) -> None:
-    """SIGTERM, then SIGKILL after ``grace`` real seconds; returns when the process has ended."""
+def terminate(process: subprocess.Popen[bytes], is_late: Callable[[], bool]) -> None:
+    """SIGTERM, then SIGKILL when it ``is_late()``; returns when the process has ended."""
     process.terminate()
-    try:
-        process.wait(grace)
-    except subprocess.TimeoutExpired:
-        process.kill()
-        process.wait()
+    while process.poll() is None and not is_late():
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            process.wait(0.05)
+    process.kill()
+    process.wait()
 
 
 def kill_rest(mark: str, session: int = 0) -> None:

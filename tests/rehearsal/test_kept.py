@@ -1,0 +1,28 @@
+"""A rehearsal that stays up ends with a signal, whichever of its threads gets that."""
+
+import subprocess
+import sys
+
+PROGRAM = """
+import signal, sys, threading, time
+from quorumshift.cli.signals import heed
+from quorumshift_rehearsal.options import Options
+from quorumshift_rehearsal.run import Rehearsal
+from quorumshift_rehearsal.samples import ETCD
+
+def signal_this_thread():
+    while sys._current_frames()[threading.main_thread().ident].f_code.co_name != "wait":
+        time.sleep(0.01)
+    signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
+
+heed()
+with Rehearsal(Options(3, 20, 50, 60, None, ETCD.configuration)) as rehearsal:
+    began = threading.Event()
+    threading.Thread(target=lambda: began.wait() and signal_this_thread()).start()
+    began.set()
+    rehearsal.wait_for_end()
+"""
+
+
+def test_a_signal_to_another_thread_ends_it():
+    assert subprocess.run([sys.executable, "-c", PROGRAM], timeout=120).returncode == 0
