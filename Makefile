@@ -1,11 +1,8 @@
 # Every target sets up what it needs by itself; ARGS passes options on.
 #   make rehearse ARGS="--nodes 5 --output json"
 ARGS ?=
+PART ?=
 RUN := .venv/bin
-
-# Which tests run, by their markers (pyproject.toml). Tests that ARGS names run, slow or not.
-QUICK := not slow or seam
-MARKERS = $(if $(ARGS),,$(QUICK))
 
 # Images for containers often tell Python to keep no bytecode. Then each of the many processes of a
 # rehearsal or a test compiles its libraries anew, which takes most of the machine.
@@ -15,23 +12,31 @@ unexport PYTHONDONTWRITEBYTECODE
 export QUORUMSHIFT_TEST_SERVERS ?= $(CURDIR)/.tools/servers
 export PATH := $(QUORUMSHIFT_TEST_SERVERS)/bin:$(PATH)
 
-.PHONY: rehearse test test-full check unit soak etcds hashicorps mutants golden libraries dist proto synth package bench clean
+.PHONY: rehearse test gate test-seams test-full check unit soak etcds hashicorps mutants golden libraries dist proto synth package bench clean
 
 rehearse:
 	@scripts/setup.sh rehearsal infra
 	@exec $(RUN)/quorumshift rehearse $(ARGS)
 
-# The checks, and meanwhile the quick tests and one test with both real ends for each seam.
+# The checks, and meanwhile the gate.
 test:
 	@scripts/setup.sh rehearsal infra workflows dev
-	@exec $(MAKE) --no-print-directory -j 2 check unit MARKERS="$(QUICK)"
+	@exec $(MAKE) --no-print-directory -j 2 check gate
 
-# The checks, and meanwhile every test.
-test-full:
+# The unit tests, every schedule that once found a bug, and two rehearsals.
+gate:
 	@scripts/setup.sh rehearsal infra workflows dev
-	@scripts/tofu.sh
-	@scripts/servers.sh
-	@exec $(MAKE) --no-print-directory -j 2 check unit MARKERS=
+	@exec $(RUN)/python -m tests.parts $(ARGS) --gate
+
+# One quick test with both real ends for each other seam. It installs five servers and Chromium.
+test-seams:
+	@scripts/setup.sh rehearsal infra workflows dev
+	@exec $(RUN)/python -m tests.parts $(ARGS) --seams
+
+# The checks and every test, or only some parts: make test-full PART=nats
+test-full: $(if $(PART),,check)
+	@scripts/setup.sh rehearsal infra workflows dev
+	@exec $(RUN)/python -m tests.parts $(ARGS) $(PART)
 
 check:
 	@scripts/setup.sh rehearsal infra workflows dev
@@ -41,9 +46,10 @@ check:
 	$(RUN)/codespell -D - -D scripts/words.txt
 	$(RUN)/ty check --output-format concise
 
+# The tests that ARGS names, slow or not, in one process.
 unit:
 	@scripts/setup.sh rehearsal infra workflows dev
-	$(RUN)/pytest -n 3 --dist worksteal -rfEs -m "$(MARKERS)" $(ARGS)
+	$(RUN)/pytest -rfEs $(if $(ARGS),$(ARGS),-m "not slow")
 
 # Changes the product in small ways, and fails for a change that no test notices and nobody explained.
 mutants:

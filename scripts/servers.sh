@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Installs the real servers that the tests run, each into FOLDER/NAME-VERSION, and links the newest
-# of each into FOLDER/bin. Needs Debian, and micromamba or conda; only ZooKeeper needs root.
+# Installs the programs that the tests run: those that are named, or else all servers.
+# Each goes into FOLDER/NAME-VERSION, and the newest is linked into FOLDER/bin.
+# Needs Debian, and micromamba or conda; only ZooKeeper and Chromium need root.
 set -euo pipefail
 exec >&2
 cd "$(dirname "$0")/.."
@@ -26,11 +27,16 @@ from_conda() { # NAME VERSION..., the oldest first
     ln -sf "../$name-$version/bin/$name" "$folder/bin/$name"
 }
 
+debian_mirror() {
+    # shellcheck disable=SC2016 # apt fills it in
+    apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p
+}
+
 unpack() { # PACKAGE RELEASE FILES TARGET: moves those files of a Debian package into TARGET
     local here=$4.apt mirror apt
     [ -e "$4" ] && return
-    # shellcheck disable=SC2016 # apt fills it in
-    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
+    [ -n "$(debian_mirror)" ] || [ "$(id -u)" -ne 0 ] || apt-get -qq update
+    mirror=$(debian_mirror)
     [ -n "$mirror" ] || fail "$1 comes from Debian, and apt knows no mirror; run apt-get update."
     echo "quorumshift: fetching $1 of Debian $2"
     mkdir -p "$here/lists/partial" "$here/wanted"
@@ -53,16 +59,28 @@ from_debian() { # NAME RELEASE..., the oldest first
     ln -sf "../$name-$release/bin/$name" "$folder/bin/$name"
 }
 
-if [ ! -e /usr/share/zookeeper/bin/zkServer.sh ]; then
-    [ "$(id -u)" -eq 0 ] || fail "ZooKeeper is missing; run sudo apt-get install zookeeper."
-    echo "quorumshift: installing ZooKeeper"
+with_apt() { # PACKAGE
+    [ "$(id -u)" -eq 0 ] || fail "$1 is missing; run sudo apt-get install $1."
+    echo "quorumshift: installing $1"
     apt-get -qq update
-    DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends zookeeper >/dev/null
-fi
-unpack libzookeeper-java trixie 'usr/share/java/zookeeper*.jar' "$folder/zookeeper-trixie"
-from_debian nats-server bookworm trixie sid
-from_conda consul 1.7.3
-from_conda nomad 1.7.7 1.9.7 1.11.3
-from_conda vault 1.21.4 2.0.1
-from_conda rabbitmq-server 4.1.3 4.2.5
-from_conda opensearch 3.5.0
+    DEBIAN_FRONTEND=noninteractive apt-get -qq install --no-install-recommends "$1" >/dev/null
+}
+
+[ $# -gt 0 ] || set -- zookeeper nats consul nomad vault rabbitmq opensearch
+for wanted in "$@"; do
+    case $wanted in
+    zookeeper)
+        [ -e /usr/share/zookeeper/bin/zkServer.sh ] || with_apt zookeeper
+        unpack libzookeeper-java trixie 'usr/share/java/zookeeper*.jar' "$folder/zookeeper-trixie"
+        ;;
+    nats) from_debian nats-server bookworm trixie sid ;;
+    consul) from_conda consul 1.7.3 ;;
+    nomad) from_conda nomad 1.7.7 1.9.7 1.11.3 ;;
+    vault) from_conda vault 1.21.4 2.0.1 ;;
+    rabbitmq) from_conda rabbitmq-server 4.1.3 4.2.5 ;;
+    opensearch) from_conda opensearch 3.5.0 ;;
+    opentofu) scripts/tofu.sh ;;
+    chromium) command -v chromium google-chrome >/dev/null || with_apt chromium ;;
+    *) fail "scripts/servers.sh cannot install $wanted; add it there." ;;
+    esac
+done

@@ -13,8 +13,8 @@ if has "opentofu-$tofu" && has "terraform-provider-aws-$provider"; then
     exit 0
 fi
 if ! installer=$(command -v micromamba || command -v conda); then
-    echo "quorumshift: there is no micromamba or conda on the PATH, so the test with OpenTofu is skipped."
-    exit 0
+    echo "quorumshift: OpenTofu comes from conda-forge; put micromamba or conda on the PATH."
+    exit 1
 fi
 echo "quorumshift: fetching OpenTofu and the AWS provider"
 rm -rf "$prefix"

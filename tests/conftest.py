@@ -1,6 +1,4 @@
-"""Puts whole rehearsals first. Of two workers, who each begin with a half of the tests, one then
-does these one after another while the other does the rest: two rehearsals side by side on two
-cores slow each other down, past the hour that CodeDeploy waits, which is a minute in them."""
+"""What holds for every test. ``tests/parts`` decides which of them run side by side."""
 
 from __future__ import annotations
 
@@ -10,21 +8,16 @@ from collections import Counter
 from collections.abc import Iterator
 
 import pytest
+from hypothesis import HealthCheck, settings
 
 from awsstage.testing.isolation import isolate_from_aws
 from quorumshift.cli.signals import SIGNALS
 
 pytest.register_assert_rewrite("tests.rehearsal.stage")
 
-WHOLE = {
-    "test_every_verb.py",
-    "test_baseline.py",
-    "test_by_ecs.py",
-    "test_moving_to_ecs.py",
-    "test_snaketron_rehearsal.py",
-    "test_rehearsal.py",
-    "test_wheels.py",
-}
+# By default Hypothesis fails an example that takes 200 ms, as any may on a busy machine.
+settings.register_profile("untimed", deadline=None, suppress_health_check=[HealthCheck.too_slow])
+settings.load_profile("untimed")
 
 
 def pytest_configure() -> None:
@@ -51,10 +44,6 @@ def pytest_collection() -> Iterator[None]:
     finally:
         gc.freeze()
         gc.enable()
-
-
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    items.sort(key=lambda item: item.path.name not in WHOLE)  # stable: the rest as they were
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:

@@ -13,6 +13,7 @@ from packaging.version import Version
 
 from tests.config.files import ROOT
 
+MINORS = range(11, 16)
 LINUX = [f"manylinux{tag}_x86_64" for tag in (1, 2010, 2014, *(f"_2_{n}" for n in range(5, 35)))]
 NEED_NO_WHEEL = {"pysyncobj", "stepfunctions", "pywin32"}
 """Two are plain Python; one is for Windows."""
@@ -20,7 +21,7 @@ NOT_YET = {15: {"orjson"}}
 """Only the tests need it; CONTRIBUTING.md says so."""
 
 
-@pytest.mark.parametrize("minor", range(11, 16))
+@pytest.mark.parametrize("minor", MINORS)
 def test_every_locked_package_has_a_wheel(minor: int) -> None:
     python = (3, minor)
     fits = {*cpython_tags(python, [f"cp3{minor}"], LINUX), *compatible_tags(python, None, LINUX)}

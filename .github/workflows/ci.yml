@@ -1,4 +1,4 @@
-# The gate: the same command as on a developer's machine.
+# The gate and the seams: the same commands as on a developer's machine.
 name: ci
 
 on:
@@ -14,7 +14,11 @@ concurrency:
 
 jobs:
   test:
-    name: make test
+    name: make test on Python ${{ matrix.python }}
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.15"]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -23,7 +27,39 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
+        with:
+          python-version: ${{ matrix.python }}
+      - run: python -m venv .venv # or scripts/which_python.py may prefer the system's
       - run: make test
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
+        if: failure()
+        with:
+          name: logs-${{ matrix.python }}
+          path: build/test-logs
+
+  seams:
+    name: make test-seams
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    # scripts/servers.sh needs Debian and conda, and a rehearsal needs user namespaces.
+    container:
+      image: public.ecr.aws/docker/library/python:3.11-bookworm # zizmor: ignore[unpinned-images] it has no secret
+      options: --init --privileged
+      volumes: ["/usr/share/miniconda:/usr/share/miniconda"]
+    permissions:
+      contents: read # to check the code out
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: git config --system safe.directory '*' # the checkout belongs to the runner's user
+      - run: PATH=$PATH:/usr/share/miniconda/condabin make test-seams
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
+        if: failure()
+        with:
+          name: logs-seams
+          path: build/test-logs
 
   # The README's line and the main job, as a new user of each system runs them.
   install:

@@ -1,6 +1,6 @@
 # Deploys on a push to release, and by hand. Needs three variables of the environment "production":
 # AWS_REGION, AWS_ROLE_ARN (output GitHubRole of the stack) and STATE_MACHINE_ARN (output Deploy).
-# docs/github-actions.md
+# Without the two ARNs the deployment is skipped. See docs/github-actions.md
 name: deploy
 
 on:
@@ -45,6 +45,8 @@ jobs:
       # newer way to write "this repository", which self-hosted runners need not know yet.
       - uses: ./ # zizmor: ignore[self-repository]
         id: deploy
+        # The condition of a job cannot read the variables of its environment.
+        if: vars.STATE_MACHINE_ARN || vars.AWS_ROLE_ARN
         with:
           state-machine: ${{ vars.STATE_MACHINE_ARN }}
           role-to-assume: ${{ vars.AWS_ROLE_ARN }}
@@ -54,6 +56,8 @@ jobs:
           image: ${{ inputs.image }}
           description: ${{ inputs.description || github.event.head_commit.message }}
           deployment-config: ${{ inputs.deployment-config }}
+      - if: steps.deploy.outcome == 'skipped'
+        run: echo "::warning::Nothing was deployed. Set the variables of docs/github-actions.md in the environment production."
       # The page of the deployment, which anybody who may read the repository can open.
       - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         if: ${{ !cancelled() && steps.deploy.outputs.report != '' }}

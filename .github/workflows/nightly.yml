@@ -1,4 +1,4 @@
-# Every test, also the slow ones that the gate leaves out.
+# Every test, and the crash matrix with new seeds.
 name: nightly
 
 on:
@@ -12,22 +12,32 @@ concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
 
 jobs:
-  test-full:
-    name: make test-full
+  parts:
+    name: parts
+    permissions:
+      contents: read # to check the code out
+    uses: ./.github/workflows/parts.yml # zizmor: ignore[self-repository] as in deploy.yml
+
+  soak:
+    name: soak of ${{ matrix.engine }}
+    strategy:
+      fail-fast: false
+      matrix:
+        engine: [codedeploy, ecs, rolling, declared]
     runs-on: ubuntu-24.04
     timeout-minutes: 180
-    # scripts/servers.sh needs Debian and conda, and a rehearsal needs user namespaces.
-    container:
-      image: public.ecr.aws/docker/library/python:3.11-bookworm # zizmor: ignore[unpinned-images] it has no secret
-      options: --init --privileged
-      volumes: ["/usr/share/miniconda:/usr/share/miniconda"]
     permissions:
       contents: read # to check the code out
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-          fetch-depth: 0 # the test of an upgrade deploys the last release first
-      - run: apt-get update && apt-get install -y --no-install-recommends chromium
-      - run: git config --system safe.directory '*' # the checkout belongs to the runner's user
-      - run: PATH=$PATH:/usr/share/miniconda/condabin make test-full
+      - shell: bash # with pipefail
+        run: make soak ARGS="--engine $ENGINE --jobs 4 --schedules 2000 --first $((GITHUB_RUN_NUMBER * 2000))" 2>&1 | tee soak.log
+        env:
+          ENGINE: ${{ matrix.engine }}
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
+        if: failure()
+        with:
+          name: soak-${{ matrix.engine }}
+          path: soak.log

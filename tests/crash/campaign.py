@@ -274,8 +274,8 @@ class Tally:
 
     ends: Counter[str] = field(default_factory=Counter)
     alike: int = 0
-    forced: Counter[str] = field(default_factory=Counter)
-    """Why the quorum was lost where no guard could have kept it → in how many runs."""
+    forced: list[tuple[int | None, str]] = field(default_factory=list)
+    """The seed and the reason of each run that lost a quorum which no guard could have kept."""
     wrong: list[str] = field(default_factory=list)
 
     def add(
@@ -291,7 +291,8 @@ class Tally:
         ran = run(schedule, size, known, alike, engine, shortcuts=seed is not None)
         self.ends[next((end for name, end in ran.ends.items() if "deploy/" in name), "none")] += 1
         self.alike += ran.alike
-        self.forced.update([ran.forced] * bool(ran.forced))
+        if ran.forced:
+            self.forced.append((seed, ran.forced))
         if ran.wrong:
             self.wrong.append(page(ran, size, seed, engine))
 
@@ -307,7 +308,8 @@ class Tally:
         """One line."""
         ends = ", ".join(f"{end} {many:,}" for end, many in self.ends.most_common())
         alike = f" ({self.alike:,} went on alike)" if self.alike else ""
-        forced = "".join(f"; {many:,} lost: {why}" for why, many in self.forced.most_common())
+        reasons = Counter(why for _, why in self.forced)
+        forced = "".join(f"; {many:,} lost: {why}" for why, many in reasons.most_common())
         return f"{self.ends.total():,} runs{alike}: {ends}; {len(self.wrong)} wrong{forced}"
 
 

@@ -11,7 +11,6 @@ from quorumshift.engines.ecs.handover_gate import HandoverGate
 from tests.crash.by_ecs import BY_ECS
 from tests.crash.campaign import again, plain, run, tally_of_seeds
 from tests.crash.faults import read
-from tests.crash.slices import sliced
 from tests.crash.source import SOURCE
 from tests.crash.world import BEGAN, World
 
@@ -24,7 +23,8 @@ def test_without_a_fault_it_deploys_and_leaves_nothing(size: int) -> None:
     assert len(plain(size, "ecs").calls) > 300
 
 
-@pytest.mark.parametrize("part", sliced(PARTS))
+@pytest.mark.slow
+@pytest.mark.parametrize("part", range(PARTS))
 def test_schedules_of_several_end_safely(
     part: int, record_property: Callable[[str, object], None]
 ) -> None:

@@ -30,7 +30,6 @@ from tests.crash.campaign import (
 )
 from tests.crash.faults import Schedule, read, tell
 from tests.crash.recording import LATENCY, Call
-from tests.crash.slices import sliced
 from tests.crash.verdict import Wrong, judge
 from tests.crash.world import BEGAN, Ran, World
 
@@ -265,13 +264,15 @@ def last_call(operation: str, size: int) -> float:
     return max(call.at for call in calls if call.operation == operation) - BEGAN
 
 
-@pytest.mark.parametrize("part", sliced(PARTS))
+@pytest.mark.slow
+@pytest.mark.parametrize("part", range(PARTS))
 @pytest.mark.parametrize("kind", SINGLES)
 def test_every_single_fault_ends_safely(kind: str, part: int, record_property: Counted) -> None:
     held(tally(campaign.part(SINGLES[kind](), part, PARTS)), kind, record_property)
 
 
-@pytest.mark.parametrize("part", sliced(2 * PARTS))
+@pytest.mark.slow
+@pytest.mark.parametrize("part", range(2 * PARTS))
 def test_schedules_of_several_end_safely(part: int, record_property: Counted) -> None:
     held(tally_of_seeds(range(part, SCHEDULES, 2 * PARTS)), "schedules", record_property)
 

@@ -54,4 +54,4 @@ def test_the_linters_do_look(tmp_path: Path, tool: str, arguments: tuple[str, ..
 @pytest.mark.parametrize("file", LINTED, ids=lambda file: file.name)
 def test_every_action_of_others_is_pinned_by_commit(file: Path) -> None:
     uses = re.findall(r"uses: .*", file.read_text(encoding="utf-8"))
-    assert all(PINNED.fullmatch(line) or line.startswith("uses: ./ ") for line in uses), uses
+    assert all(PINNED.fullmatch(line) or line.startswith("uses: ./") for line in uses), uses

@@ -15,6 +15,7 @@ import pytest
 
 from quorumshift.cli.main import COMMANDS, parser
 from tests.pages.blocks import ROOT
+from tests.parts.table import PARTS
 
 CDK = {
     "bootstrap": set(),
@@ -62,6 +63,8 @@ def _make(words: list[str]) -> str:
         return f"there is no target {target!r}"
     for variable in variables:
         name, _, given = variable.partition("=")
+        if name == "PART" and "$(PART)" in recipes[target]:
+            return "" if set(given.split()) <= set(PARTS) else f"there is no part {given!r}"
         if name != "ARGS" or "$(ARGS)" not in recipes[target]:
             return f"{target} takes no {name}"
         (words,) = _split(given)

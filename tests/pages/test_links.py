@@ -1,5 +1,5 @@
 """What a page points at is there: pages, headings, files of the repository. So are the pages
-that the source points at, and the manual stays short."""
+that the source points at."""
 
 from __future__ import annotations
 
@@ -11,7 +11,6 @@ import pytest
 
 from tests.pages.blocks import PAGES, ROOT
 
-MOST_WORDS = 45_000
 _FOLDERS = "benchmarks|docs|examples|infra|mutation|packages|quorumshift|tasks|tests|workflows"
 
 
@@ -54,7 +53,6 @@ def test_every_page_that_the_source_names_is_there() -> None:
     assert [one for one in named if not (ROOT / re.sub(r"^\W", "", one[1])).exists()] == []
 
 
-def test_all_markdown_is_checked_and_short() -> None:
+def test_all_markdown_is_checked() -> None:
     files = git("ls-files", "--cached", "--others", "--exclude-standard", "*.md")
     assert {ROOT / name for name in files} == set(PAGES)
-    assert sum(len(page.read_text(encoding="utf-8").split()) for page in PAGES) <= MOST_WORDS

@@ -91,8 +91,9 @@ def kept(
     """A rehearsal with these options that stays up."""
     # Each command makes a session of its own, which would read the models of AWS's services anew.
     monkeypatch.setattr("botocore.loaders.JSONFileLoader.load_file", remembering({}))
-    told, result, file = tmp_path / "told", tmp_path / "result", quick(ETCD, tmp_path)
-    command = [sys.executable, "-m", "quorumshift.cli.main", *KEPT, *options, "--config", str(file)]
+    told, result, file = tmp_path / "told.log", tmp_path / "result", quick(ETCD, tmp_path)
+    command = [sys.executable, "-X", "faulthandler", "-m", "quorumshift.cli.main"]
+    command += [*KEPT, *options, "--config", str(file)]
     with (
         told.open("w") as err,
         result.open("w") as out,
@@ -117,7 +118,11 @@ def kept(
             yield found
         finally:
             process.send_signal(signal.SIGTERM)  # SIGINT may be ignored, as in a background job
-            code = process.wait(30)
+            try:
+                code = process.wait(30)
+            except subprocess.TimeoutExpired:
+                process.send_signal(signal.SIGABRT)  # its log gets the stack of each thread
+                raise
     assert code == 0, "it was told to end after its result"
     nothing_is_left_in(Path(found.result["logs"]))
 
@@ -154,7 +159,7 @@ class SharedStage:
     """One stage for all steps of a module, because a stage takes a minute to come up.
 
     A step may change the stage in ways that only later steps tolerate. So a step gets a new stage
-    if a later one has run already, as when workers steal tests, or if the one before it failed.
+    if a later one has run already, or if the one before it failed.
     """
 
     def __init__(

@@ -1,6 +1,6 @@
 """Plays several rolling deployments of one stock server on one stage, and prints what was seen.
 
-python -m tests.rehearsal.stock vault one-service [good bad stopped leader]
+python -m tests.rehearsal.stock vault one-service [good bad stopped leader second-failure]
 """
 
 from __future__ import annotations
@@ -29,9 +29,12 @@ ACTS = {
     "bad": ("exit", None, "ours"),
     "stopped": ("normal", "stop", "ours"),
     "leader": ("normal", "kill-blue-leader", "ours"),
+    "second-failure": ("normal", "kill-blue-leader@lock-1", "ours"),
     "good": ("normal", None, "outside"),
 }
-"""The new image's behaviour, the fault, and who deploys."""
+"""The new image's behaviour, the fault, and who deploys. With ``second-failure`` the leader dies
+before a restarted node votes again, so its cluster has five nodes."""
+STORY = ("bad", "stopped", "leader", "good")
 LONGEST_SECONDS = 420
 
 
@@ -59,7 +62,8 @@ class _Injector(RollingInjector):
 
 def play(server, shape, acts):
     sample = SAMPLES[server]
-    options = Options(3, 20, 50, sample.speed, None, sample.file(), shape=shape)
+    nodes = 5 if "second-failure" in acts else 3
+    options = Options(nodes, 20, 50, sample.speed, None, sample.file(), shape=shape)
     with Rehearsal(options) as rehearsal, live_view(rehearsal, sys.stderr):
         rehearsal.result = "keep the logs"
         print("logs:", rehearsal.world.directory, file=sys.stderr)
@@ -120,4 +124,4 @@ def act(rehearsal, name, behaviour, fault, who):
 if __name__ == "__main__":
     import_moto()
     server, shape, *acts = sys.argv[1:]
-    print(json.dumps(play(server, shape, acts or ACTS), indent=1))
+    print(json.dumps(play(server, shape, acts or STORY), indent=1))

@@ -79,7 +79,7 @@ ACCOUNTS = {
 
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
-@pytest.mark.parametrize("name", ACCOUNTS)
+@pytest.mark.parametrize("name", ACCOUNTS, ids=lambda name: f"{ACCOUNTS[name][0]}-{name}")
 def test_a_running_cluster_is_guarded_without_a_restart(name, tmp_path):
     """In a process of its own, because a process can have only one stage."""
     try:

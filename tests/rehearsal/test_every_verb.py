@@ -3,7 +3,7 @@
 No function has a stand-in here, and the verbs know nothing of a rehearsal but AWS's endpoint. The
 steps share one stage and stand in the order in which a person would do them. Each also runs alone:
 
-    make unit ARGS="tests/rehearsal/test_every_verb.py -n 0 -k a_node_is_replaced"
+    make unit ARGS="tests/rehearsal/test_every_verb.py -k a_node_is_replaced"
 
 A new verb or option must be called in a step, and named in that step's entry of ``STEPS``.
 """
@@ -575,7 +575,7 @@ def what_is_not_deployed(stage: Stage) -> None:
 WHERE = "--config --region --profile --debug"
 USUAL = f"{WHERE} --output"
 ANSWER = f"--at --comment --initiator {USUAL}"
-SEAM = (pytest.mark.seam("command", "codedeploy"),)
+SEAM = (pytest.mark.seam("command", "codedeploy"), pytest.mark.gate)
 
 STEPS = (
     Step(the_rehearsal_has_deployed, marks=SEAM),

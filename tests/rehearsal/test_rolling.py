@@ -29,7 +29,7 @@ def rehearse(arguments):
 @pytest.mark.parametrize(
     ("arguments", "code", "version", "cause"),
     [
-        pytest.param("", 0, "2", "", marks=pytest.mark.seam("rolling")),
+        pytest.param("", 0, "2", "", marks=(pytest.mark.seam("rolling"), pytest.mark.gate)),
         (f"{PER_NODE} --fault kill-blue-leader", 0, "2", ""),
         (f"{PER_NODE} --fault bad-image", 3, "1", "new tasks stopped"),
         (f"{PER_NODE} {OUTSIDE} --fault bad-image", 1, "1", "held"),

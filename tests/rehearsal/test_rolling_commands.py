@@ -43,14 +43,22 @@ def set_alarm(stage: Stage, state: str) -> None:
 
 
 def somebody_deploys_and_is_held(stage: Stage, revision: int) -> None:
+    """The alarm fires once the guard follows. One that fired before would count against the
+    version that runs, and must not hold up the way back from it."""
     configuration, ecs = load(stage.described), stage.client("ecs")
-    set_alarm(stage, "ALARM")
     for service in configuration.ecs_services:
         ecs.update_service(
             cluster=configuration.names.cluster,
             service=service,
             taskDefinition=f"{service}:{revision}",
         )
+
+    def is_followed():
+        execution = stage.json(0, "status")["execution"]
+        return execution and execution["deployment"]
+
+    until(is_followed, SECONDS)
+    set_alarm(stage, "ALARM")
 
     def is_held():
         found = stage.json(0, "status")

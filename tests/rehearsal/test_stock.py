@@ -16,37 +16,48 @@ from quorumshift.cli.main import main
 from quorumshift_rehearsal.counting.read_back import value_of
 from quorumshift_rehearsal.load import stock
 from quorumshift_rehearsal.load.generator import Service
-from quorumshift_rehearsal.rolling.shapes import SERVICE_PER_NODE, SHAPES
+from quorumshift_rehearsal.rolling.shapes import ONE_SERVICE, SERVICE_PER_NODE
 from quorumshift_rehearsal.stock import NAMES, stock_server
 from tests.config.files import ROOT
 
-PAIRS = [
-    (name, shape)
-    for name in NAMES
-    for shape in SHAPES
-    if name in registry.SERVERS or shape == SERVICE_PER_NODE
-]
+ENDS = {
+    "bad": ("RolledBack", "old"),
+    "stopped": ("RolledBack", "old"),
+    "leader": ("Deployed", "new"),
+    "second-failure": ("Deployed", "new"),
+    "good": ("Deployed", "new"),
+}
+
+
+def stories():
+    """Each server plays its story once, shared between its shapes."""
+    for name in NAMES:
+        if name not in registry.SERVERS:  # it has one shape; test_declared.py has its good day
+            yield name, SERVICE_PER_NODE, "bad stopped leader"
+            continue
+        yield name, SERVICE_PER_NODE, "bad leader"
+        # The leader of NATS may have the only copy of a stream, on a disk that ends with it.
+        yield name, ONE_SERVICE, "stopped leader good" if name == "nats" else "stopped good"
+    for name in ("consul", "nomad", "vault"):  # their votes come back long after their locks
+        yield name, SERVICE_PER_NODE, "second-failure"
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(1500)
-@pytest.mark.parametrize(("server", "shape"), PAIRS)
-def test_a_bad_version_a_stop_a_killed_leader_and_a_deployment_lose_nothing(server, shape):
+@pytest.mark.parametrize(("server", "shape", "acts"), list(stories()))
+def test_a_story_loses_no_write_and_no_quorum(server, shape, acts):
     try:
         stock_server(server).version()
     except CannotStart as error:
         pytest.skip(str(error))
-    command = [sys.executable, "-m", "tests.rehearsal.stock", server, shape]
+    command = [sys.executable, "-m", "tests.rehearsal.stock", server, shape, *acts.split()]
     ran = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
     assert ran.returncode == 0, ran.stderr[-6000:]
     assert " ERROR " not in ran.stderr, ran.stderr[-6000:]  # as a call that a role does not grant
     seen = json.loads(ran.stdout)
-    print(ran.stdout)
+    print(ran.stderr, ran.stdout)
     assert {name: (one["outcome"], one["runs"]) for name, one in seen["acts"].items()} == {
-        "bad": ("RolledBack", "old"),
-        "stopped": ("RolledBack", "old"),
-        "leader": ("Deployed", "new"),
-        "good": ("Deployed", "new"),
+        name: ENDS[name] for name in acts.split()
     }
     assert (seen["lost"], seen["quorumLost"]) == (0, 0)
     assert seen["acknowledged"] > 300

@@ -6,16 +6,10 @@ import subprocess
 import sys
 
 import pytest
-import yaml
 
 from tests.releases.record import ROOT
 
 LAST_RELEASE = "45e7a142"
-
-
-def test_the_nightly_run_checks_the_history_out():
-    workflow = yaml.safe_load((ROOT / ".github" / "workflows" / "nightly.yml").read_text())
-    assert workflow["jobs"]["test-full"]["steps"][0]["with"]["fetch-depth"] == 0
 
 
 @pytest.mark.slow

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
 import shlex
 import subprocess
@@ -42,15 +41,9 @@ class Installed:
 
 
 @pytest.fixture(scope="session")
-def wheels(tmp_path_factory: pytest.TempPathFactory) -> list[Path]:
-    """Of the three distributions, as ``make dist`` writes them: once, for all workers of a run."""
-    run = os.environ.get("PYTEST_XDIST_TESTRUNUID", str(os.getpid()))
-    done = tmp_path_factory.getbasetemp().parent / f"made-{run}"
-    with done.with_suffix(".lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not done.exists():
-            _run(["make", "dist"])
-            done.touch()
+def wheels() -> list[Path]:
+    """Of the three distributions, as ``make dist`` writes them."""
+    _run(["make", "dist"])
     return sorted((ROOT / "dist").glob("*.whl"))
 
 

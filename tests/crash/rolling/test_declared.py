@@ -106,7 +106,9 @@ def test_no_output_claims_a_quorum(cluster):
     assert "quorum not known for this server: 3 nodes are ready" in " ".join(said.split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", range(2))
 def test_schedules_of_several_end_safely(part):
     found = tally_of_seeds(range(part * 15, (part + 1) * 15), world.DECLARED_ENGINES)
     assert not found.wrong, "\n".join(found.wrong)
+    assert found.forced == []

@@ -23,7 +23,9 @@ from tests.crash.world import BEGAN
 from tests.releases.test_promises import stored
 
 PARTS, SEEDS = 12, 31
-"""The gate runs all parts, each with one seed for every engine."""
+"""Each part has one seed for every engine."""
+EXCUSED = {}
+"""The seeds that lose the quorum where no guard could have kept it, and why."""
 
 
 def ends(engine: str, faults: str = "", size: int = 3) -> list[str]:
@@ -87,7 +89,6 @@ def test_a_hold_also_outlasts_its_locks_while_no_node_lists_the_members(shape, m
     assert ends(f"{shape},outside,deaf,hold", "bad:alarm@0 update@30000")[-1] == "Deployed"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("engine", "faults", "expected"),
     [
@@ -129,7 +130,6 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
     assert ends(f"{engine},unbaked", faults) == expected.split()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("engine", "faults", "size", "expected"),
     [
@@ -262,7 +262,6 @@ BAD_DAYS = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("day", BAD_DAYS)
 def test_the_quorum_outlasts_a_bad_day(day):
     engine, size, faults = BAD_DAYS[day]
@@ -316,11 +315,14 @@ def test_aws_announces_its_maintenance_at_any_second_and_finds_no_voter_to_stop(
     assert max(stopped for stopped, _, _ in world.service.stopped) < BEGAN + at + 3600
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", range(PARTS))
 def test_schedules_of_several_end_safely(part, record_property):
-    found = tally_of_seeds(range(part * SEEDS, (part + 1) * SEEDS), ROLLING_ENGINES)
+    seeds = range(part * SEEDS, (part + 1) * SEEDS)
+    found = tally_of_seeds(seeds, ROLLING_ENGINES)
     record_property("crash", ("rolling", dict(found.ends)))
     assert not found.wrong, "\n".join(found.wrong)
+    assert dict(found.forced) == {seed: why for seed, why in EXCUSED.items() if seed in seeds}
 
 
 PLANTED = {

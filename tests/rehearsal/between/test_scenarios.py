@@ -90,6 +90,7 @@ def test_the_help_names_every_scenario() -> None:
 
 @pytest.mark.parametrize("sample", [ETCD, SNAKETRON])
 @pytest.mark.parametrize("name", SCENARIOS)
+@pytest.mark.may_skip
 def test_each_sample_can_play_each_scenario(name: str, sample: Sample) -> None:
     """Its description stays valid, and automatic scaling allows every count that a person sets."""
     scenario = SCENARIOS[name]

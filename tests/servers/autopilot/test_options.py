@@ -40,7 +40,7 @@ def test_a_blocked_snapshot_stops_nothing_else(start):
         list(AutopilotSnapshots(bench.kind, bench.port, Access()).snapshot(bench.voters[0], 9))
 
 
-def test_a_limit_of_connections_is_named_and_may_pass(start):
+def test_nomads_limit_of_connections_is_named_and_may_pass(start):
     bench = start("nomad", size=1, more={"limits": {"http_max_conns_per_client": 3}})
     (at,) = bench.voters
     with contextlib.ExitStack() as others:
@@ -52,7 +52,7 @@ def test_a_limit_of_connections_is_named_and_may_pass(start):
     assert view.unsupported == ()
 
 
-def test_a_removed_server_that_still_runs_is_named(start):
+def test_a_removed_nomad_that_still_runs_is_named(start):
     bench = start("nomad", slowness=4)
     view = bench.control.observe(bench.voters)
     gone = next(one for one in bench.voters if one != leader(view))

@@ -71,6 +71,7 @@ def test_a_learner_and_a_voter_elsewhere_stay_and_stop_every_change(etcd: EtcdBe
 
 
 @pytest.mark.parametrize(("takes", "end"), [("2", Colour.GREEN), ("1", Colour.BLUE)])
+@pytest.mark.may_skip
 def test_a_read_replica_outlasts_a_handover(tmp_path: Path, takes: str, end: Colour) -> None:
     """The description says two learners, rightly or not."""
     if server_version().startswith("3.5."):

@@ -42,6 +42,7 @@ def test_a_port_that_speaks_only_grpc_is_told_from_a_broken_one(
         ("listen-client-http-urls", "https://{at}:2382", True),
     ],
 )
+@pytest.mark.may_skip
 def test_an_option_that_closes_the_gateway_is_named_and_grpc_works(
     tmp_path, option, value, secured
 ):

@@ -215,6 +215,7 @@ def test_load_and_moves_raise_no_alarm(start, release):
 
 
 @pytest.mark.slow
+@pytest.mark.may_skip
 def test_an_empty_replica_that_calls_itself_current_is_found_and_costs_no_whole_one(start):
     """The operator moves a sealed stream, which the adapter itself would refuse."""
     bench = start("trixie")
@@ -228,9 +229,9 @@ def test_an_empty_replica_that_calls_itself_current_is_found_and_costs_no_whole_
     bench.wait_whole(4)
 
     found = bench.control.compare(bench.running())
-    if bench.copies("archive")[new].messages.count:  # NATS's race: now and then it fills the copy
+    if bench.copies("archive")[new].messages.count:
         assert found.agreement is AGREE
-        return
+        pytest.skip("no empty replica arose: by a race of its own, NATS has filled this one")
     assert (found.agreement, found.odd, found.majority) == (DIFFER, (new,), True)
     assert f"0 messages up to sequence 0 on {new}" in found.sentence
     with pytest.raises(ChangeRefused, match=f"The copy of {new} differs"):

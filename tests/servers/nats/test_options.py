@@ -2,6 +2,8 @@
 
 import base64
 import binascii
+import contextlib
+import json
 import socket
 
 import pytest
@@ -12,7 +14,7 @@ from quorumshift.domain.cluster.observation import Membership
 from quorumshift.servers.nats.client import NatsClient
 from quorumshift.servers.nats.control import NatsRaft
 from tests.servers.bench import until
-from tests.servers.nats.cluster import ACCOUNTS, PORT, user
+from tests.servers.nats.cluster import ACCOUNTS, PASSWORD, PORT, user
 
 pytestmark = pytest.mark.slow
 
@@ -71,8 +73,19 @@ def test_an_option_that_shuts_us_out_is_named(start, options, name):
 def test_a_server_with_too_many_clients_names_its_limit(start):
     bench = start(options=lambda _: {"max_connections": 1})
     bench.wait_whole()
-    with socket.create_connection((bench.voters[0], PORT)) as other:
-        other.recv(4096)
+    with contextlib.ExitStack() as others:
+
+        def takes_the_slot():
+            """The last observation's connection may still count, and a client that does not sign
+            in is dropped after two seconds."""
+            other = others.enter_context(socket.create_connection((bench.voters[0], PORT)))
+            hello = json.dumps({"user": "app", "pass": PASSWORD})
+            with contextlib.suppress(ConnectionError), other.makefile("rb") as lines:
+                other.sendall(f"CONNECT {hello}\r\nPING\r\n".encode())
+                return b"PONG\r\n" in lines
+            return False
+
+        until(bench, "the one connection", takes_the_slot)
         assert "max_connections" in bench.control.why_unreachable(bench.voters[0])
 
 

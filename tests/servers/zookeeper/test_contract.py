@@ -35,9 +35,9 @@ def bench(ensemble):
     "case",
     [
         pytest.param(contract.test_all_nodes_tell_one_story, marks=pytest.mark.seam("zookeeper")),
-        contract.test_members_that_do_not_exist,
-        contract.test_the_first_address_need_not_answer_and_one_must,
-        contract.test_the_leader_is_not_removed,
+        pytest.param(contract.test_members_that_do_not_exist, marks=slow),
+        pytest.param(contract.test_the_first_address_need_not_answer_and_one_must, marks=slow),
+        pytest.param(contract.test_the_leader_is_not_removed, marks=slow),
         pytest.param(contract.test_another_voter_leads_after_the_leader_died, marks=slow),
         pytest.param(contract.test_a_lost_reply_is_no_error_when_the_change_was_made, marks=slow),
     ],

@@ -1,0 +1,36 @@
+# Builds the wheels of a tag, once every part has passed on its commit.
+name: release
+
+on:
+  push:
+    tags: ["*"]
+
+permissions: {}
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+
+jobs:
+  parts:
+    name: parts
+    permissions:
+      contents: read # to check the code out
+    uses: ./.github/workflows/parts.yml # zizmor: ignore[self-repository] as in deploy.yml
+
+  wheels:
+    name: wheels
+    needs: parts
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: read # to check the code out
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - run: make check dist
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
+        with:
+          name: wheels
+          path: dist/*.whl
+          if-no-files-found: error

@@ -1,0 +1,6 @@
+"""Runs the tests in parts, and shares the machine between them.
+
+``table`` gives each test a part and a job. A job is one pytest process, so it inherits no thread,
+server or garbage from another. ``machine`` decides which jobs run at once, ``running`` runs them,
+and ``plugin`` is the other end, inside pytest.
+"""

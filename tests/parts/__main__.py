@@ -1,0 +1,104 @@
+"""Runs the gate, the seams, some parts, or all of them.
+
+python -m tests.parts --gate
+python -m tests.parts nats consul
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shutil
+import subprocess
+import sys
+from collections import Counter
+from collections.abc import Sequence
+from pathlib import Path
+
+from tests.parts.running import OUTPUT, Result, collect, run
+from tests.parts.table import PARTS, Job, jobs_of
+
+LOGS = Path("build", "test-logs")
+
+
+def main() -> int:
+    """Return 0 if every chosen test has run, and none has failed."""
+    options = _options()
+    jobs = _chosen(options)
+    parts = dict.fromkeys(job.part for job in jobs)
+    programs = sorted({name for part in parts for name in PARTS[part]})
+    if programs and not options.gate and subprocess.call(["scripts/servers.sh", *programs]):
+        sys.exit(f"no test has run: they need {', '.join(programs)}")
+    for part in parts:
+        shutil.rmtree(LOGS / part, ignore_errors=True)
+    results = []
+    for result in run(jobs, options.cores, LOGS):
+        results.append(result)
+        print(f"{_line([result])}  {result.job.name}", flush=True)
+        if result.logs:
+            print((result.logs / OUTPUT).read_text(errors="replace"), flush=True)
+    _summarise(results)
+    return 1 if any(one.logs for one in results) else 0
+
+
+def _options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="python -m tests.parts")
+    parser.add_argument("parts", nargs="*", metavar="PART", help=f"of {', '.join(PARTS)}")
+    tier = parser.add_mutually_exclusive_group()
+    tier.add_argument("--gate", action="store_true", help="only the tests of `make test`")
+    tier.add_argument("--seams", action="store_true", help="only those of `make test-seams`")
+    parser.add_argument(
+        "--cores",
+        type=int,
+        default=len(os.sched_getaffinity(0)),
+        help="how many the jobs share (default: all)",
+    )
+    options = parser.parse_args()
+    if unknown := [part for part in options.parts if part not in PARTS]:
+        parser.error(f"there is no part {unknown[0]!r}; choose from {', '.join(PARTS)}")
+    if options.cores < 1:
+        parser.error("--cores must be at least 1")
+    return options
+
+
+def _chosen(options: argparse.Namespace) -> list[Job]:
+    cases = collect()
+    if options.gate:
+        cases = [case for case in cases if case.is_in_gate]
+    if options.seams:
+        cases = [case for case in cases if case.is_seam]
+    jobs = [job for job in jobs_of(cases) if job.part in (options.parts or PARTS)]
+    return jobs or sys.exit("no test was chosen; tests/parts/table.py says which a part has")
+
+
+def _line(results: Sequence[Result]) -> str:
+    """The verdict, the number of tests and the times of some jobs of one part."""
+    verdict = "FAIL" if any(one.logs for one in results) else "ok"
+    tests = sum(one.outcomes.total() for one in results)
+    seconds = max(one.ended for one in results) - min(one.began for one in results)
+    used = sum(one.processor_seconds for one in results)
+    part = results[0].job.part
+    return f"{verdict:4} {part:10} {tests:4} tests {seconds:4.0f} s, CPU {used:4.0f} s"
+
+
+def _summarise(results: Sequence[Result]) -> None:
+    print()
+    for part in PARTS:
+        if its := [one for one in results if one.job.part == part]:
+            print(_line(its))
+    for result in results:
+        for skip in result.skips:
+            print(skip)
+        if result.logs:
+            print(f"the logs of {result.job.name} are in {result.logs}")
+    total = sum((one.outcomes for one in results), Counter())
+    if total["xfailed"]:
+        print(f"{total['xfailed']} tests of known defects failed as expected")
+    print(f"{total['passed']} passed, {total['failed']} failed, {total['skipped']} skipped")
+
+
+if __name__ == "__main__":
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        sys.exit(130)

@@ -1,0 +1,167 @@
+"""Which part each test belongs to, what that part installs, and how much of the machine it gets."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import NamedTuple
+
+PARTS = {
+    "unit": (),
+    "simulation": (),
+    "models": (),
+    "aws": (),
+    "packages": ("chromium",),
+    "etcd": (),
+    "blue-green": ("chromium",),
+    "rolling": (),
+    "snaketron": (),
+    "opentofu": ("opentofu", "zookeeper"),
+    "zookeeper": ("zookeeper",),
+    "nats": ("nats",),
+    "consul": ("consul",),
+    "nomad": ("nomad",),
+    "vault": ("vault",),
+    "rabbitmq": ("rabbitmq",),
+    "opensearch": ("opensearch",),
+}
+"""Part → what ``scripts/servers.sh`` installs for it. etcd and PostgreSQL come with ``.venv``."""
+
+BACKGROUND = 0.0
+"""The share of a job in virtual time, which takes whatever the others leave."""
+
+
+class Case(NamedTuple):
+    """A collected test. ``marks`` also has ``seam:NAME`` for each of its seams, and ``aws`` if it
+    runs the embedded AWS in its own process."""
+
+    id: str
+    marks: frozenset[str]
+
+    @property
+    def file(self) -> str:
+        return self.id.partition("::")[0]
+
+    @property
+    def is_unit(self) -> bool:
+        """Whether it is quick, and needs neither the embedded AWS nor a server to be installed."""
+        return not self.marks & {"slow", "seam", "aws"}
+
+    @property
+    def is_in_gate(self) -> bool:
+        """Whether ``make test`` runs it."""
+        return self.is_unit or "gate" in self.marks
+
+    @property
+    def is_seam(self) -> bool:
+        """Whether ``make test-seams`` runs it."""
+        return not self.is_in_gate and ("seam" in self.marks or "slow" not in self.marks)
+
+
+def together(case: Case) -> str:
+    return ""
+
+
+def by_file(case: Case) -> str:
+    return case.file
+
+
+def by_test(case: Case) -> str:
+    return case.id
+
+
+class Row(NamedTuple):
+    """The tests whose id has ``pattern``. ``split`` cuts them into jobs, and each job reserves
+    ``cores`` while it runs: its average use, and room for its peaks."""
+
+    part: str
+    pattern: str
+    cores: float
+    split: Callable[[Case], str] = by_file
+
+
+def _rehearsals_of(server: str) -> str:
+    return rf"^tests/rehearsal/.*{server}"
+
+
+UNIT = (
+    Row("unit", r"^tests/crash/", BACKGROUND, together),
+    Row("unit", r"^tests/(domain|engines|usecases|workflows)/", BACKGROUND, together),
+    Row("unit", r"^tests/(servers|launcher)/", 0.4, together),
+    Row("unit", r"^tests/(cli|pages|report)/", 0.8, together),
+    Row("unit", r"", 0.8, together),
+)
+OTHERS = (
+    Row("simulation", r"^tests/crash/", BACKGROUND),
+    Row("simulation", r"^tests/engines/rolling/test_(bad_days|commands)", BACKGROUND, together),
+    Row("models", r"^tests/domain/", BACKGROUND),
+    Row("models", r"^tests/(config/|usecases/|workflows/|report/test_)", BACKGROUND, together),
+    Row("opentofu", r"^tests/clients/test_(opentofu|bad_versions)", 0.65, by_test),
+    Row("nomad", _rehearsals_of("nomad"), 0.35, by_test),
+    Row("nomad", r"^tests/servers/autopilot/.*nomad", 0.3),
+    Row("consul", _rehearsals_of("consul"), 0.35, by_test),
+    Row("consul", r"^tests/servers/autopilot/", 0.3),
+    Row("vault", _rehearsals_of("vault"), 0.35, by_test),
+    Row("vault", r"^tests/servers/vault/", 0.3),
+    Row("nats", _rehearsals_of("nats"), 0.5, by_test),
+    Row("nats", r"^tests/servers/nats/", 0.5),
+    Row("zookeeper", _rehearsals_of("zookeeper"), 0.65, by_test),
+    Row("zookeeper", r"^tests/servers/zookeeper/", 0.65),
+    Row("rabbitmq", _rehearsals_of("rabbitmq"), 1, by_test),
+    Row("opensearch", _rehearsals_of("opensearch"), 2, by_test),
+    Row("snaketron", r"^tests/rehearsal/test_snaketron_rehearsal", 2, by_test),
+    Row("snaketron", r"^tests/(servers/snaketron/|rehearsal/test_(database|players))", 0.5),
+    Row("rolling", r"^tests/(rehearsal/test_rolling_commands|pages/test_tutorial)", 0.5),
+    Row("rolling", r"^tests/rehearsal/test_(rolling|copies)\.py", 0.5, by_test),
+    Row(
+        "blue-green",
+        r"^tests/(releases/test_upgrade|rehearsal/test_(adopting|baseline|bootstrap|by_ecs"
+        r"|every_verb|moving_to_ecs|own_checks|programs|pysyncobj|rehearsal))\.py",
+        0.65,
+    ),
+    Row("etcd", r"^tests/(launcher/|servers/(etcd/|test_contract))", 0.5),
+    Row("etcd", r"^tests/rehearsal/test_(load|members_api|observer|peer_relay)\.py", 0.5),
+    Row("packages", r"^tests/wheels/", 1, together),
+    Row("packages", r"^tests/(infra|cli|parts|report/web)/|/test_(starters|synthesis|toy)\.py", 1),
+    Row("aws", r"^packages/awsstage/awsstage_tests/test_[a-l]", 0.5, together),
+    Row("aws", r"^packages/awsstage/", 0.5, together),
+    Row("aws", r"", 0.5),
+)
+"""The first row that matches counts."""
+
+
+@dataclass(frozen=True)
+class Job:
+    """The tests of one process."""
+
+    part: str
+    cores: float
+    cases: tuple[Case, ...]
+
+    @property
+    def name(self) -> str:
+        """Its one test, its one file, or its first file."""
+        first, *others = self.cases
+        more = len({one.file for one in others} - {first.file})
+        if more:
+            return f"{first.file} and {more} more"
+        return first.file if others else first.id
+
+
+def row_of(case: Case) -> Row:
+    rows = UNIT if case.is_unit else OTHERS
+    return next(row for row in rows if re.search(row.pattern, case.id))
+
+
+def jobs_of(cases: Iterable[Case]) -> list[Job]:
+    """Put each test into one job. The jobs are in the order of the rows."""
+    groups: dict[Row, dict[str, list[Case]]] = {row: {} for row in (*OTHERS, *UNIT)}
+    for case in cases:
+        row = row_of(case)
+        groups[row].setdefault(row.split(case), []).append(case)
+    return [
+        Job(row.part, row.cores, tuple(group))
+        for row, its in groups.items()
+        for group in its.values()
+    ]

@@ -1,0 +1,87 @@
+"""The jobs share the machine, and only what was seen to pass counts as passed."""
+
+import math
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from tests.config.files import ROOT
+from tests.parts.machine import next_job
+from tests.parts.running import OUTPUT, run
+from tests.parts.table import BACKGROUND, Case, Job
+
+
+def job(cores, *names):
+    return Job("part", cores, tuple(Case(f"test_it.py::{one}", frozenset()) for one in names))
+
+
+@given(st.lists(st.sampled_from([BACKGROUND, 0.3, 0.65, 1, 2])), st.integers(1, 4), st.randoms())
+def test_each_job_gets_its_turn_and_no_core_is_reserved_twice(shares, cores, random):
+    waiting, running = [job(share, number) for number, share in enumerate(shares)], []
+    while waiting:
+        while started := next_job(waiting, running, cores):
+            waiting.remove(started)
+            running.append(started)
+        assert running
+        assert math.fsum(min(one.cores, cores) for one in running) <= cores
+        assert sum(one.cores == BACKGROUND for one in running) <= cores
+        running.remove(random.choice(running))
+
+
+def test_small_jobs_do_not_starve_one_that_needs_the_machine():
+    assert next_job([job(2, "large"), job(0.3, "small")], [job(0.3, "running")], 2) is None
+
+
+TESTS = """
+import os, pathlib, tempfile, pytest
+
+def test_passes(): pass
+def test_fails(): pathlib.Path(tempfile.mkdtemp(), "node.log").write_text("last words"); 1 / 0
+def test_lacks_a_server(): pytest.skip("nats-server is missing")
+@pytest.mark.may_skip
+def test_may_skip(): pytest.skip("it did not arise")
+@pytest.mark.xfail(strict=True)
+def test_known(): 1 / 0
+@pytest.mark.xfail(strict=True)
+def test_mended(): pass
+def test_ends_its_process(): os._exit(0)
+def test_fails_afterwards(request): request.addfinalizer(lambda: 1 / 0)
+def test_gives_way(): assert os.nice(0) >= 12
+"""
+
+
+@pytest.fixture
+def result_of(tmp_path, monkeypatch):
+    (tmp_path / "test_it.py").write_text(TESTS)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PYTHONPATH", str(ROOT))
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    monkeypatch.setenv("PYTEST_PLUGINS", "pytest_timeout")
+
+    def run_one(cores, *names):
+        (result,) = run([job(cores, *names)], 1, tmp_path / "logs")
+        return result
+
+    return run_one
+
+
+def test_a_job_runs_only_its_tests_and_says_what_it_has_skipped(result_of):
+    result = result_of(BACKGROUND, "test_gives_way", "test_may_skip", "test_known")
+    assert (result.outcomes, result.logs) == ({"passed": 1, "skipped": 1, "xfailed": 1}, None)
+    assert "it did not arise" in result.skips[0]
+
+
+@pytest.mark.parametrize(
+    "name", ["lacks_a_server", "mended", "ends_its_process", "fails_afterwards", "is_not_there"]
+)
+def test_what_was_not_seen_to_pass_has_failed(result_of, name):
+    result = result_of(1, "test_passes", f"test_{name}")
+    assert result.outcomes == {"passed": 1, "failed": 1}
+    assert result.logs
+
+
+def test_a_failure_keeps_the_logs_of_its_servers(result_of):
+    logs = result_of(1, "test_fails").logs
+    assert "ZeroDivisionError" in (logs / OUTPUT).read_text()
+    assert [one.read_text() for one in logs.rglob("node.log")] == ["last words"]

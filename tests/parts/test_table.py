@@ -1,0 +1,48 @@
+"""The parts together are all tests, and the quick runs have both real ends of each seam."""
+
+import subprocess
+
+import pytest
+
+from quorumshift.registry import ENGINES, SERVERS
+from tests.config.files import ROOT
+from tests.parts.running import collect
+from tests.parts.table import OTHERS, PARTS, UNIT, jobs_of, row_of
+
+pytestmark = pytest.mark.seam("parts")
+
+SEAMS = {"command", *SERVERS, *ENGINES, "postgres", "action", "aws-cli", "wheel", "browser"}
+"""``command``: the command, the packaged functions, the state machines and a real etcd."""
+
+
+@pytest.fixture(scope="module")
+def cases():
+    return collect()
+
+
+def test_each_test_is_in_one_job_of_a_part(cases):
+    jobs = jobs_of(cases)
+    assert sorted(case.id for job in jobs for case in job.cases) == sorted({c.id for c in cases})
+    assert {job.part for job in jobs} == set(PARTS)
+
+
+def test_each_file_of_tests_is_collected(cases):
+    """But for those of ``make hashicorps``, which compiles their server."""
+    command = ["git", "ls-files", "-co", "--exclude-standard", ":(glob)**/test_*.py"]
+    files = subprocess.check_output(command, cwd=ROOT, text=True).split()
+    wanted = {file for file in files if not file.startswith("tests/servers/hashicorp/")}
+    assert wanted - {case.file for case in cases} == set()
+
+
+def test_no_row_is_unused(cases):
+    assert {row_of(case) for case in cases} == {*UNIT, *OTHERS}
+
+
+def test_each_seam_is_in_a_quick_run(cases):
+    marks = {mark for case in cases if case.is_in_gate or case.is_seam for mark in case.marks}
+    assert {f"seam:{name}" for name in SEAMS} - marks == set()
+
+
+def test_the_seams_install_five_servers_and_a_browser(cases):
+    needed = {name for case in cases if case.is_seam for name in PARTS[row_of(case).part]}
+    assert needed == {"zookeeper", "nats", "consul", "nomad", "vault", "chromium"}
