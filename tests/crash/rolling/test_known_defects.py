@@ -50,7 +50,8 @@ SEEDS = {
     701154: (
         "static,outside,older,stingy",
         4,
-        "bad:voter@0+8 update@428.9 outage:application-autoscaling@361.3+211.3 scaleIn@295#2 stop:deployment@443.4#1",
+        "bad:voter@0+8 update@428.9 outage:application-autoscaling@361.3+211.3"
+        " scaleIn@295#2 stop:deployment@443.4#1",
         "true",
     ),
 }
