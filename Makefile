@@ -23,12 +23,12 @@ test:
 	@scripts/setup.sh rehearsal infra workflows dev
 	@exec $(MAKE) --no-print-directory -j 2 check gate
 
-# The unit tests, every schedule that once found a bug, and two rehearsals.
+# The pure tests, every schedule that once found a bug, and two rehearsals.
 gate:
 	@scripts/setup.sh rehearsal infra workflows dev
 	@exec $(RUN)/python -m tests.parts $(ARGS) --gate
 
-# One quick test with both real ends for each other seam. It installs five servers and Chromium.
+# The other quick tests, and one with both real ends for each seam. It installs five servers and Chromium.
 test-seams:
 	@scripts/setup.sh rehearsal infra workflows dev
 	@exec $(RUN)/python -m tests.parts $(ARGS) --seams

@@ -31,6 +31,26 @@ PARTS = {
 BACKGROUND = 0.0
 """The share of a job in virtual time, which takes whatever the others leave."""
 
+_BEYOND_THE_GATE = (
+    # They start processes, or listen on sockets.
+    "packages/",
+    "tests/launcher/",
+    "tests/parts/",
+    "tests/rehearsal/",
+    "tests/servers/",
+    "tests/wheels/",
+    # They run whole commands.
+    "tests/cli/",
+    "tests/doctor/",
+    "tests/engines/rolling/test_adoption.py",
+    "tests/engines/rolling/test_commands.py",
+    # They simulate whole deployments, and no seed of theirs has found a bug.
+    "tests/crash/rolling/test_copies.py",
+    "tests/crash/rolling/test_declared.py",
+    "tests/crash/test_bootstrap.py",
+)
+"""The quick tests that ``make test`` leaves to ``make test-seams``."""
+
 
 class Case(NamedTuple):
     """A collected test. ``marks`` also has ``seam:NAME`` for each of its seams, and ``aws`` if it
@@ -51,7 +71,7 @@ class Case(NamedTuple):
     @property
     def is_in_gate(self) -> bool:
         """Whether ``make test`` runs it."""
-        return self.is_unit or "gate" in self.marks
+        return "gate" in self.marks or (self.is_unit and not self.id.startswith(_BEYOND_THE_GATE))
 
     @property
     def is_seam(self) -> bool:
@@ -89,7 +109,7 @@ UNIT = (
     Row("unit", r"^tests/crash/", BACKGROUND, together),
     Row("unit", r"^tests/(domain|engines|usecases|workflows)/", BACKGROUND, together),
     Row("unit", r"^tests/(servers|launcher)/", 0.4, together),
-    Row("unit", r"^tests/(cli|pages|report)/", 0.8, together),
+    Row("unit", r"^tests/(cli|doctor)/", 0.8, together),
     Row("unit", r"", 0.8, together),
 )
 OTHERS = (

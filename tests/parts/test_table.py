@@ -1,5 +1,6 @@
 """The parts together are all tests, and the quick runs have both real ends of each seam."""
 
+import re
 import subprocess
 
 import pytest
@@ -41,6 +42,14 @@ def test_no_row_is_unused(cases):
 def test_each_seam_is_in_a_quick_run(cases):
     marks = {mark for case in cases if case.is_in_gate or case.is_seam for mark in case.marks}
     assert {f"seam:{name}" for name in SEAMS} - marks == set()
+
+
+def test_the_gate_has_the_schedules_that_found_bugs_and_both_main_jobs(cases):
+    gate = [case for case in cases if case.is_in_gate]
+    bad_days = [case for case in cases if re.search(r"bad_day\[|known_defects", case.id)]
+    assert bad_days
+    assert set(bad_days) <= set(gate)
+    assert {row_of(case).part for case in gate} == {"unit", "blue-green", "rolling"}
 
 
 def test_the_seams_install_five_servers_and_a_browser(cases):

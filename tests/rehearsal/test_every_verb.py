@@ -575,10 +575,10 @@ def what_is_not_deployed(stage: Stage) -> None:
 WHERE = "--config --region --profile --debug"
 USUAL = f"{WHERE} --output"
 ANSWER = f"--at --comment --initiator {USUAL}"
-SEAM = (pytest.mark.seam("command", "codedeploy"), pytest.mark.gate)
+SEAM = (pytest.mark.seam("command", "codedeploy"),)
 
 STEPS = (
-    Step(the_rehearsal_has_deployed, marks=SEAM),
+    Step(the_rehearsal_has_deployed, marks=(*SEAM, pytest.mark.gate)),
     Step(
         while_nothing_runs,
         uses=(

@@ -88,14 +88,18 @@ def test_the_help_names_every_scenario() -> None:
     assert "%" not in text  # argparse would read it as a format
 
 
-@pytest.mark.parametrize("sample", [ETCD, SNAKETRON])
-@pytest.mark.parametrize("name", SCENARIOS)
-@pytest.mark.may_skip
+@pytest.mark.parametrize(
+    ("name", "sample"),
+    [
+        (name, sample)
+        for name, scenario in SCENARIOS.items()
+        for sample in (ETCD, SNAKETRON)
+        if scenario.sample in ("", sample.name)
+    ],
+)
 def test_each_sample_can_play_each_scenario(name: str, sample: Sample) -> None:
     """Its description stays valid, and automatic scaling allows every count that a person sets."""
     scenario = SCENARIOS[name]
-    if scenario.sample not in ("", sample.name):
-        pytest.skip("another sample plays it")
     options = Options(
         scenario.tasks, 1, 50, 60, None, sample.configuration, without_deployment(scenario)
     )
