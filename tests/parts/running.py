@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.parts.machine import next_job
+from tests.parts.machine import free_seconds, next_job
 from tests.parts.plugin import OUTCOMES, WANTED
 from tests.parts.table import BACKGROUND, Case, Job
 
@@ -23,6 +23,8 @@ PYTEST = (sys.executable, "-m", "pytest", "-p", "tests.parts.plugin", "-p", "no:
 OUTPUT = "pytest.log"
 _IN_BACKGROUND = ("nice", "-n", "12", *PYTEST, "--timeout=3600")
 """It gets a fifteenth of a core that another process wants, so it may take much longer."""
+_POLL_SECONDS = 0.1
+_MEASURED_SECONDS = 2.0
 
 
 def collect() -> list[Case]:
@@ -100,19 +102,42 @@ class _Process:
         shutil.rmtree(self._folder, ignore_errors=True)
 
 
+class _Meter:
+    """Measures how many cores are free. ``free`` is that of the last whole period."""
+
+    def __init__(self) -> None:
+        self.free = 0.0
+        self._since, self._before = self._read()
+
+    def poll(self) -> None:
+        now, seconds = self._read()
+        if now - self._since >= _MEASURED_SECONDS:
+            self.free = (seconds - self._before) / (now - self._since)
+            self._since, self._before = now, seconds
+
+    @staticmethod
+    def _read() -> tuple[float, float]:
+        stat = Path("/proc/stat").read_text(encoding="ascii")
+        return time.monotonic(), free_seconds(stat, os.sysconf("SC_CLK_TCK"))
+
+
 def run(jobs: Sequence[Job], cores: int, logs: Path) -> Iterator[Result]:
     """Run each job once, and yield its result when it ends."""
-    waiting, running = list(jobs), dict[int, _Process]()
+    waiting, running, meter = list(jobs), dict[int, _Process](), _Meter()
     try:
         while waiting or running:
-            while job := next_job(waiting, [one.job for one in running.values()], cores):
+            meter.poll()
+            if job := next_job(waiting, [one.job for one in running.values()], cores, meter.free):
                 waiting.remove(job)
+                meter.free -= job.cores
                 process = _Process(job)
                 running[process.child.pid] = process
-            pid, status, used = os.wait3(0)
+            pid, status, used = os.wait3(os.WNOHANG)
             if process := running.get(pid):
                 yield process.result(status, used.ru_utime + used.ru_stime, logs)
                 running.pop(pid).close()
+            else:
+                time.sleep(_POLL_SECONDS)
     finally:
         for process in running.values():
             process.close()

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.config.files import ROOT
-from tests.parts.machine import next_job
+from tests.parts.machine import free_seconds, next_job
 from tests.parts.running import OUTPUT, run
 from tests.parts.table import BACKGROUND, Case, Job
 
@@ -20,7 +20,7 @@ def job(cores, *names):
 def test_each_job_gets_its_turn_and_no_core_is_reserved_twice(shares, cores, random):
     waiting, running = [job(share, number) for number, share in enumerate(shares)], []
     while waiting:
-        while started := next_job(waiting, running, cores):
+        while started := next_job(waiting, running, cores, random.uniform(0, cores)):
             waiting.remove(started)
             running.append(started)
         assert running
@@ -30,7 +30,22 @@ def test_each_job_gets_its_turn_and_no_core_is_reserved_twice(shares, cores, ran
 
 
 def test_small_jobs_do_not_starve_one_that_needs_the_machine():
-    assert next_job([job(2, "large"), job(0.3, "small")], [job(0.3, "running")], 2) is None
+    assert next_job([job(2, "large"), job(0.3, "small")], [job(0.3, "running")], 2, 2) is None
+
+
+@pytest.mark.parametrize(
+    ("running", "free", "starts"),
+    [([0.3], 0.5, True), ([0.3], 0.4, False), ([BACKGROUND], 0, True)],
+    ids=["room", "slow or busy", "alone"],
+)
+def test_a_job_starts_beside_another_only_if_its_share_is_free(running, free, starts):
+    found = next_job([job(0.5, "next")], [job(share, "running") for share in running], 2, free)
+    assert bool(found) is starts
+
+
+def test_what_runs_at_a_low_priority_counts_as_free():
+    stat = "cpu  9000 100 7000 20 3 50 60 70 0 0\ncpu0 4500 50 3500 10 1 25 30 35 0 0\n"
+    assert free_seconds(stat, 100) == 1.23
 
 
 TESTS = """
