@@ -122,13 +122,14 @@ def request(
     *,
     headers: Mapping[str, str] | None = None,
     connect_seconds: float = math.inf,
+    reply_seconds: float = math.inf,
     pool: ConnectionPool | None = None,
 ) -> Iterator[http.client.HTTPResponse]:
     """Send one request, and give the response, whose body is still to be read.
 
-    ``seconds`` covers connecting, sending and reading. ``pool``: only for a request that may be
-    sent twice. Raises ``NotSent`` or ``NoReply``, the latter also if the caller cannot read or
-    parse the body.
+    ``seconds`` covers connecting, sending and reading. ``reply_seconds``: the most of them after
+    the request was sent. ``pool``: only for a request that may be sent twice. Raises ``NotSent`` or
+    ``NoReply``, the latter also if the caller cannot read or parse the body.
     """
     deadline = Deadline(seconds)
     host, port = endpoint(address, port)
@@ -147,6 +148,8 @@ def request(
             connection.request(method, path, json.dumps(body).encode(), sent)
         else:
             connection.request(method, path, headers=sent)
+        if reply_seconds < deadline.remaining():
+            deadline = Deadline(reply_seconds)
         reader = cast(socket.socket, DeadlineReader(opened, deadline))
         with contextlib.closing(http.client.HTTPResponse(reader, method=method)) as response:
             response.begin()

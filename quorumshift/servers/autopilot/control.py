@@ -40,8 +40,6 @@ from quorumshift.servers.statuses import NoStatus, find
 
 _TOKEN = "put a management token into the nodes' secret (raft.secret)"
 _CHANGE_SECONDS = 5.0
-_LEAVE_SECONDS = 0.3
-"""Consul answers a leave only after it has drained its requests, and goes on without us."""
 
 
 class AutopilotRaft:
@@ -140,7 +138,7 @@ class AutopilotRaft:
             )
         if self._kind.leave and raft_id in answering:
             with contextlib.suppress(CallFailed):  # the removal below does not depend on it
-                self._agents.call(answering[raft_id], "PUT", self._kind.leave, _LEAVE_SECONDS)
+                self._agents.ask_to_leave(answering[raft_id])
 
         def gone(now: Poll) -> bool:
             return bool(now.leader and raft_id not in now.leader.ids)

@@ -57,6 +57,8 @@ from quorumshift.servers.statuses import (
 NO_VOTE = "has no vote yet: autopilot gives it one after its server_stabilization_time"
 _NEVER_VOTES = "has no vote, and read_replica or non_voting_server is set on it; remove that"
 REMOVE = "operator/raft/peer"
+_LEAVE_SECONDS = 0.3
+"""Consul answers a leave only after it has drained its requests, and goes on without us."""
 _SELF = "agent/self"
 _NO_OP = f"operator/autopilot/configuration?cas={2**63 - 1}"
 _SERVER = re.compile(r"\{Suffrage:(\w+) ID:(\S+) Address:(\S+?)\}")
@@ -204,6 +206,13 @@ class Agents:
         """Send one request. Raises ``NotSent`` and ``NoReply``."""
         request = (f"/v1/{path}", body or {}, seconds, self._access.security, method)
         return http.post(address, self._port, *request, strict=False, pool=pool)
+
+    def ask_to_leave(self, address: str) -> None:
+        """Make a server leave the gossip pool and exit. Raises ``NotSent``, and as a rule
+        ``NoReply``."""
+        request = (f"/v1/{self._kind.leave}", {}, self._timeout, self._access.security, "PUT")
+        with http.request(address, self._port, *request, reply_seconds=_LEAVE_SECONDS):
+            pass
 
     def ask(self, address: str, pool: ConnectionPool | None = None) -> Agent | NoStatus:
         """Return the server's own status, or why it counts as unreachable."""

@@ -2,10 +2,12 @@
 
 import gzip
 import subprocess
+import time
 
 import pytest
 
 from quorumshift import registry
+from quorumshift.adapters import http
 from quorumshift.adapters.access import Access
 from quorumshift.cli.main import main
 from quorumshift.domain.cluster.observation import Membership, RaftRole
@@ -97,6 +99,22 @@ READ_ONLY = {
     "consul": 'operator = "read"\nagent_prefix "" { policy = "read" }',
     "nomad": 'operator { policy = "read" }\nagent { policy = "read" }',
 }
+
+
+@pytest.mark.slow
+def test_a_removed_consul_leaves_even_if_connecting_is_slow(start, monkeypatch):
+    """As with TLS from a small function. A server that stays is added again."""
+    bench, connect = start("consul"), http.connect
+    view = bench.control.observe(bench.voters)
+    old = next(one for one in bench.voters if one != leader(view))
+
+    def slowly(host, *rest):
+        time.sleep(0.5 if host == old else 0)
+        return connect(host, *rest)
+
+    monkeypatch.setattr(http, "connect", slowly)
+    persist(bench, lambda: bench.control.remove(ids(view)[old], bench.voters))
+    assert bench.processes[old].wait(30) == 0
 
 
 @pytest.mark.slow
