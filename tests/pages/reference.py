@@ -30,6 +30,7 @@ from quorumshift.domain.releases import FORMAT
 from quorumshift.files import MOST_BYTES, MOST_LEVELS
 from quorumshift.function_specs import FunctionSpec, action_of
 from tests.pages.blocks import ROOT
+from tests.pages.workflow import readme
 from tests.sample import EVERY_SPEC, FUNCTIONS_OF
 
 _MARK = "<!-- Written by make golden, from tests/pages/reference.py. -->"
@@ -256,6 +257,7 @@ def permissions() -> str:
 
 
 GENERATED: Mapping[str, Callable[[], str]] = {
+    "README.md": readme,
     "docs/commands.md": commands,
     "docs/configuration.md": configuration,
     "docs/permissions.md": permissions,

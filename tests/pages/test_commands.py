@@ -15,8 +15,8 @@ from tests.pages.blocks import Block, blocks, commands, in_sentences
 from tests.pages.programs import refusal
 
 ALL = list(blocks())
-LANGUAGES = {"console", "hcl", "sh", "text", "toml", "python", "yaml", "json", "rust"}
-"""``console``: see test_output.py.
+LANGUAGES = {"console", "hcl", "sh", "text", "toml", "python", "yaml", "json", "rust", "mermaid"}
+"""``console``: see test_output.py. ``mermaid``: workflow.py draws it.
 ``text`` is what a command prints: tests/report compares it. ``yaml``: a step for GitHub, whose
 inputs tests/rehearsal/test_github_action.py compares. ``json``: an event, which
 test_own_checks.py compares. ``rust``: a sketch that nothing tests, as its page says."""

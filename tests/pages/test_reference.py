@@ -15,6 +15,7 @@ from quorumshift.domain.deployment.progress import Deployment, Progress, Traffic
 from quorumshift.domain.messages.execution import ExecutionResult
 from tests.pages.blocks import ROOT, blocks
 from tests.pages.reference import GENERATED, command_parsers
+from tests.pages.workflow import diagram
 from tests.sample import FUNCTIONS_OF
 from tests.synthesized import ETCD
 
@@ -22,6 +23,13 @@ from tests.synthesized import ETCD
 @pytest.mark.parametrize("page", GENERATED)
 def test_the_page_is_current(page: str) -> None:
     assert (ROOT / page).read_text(encoding="utf-8") == GENERATED[page](), "run: make golden"
+
+
+def test_the_diagram_leads_from_the_build_to_both_ends() -> None:
+    ways = dict(line.strip().split(" --> ") for line in diagram().splitlines()[1:])
+    assert ways["StartBuild"] == "RegisterTaskDefinition"
+    assert {"VerifyOutcome", "StopDeployment"} <= set(ways["PollDeployment"].split(" & "))
+    assert ways["VerifyRollback"] == "RolledBack([RolledBack])"
 
 
 def test_every_option_has_a_help_text() -> None:

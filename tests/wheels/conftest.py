@@ -82,15 +82,24 @@ def whole(wheels: list[Path], tmp_path_factory: pytest.TempPathFactory) -> Insta
 
 
 @pytest.fixture(scope="session")
+def for_a_guard(tmp_path_factory: pytest.TempPathFactory) -> Installed:
+    return _from_git(tmp_path_factory.mktemp("guard"), "[cdk]")
+
+
+@pytest.fixture(scope="session")
 def from_git(tmp_path_factory: pytest.TempPathFactory) -> Installed:
-    """By the README's first line, from a repository with this checkout's files; uv does it."""
-    folder = tmp_path_factory.mktemp("git")
+    return _from_git(tmp_path_factory.mktemp("git"), "[rehearsal]")
+
+
+def _from_git(folder: Path, extra: str) -> Installed:
+    """By the README's line, from a repository with this checkout's files; uv does it."""
     git = ["git", "--git-dir", folder / "repository", "--work-tree", ROOT]
     _run(["git", "init", "--bare", folder / "repository"])
     _run([*git, "add", "--all"])
     _run([*git, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-m", "All"])
     ((*_, wanted),) = in_block("README.md", "Install")
-    wanted = f"{wanted.partition('git+')[0]}git+{(folder / 'repository').as_uri()}"
+    name = wanted.partition("git+")[0].replace("[cdk]", extra)
+    wanted = f"{name}git+{(folder / 'repository').as_uri()}"
     _uv("venv", "--python", sys.executable, str(folder / "quorumshift"))
     variables = {"VIRTUAL_ENV": str(folder / "quorumshift"), "UV_CONSTRAINT": str(_locked(folder))}
     _uv("pip", "install", wanted, **variables)

@@ -1,6 +1,6 @@
 """What the README tells a new user to type, in an empty folder.
 
-Its installation: ``from_git``, ``alone`` and ``whole`` in conftest.py. What needs an account is
+Its installation: see the fixtures in conftest.py. What needs an account is
 typed against a stage in tests/rehearsal/test_every_verb.py.
 """
 
@@ -17,6 +17,7 @@ import pytest
 from tests.pages.blocks import ROOT, in_block
 from tests.rehearsal.quick import calm
 from tests.rehearsal.test_rehearsal import ended_as_documented
+from tests.synthesized import ROLLING
 from tests.wheels.conftest import Installed
 
 pytestmark = pytest.mark.slow
@@ -71,6 +72,13 @@ def test_from_an_empty_folder_to_the_templates(from_git: Installed) -> None:
     ran = here.run("package")
     assert ran.returncode == 0, ran.stderr
     assert (folder / "build" / "functions" / "observe.zip").exists()
+
+
+def test_the_install_line_brings_the_guards_stack_and_no_rehearsal(for_a_guard: Installed) -> None:
+    ran = for_a_guard.run("synth", "--config", str(ROLLING))
+    assert (ran.returncode, ran.stderr) == (0, "")
+    assert len(list((for_a_guard.folder / "cdk.out").glob("*.template.json"))) == 1
+    assert '"quorumshift[rehearsal] @ git+' in for_a_guard.run("rehearse").stderr
 
 
 def test_synth_reads_every_description_that_it_is_given(whole: Installed) -> None:
