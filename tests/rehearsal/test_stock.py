@@ -52,10 +52,10 @@ def test_a_story_loses_no_write_and_no_quorum(server, shape, acts):
         pytest.skip(str(error))
     command = [sys.executable, "-m", "tests.rehearsal.stock", server, shape, *acts.split()]
     ran = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    print(ran.stderr, ran.stdout)
     assert ran.returncode == 0, ran.stderr[-6000:]
     assert " ERROR " not in ran.stderr, ran.stderr[-6000:]  # as a call that a role does not grant
     seen = json.loads(ran.stdout)
-    print(ran.stderr, ran.stdout)
     assert {name: (one["outcome"], one["runs"]) for name, one in seen["acts"].items()} == {
         name: ENDS[name] for name in acts.split()
     }

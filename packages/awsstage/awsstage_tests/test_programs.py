@@ -63,6 +63,14 @@ def test_a_program_gets_its_command_its_disk_and_nothing_of_the_user(service, mo
 
 
 @pytest.mark.slow
+def test_no_task_starts_sooner_than_the_floor(service, monkeypatch):
+    monkeypatch.setattr(service.engine, "least_start_seconds", 2)
+    launch(service, define(service))
+    (task,) = service.tasks()
+    assert (task["startedAt"] - task["createdAt"]).total_seconds() >= 2
+
+
+@pytest.mark.slow
 def test_a_module_runs_without_the_stage_s_variables(service, monkeypatch):
     monkeypatch.setattr(service.engine, "stage_variables", False)
     service.create()

@@ -107,6 +107,8 @@ class Rehearsal:
         self.world = self._new_world()
         self.ecs = EcsEngine(self.world)
         self.ecs.stage_variables = False  # a task gets what AWS would give it
+        if self.program.server and not options.per_node:
+            self.ecs.least_start_seconds = self.program.server.election_seconds
         for name, value in options.uncertain:
             setattr(self.ecs.deployments.uncertain, name, value)
         self.load: Load | None = None

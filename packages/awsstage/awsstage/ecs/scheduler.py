@@ -34,6 +34,7 @@ class Scheduler:
     ``deployments``: those that ECS itself makes.
     ``stage_variables``: tasks get ``AWSSTAGE_TASK_ADDRESS`` and the like, which AWS does not give.
     Set it to ``False``, and tasks that start from then on must do with what Fargate offers.
+    ``least_start_seconds``: real seconds that no task starts sooner than, whatever the speed.
     """
 
     def __init__(self, world: World) -> None:
@@ -41,6 +42,7 @@ class Scheduler:
         self.lacking: set[str] = set()
         self.deployments = Deployments(world)
         self.stage_variables = True
+        self.least_start_seconds = 0.0
         self.agent = Agent(world)
         self.cloud_map = CloudMap(world)
         self.reaper = Reaper()

@@ -111,6 +111,9 @@ class StockServer:
     """All on which a node listens."""
     joins_itself = False
     """Whether a new task joins without us. Else one service has no ``--baseline``."""
+    election_seconds = 0.0
+    """How long an election may last, if it matters that on AWS a dead leader's replacement starts
+    only afterwards. Then no task of one service starts sooner."""
     boots_seconds = 0.0
     """How much longer than others its first tasks need."""
     ready_command: tuple[str, ...] = ()

@@ -37,6 +37,8 @@ class Nats(StockServer):
     install = "apt-get install nats-server"
     ports = (_CLIENT_PORT, _ROUTE_PORT, _MONITOR_PORT)
     joins_itself = True
+    # Its timeout is 4 to 9 s. Two empty servers can elect each other meanwhile (server/raft.go).
+    election_seconds = 10.0
 
     def version(self) -> str:
         return self.output(self.program("nats-server"), "--version").split()[-1].removeprefix("v")

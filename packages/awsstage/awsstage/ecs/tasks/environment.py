@@ -33,6 +33,7 @@ class Host(Protocol):
     """What all tasks share; see ``EcsEngine``."""
 
     stage_variables: bool
+    least_start_seconds: float
     agent: Agent
     cloud_map: CloudMap
     reaper: Reaper

@@ -109,7 +109,8 @@ class TaskLife:
     def _begin(self) -> None:
         task, world = self.task, self._world
         self._changed(task)
-        if task.stopping.wait(world.real(PROVISIONING_SECONDS)):
+        provisioning = max(world.real(PROVISIONING_SECONDS), self._host.least_start_seconds)
+        if task.stopping.wait(provisioning):
             return
         self._to("PENDING")
         task.times["pullStartedAt"] = now()
