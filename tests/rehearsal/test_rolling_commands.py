@@ -200,7 +200,6 @@ STEPS = (
     ),
     Step(a_rollback_is_approved, needs=(a_held_deployment_is_resumed,)),
     Step(the_action_deploys),
-    Step(the_leader_is_replaced),
     Step(
         the_guard_is_removed_and_installed_again,
         uses=(
@@ -208,6 +207,8 @@ STEPS = (
             "uninstall --dry-run --yes --config --region --profile --debug --output",
         ),
     ),
+    # Last, because it may leave two voters in one zone. ECS moves one of them once the locks go.
+    Step(the_leader_is_replaced),
 )
 
 
