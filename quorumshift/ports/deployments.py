@@ -203,6 +203,10 @@ class ExecutionSequence(Protocol):
     def last(self, status: str = "") -> LastExecution:
         """The newest execution, or the newest with this status."""
 
+    def last_of(self, kind: str, since: float) -> LastExecution:
+        """The newest execution whose name begins with ``kind``, among those that have not ended
+        before ``since``."""
+
     def start_after(self, last: str, kind: str, given: str) -> str:
         """Start the execution that follows the one named ``last``, unless another caller has.
         Returns its name, which begins with ``kind``. ``given``: its input."""

@@ -28,7 +28,7 @@ from quorumshift.domain.maintenance.plan import (
 )
 from quorumshift.domain.messages.notice import nodes_due
 from quorumshift.domain.request.request import LONGEST_DESCRIPTION
-from quorumshift.domain.rolling.rules import Rule
+from quorumshift.domain.rolling.rules import Due, Rule
 from quorumshift.ports.deployments import ExecutionSequence
 from quorumshift.ports.system import Clock, Journal, Notifier, SentMessages
 from quorumshift.ports.tasks import Placements
@@ -94,7 +94,7 @@ class Maintainer:
         since = self.clock.now() - _KEPT_SECONDS
         notices = list(takewhile(lambda one: one.at > since, self.notices.newest_first()))
         placements, given = self.tasks.placements(), self.configured()
-        if not plan_due(facts, placements, notices, given).nodes:
+        if not (due := plan_due(facts, placements, notices, given).nodes):
             return ""
         last = self.deploys.last()
         ended = last.stopped if last.name.startswith(f"{DUE}-") else None
@@ -103,8 +103,10 @@ class Maintainer:
             busy=busy or last.running or self.deploys.last("RUNNING").running,
             held=held and not last.running,
             failed_at=None if last.succeeded else ended,
-            replaced_at=ended if last.succeeded else None,
         )
+        if due[0].due is Due.WRONG_ZONE:
+            tried = self.deploys.last_of(DUE, self.clock.now() - _DAY)
+            given = replace(given, replaced_at=tried.stopped)
         plan, name = plan_due(facts, placements, notices, given), ""
         if plan.rule is None:
             about = {"description": due_text(plan.first)[:LONGEST_DESCRIPTION], "initiator": "AWS"}

@@ -75,7 +75,7 @@ class Circumstances:
     failed_at: float | None = None
     """When the last execution ended, if it was to replace due nodes and did not succeed."""
     replaced_at: float | None = None
-    """The same if it did."""
+    """When the last such execution ended, whatever has run since. Only ``wrong-zone`` waits."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -196,7 +196,8 @@ def _gate(facts: Facts, nodes: Sequence[DueVoter], given: Circumstances) -> Gate
 
 def _gate_without_deadline(now: float, given: Circumstances) -> Gate | None:
     if given.replaced_at and now < (again := given.replaced_at + _BACKOFF_SECONDS[False]):
-        return Gate(Rule.BACKOFF, f"The nodes were just replaced, and stay until {_moment(again)}.")
+        why = f"A replacement has just run, so the nodes stay until {_moment(again)}."
+        return Gate(Rule.BACKOFF, why)
     if given.needs_approval:
         return Gate(Rule.APPROVAL, "deployment.approve is set, so run `quorumshift deploy`.")
     return Gate(Rule.FREEZE, "The replacement begins after the freeze.") if given.frozen else None

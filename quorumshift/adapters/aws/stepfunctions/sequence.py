@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import takewhile
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -21,13 +23,20 @@ class StepFunctionsSequence:
 
     def last(self, status: str = "") -> LastExecution:
         """The newest execution, or the newest with this status."""
-        which: dict[str, Any] = {"stateMachineArn": self.machine}
-        which |= {"statusFilter": status} if status else {}
-        for one in every(self.steps.list_executions, "executions", maxResults=1, **which):
+        which = {"statusFilter": status} if status else {}
+        return next(self._newest_first(maxResults=1, **which), LastExecution())
+
+    def last_of(self, kind: str, since: float) -> LastExecution:
+        """See ``ports.ExecutionSequence``."""
+        recent = takewhile(lambda one: (one.stopped or since) >= since, self._newest_first())
+        return next((one for one in recent if one.name.startswith(f"{kind}-")), LastExecution())
+
+    def _newest_first(self, **which: Any) -> Iterator[LastExecution]:
+        listing = self.steps.list_executions
+        for one in every(listing, "executions", stateMachineArn=self.machine, **which):
             stopped = one["stopDate"].timestamp() if one.get("stopDate") else None
             started = one["startDate"].timestamp()
-            return LastExecution(one["executionArn"], one["name"], one["status"], started, stopped)
-        return LastExecution()
+            yield LastExecution(one["executionArn"], one["name"], one["status"], started, stopped)
 
     def start_after(self, last: str, kind: str, given: str) -> str:
         """The name is made from that of the execution before, so only one caller succeeds."""

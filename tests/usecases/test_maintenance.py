@@ -1,0 +1,65 @@
+"""Voters that share a zone are replaced at most once a day."""
+
+import json
+from dataclasses import replace
+from datetime import UTC, datetime
+from types import SimpleNamespace
+
+import pytest
+
+from quorumshift.adapters.aws.stepfunctions.sequence import StepFunctionsSequence
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.maintenance.plan import Circumstances, Placement
+from quorumshift.registry import server_kind
+from quorumshift.usecases.maintenance import Maintainer, deploy_again
+from tests.adapters.aws.api import Api
+from tests.domain.cluster_builder import cluster
+
+NOW = 1_800_000_000.0
+
+
+def hours_ago(hours):
+    return datetime.fromtimestamp(NOW - hours * 3600, UTC)
+
+
+def started_after(*executions):
+    """The requests of what the guard starts. ``executions``: the newest first."""
+    listed = [
+        {"executionArn": f"arn:{name}", "stateMachineArn": "arn", "name": name, "status": status}
+        | {"startDate": hours_ago(hours + 0.1), "stopDate": hours_ago(hours)}
+        for name, status, hours in executions
+    ]
+    steps = Api(
+        "stepfunctions",
+        list_executions=lambda **asked: {"executions": [] if "statusFilter" in asked else listed},
+        start_execution={"executionArn": "arn:new", "startDate": hours_ago(0)},
+    )
+    seen = cluster(at=NOW)
+    nodes = [replace(node, zone=zone) for node, zone in zip(seen.nodes, "aab", strict=True)]
+    journal = SimpleNamespace(newest_first=lambda: iter(()), write=lambda _: None)
+    placements = [Placement(node.task, "sample", 0, unbalanced=True) for node in nodes]
+    maintainer = Maintainer(
+        name="sample",
+        home=None,
+        tasks=SimpleNamespace(placements=lambda: placements),
+        notices=journal,
+        plans=journal,
+        deploys=StepFunctionsSequence(steps, "arn"),
+        configured=lambda: Circumstances(enabled=True),
+        notifier=None,
+        sent=SimpleNamespace(was_sent=lambda _: True),
+        clock=SimpleNamespace(now=lambda: NOW),
+    )
+    etcd = server_kind("etcd").full_capabilities
+    facts = derive_facts(replace(seen, nodes=tuple(nodes)), etcd, Policy())
+    maintainer.run(facts, deploy_again, busy=False)
+    return [json.loads(one["input"]) for one in steps.asked("start_execution")]
+
+
+@pytest.mark.parametrize("ending", ["SUCCEEDED", "FAILED"])
+@pytest.mark.parametrize("since", [(), [("release-42", "FAILED", 0.5)]], ids=["last", "earlier"])
+@pytest.mark.parametrize(("hours", "count"), [(1, 0), (23, 0), (25, 1)])
+def test_the_pause_lasts_a_day_whatever_ran_meanwhile(ending, since, hours, count):
+    requests = started_after(*since, ("due-1", ending, hours))
+    assert ["share a zone" in one["description"] for one in requests] == [True] * count
