@@ -19,7 +19,10 @@ from tests.parts.machine import free_seconds, next_job
 from tests.parts.plugin import OUTCOMES, WANTED
 from tests.parts.table import BACKGROUND, Case, Job
 
-PYTEST = (sys.executable, "-m", "pytest", "-p", "tests.parts.plugin", "-p", "no:cacheprovider")
+PYTEST = (
+    *(sys.executable, "-m", "pytest", "-p", "tests.parts.plugin", "-p", "no:cacheprovider"),
+    "--config-file=pyproject.toml",  # or a package's own gives its tests other ids
+)
 OUTPUT = "pytest.log"
 _IN_BACKGROUND = ("nice", "-n", "12", *PYTEST, "--timeout=3600")
 """It gets a fifteenth of a core that another process wants, so it may take much longer."""

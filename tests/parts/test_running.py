@@ -13,7 +13,7 @@ from tests.parts.table import BACKGROUND, Case, Job
 
 
 def job(cores, *names):
-    return Job("part", cores, tuple(Case(f"test_it.py::{one}", frozenset()) for one in names))
+    return Job("part", cores, tuple(Case(f"package/test_it.py::{one}", frozenset()) for one in names))
 
 
 @given(st.lists(st.sampled_from([BACKGROUND, 0.3, 0.65, 1, 2])), st.integers(1, 4), st.randoms())
@@ -68,7 +68,11 @@ def test_gives_way(): assert os.nice(0) >= 12
 
 @pytest.fixture
 def result_of(tmp_path, monkeypatch):
-    (tmp_path / "test_it.py").write_text(TESTS)
+    """The tests are in a package with settings of its own, as awsstage's are."""
+    (tmp_path / "package").mkdir()
+    (tmp_path / "package" / "test_it.py").write_text(TESTS)
+    for folder in (tmp_path, tmp_path / "package"):
+        (folder / "pyproject.toml").write_text("[tool.pytest.ini_options]\n")
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PYTHONPATH", str(ROOT))
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
