@@ -22,6 +22,7 @@ settings.load_profile("untimed")
 
 def pytest_configure() -> None:
     isolate_from_aws()
+    gc.set_threshold(100_000, 50, 100)  # with Python's own, a simulation takes a sixth longer
 
 
 @pytest.fixture(autouse=True)
