@@ -13,7 +13,9 @@ from tests.parts.table import BACKGROUND, Case, Job
 
 
 def job(cores, *names):
-    return Job("part", cores, tuple(Case(f"package/test_it.py::{one}", frozenset()) for one in names))
+    return Job(
+        "part", cores, tuple(Case(f"package/test_it.py::{one}", frozenset()) for one in names)
+    )
 
 
 @given(st.lists(st.sampled_from([BACKGROUND, 0.3, 0.65, 1, 2])), st.integers(1, 4), st.randoms())
