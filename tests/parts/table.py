@@ -44,7 +44,7 @@ _BEYOND_THE_GATE = (
     "tests/doctor/",
     "tests/engines/rolling/test_adoption.py",
     "tests/engines/rolling/test_commands.py",
-    # They simulate whole deployments, and no seed of theirs has found a bug.
+    # They simulate whole deployments, and list no seed that has found a bug.
     "tests/crash/rolling/test_copies.py",
     "tests/crash/rolling/test_declared.py",
     "tests/crash/test_bootstrap.py",
