@@ -48,7 +48,7 @@ if TYPE_CHECKING:
         NodeByNode,
     )
     from quorumshift.ports.raft import RaftControl
-    from quorumshift.ports.system import Clock, Journal, SentMessages
+    from quorumshift.ports.system import Clock, Journal, SentMessages, Storage
     from quorumshift.ports.tasks import TaskDiscovery
     from quorumshift.servers.base import ServerKind
     from quorumshift.usecases.approvals import ApprovalGate, Approver
@@ -210,9 +210,11 @@ class Wiring:
 
     @cached_property
     def sent(self) -> SentMessages:
-        from quorumshift.adapters.aws.logs import SentMessageLog
+        return self.storage.sent
 
-        return SentMessageLog(self.client("logs"), self.settings.evidence_group)
+    @cached_property
+    def storage(self) -> Storage:
+        return self.engine.storage(self.context)
 
     @cached_property
     def alerter(self) -> Alerter:
@@ -228,27 +230,25 @@ class Wiring:
 
     @cached_property
     def due_plans(self) -> Journal[DuePlan]:
-        from quorumshift.adapters.aws.streams import Stream
         from quorumshift.domain.maintenance.plan import DUE, DuePlan
 
-        return Stream(DuePlan, DUE, self.client("logs"), self.settings.evidence_group, self.clock)
+        return self.storage.journal(DuePlan, DUE, most=1)
 
     @cached_property
     def maintainer(self) -> Maintainer:
         from quorumshift.adapters.aws.ecs.placements import EcsPlacements
-        from quorumshift.adapters.aws.streams import Stream
-        from quorumshift.domain.maintenance.notices import Home, Retirement
+        from quorumshift.domain.maintenance.notices import MOST_NOTICES, NOTICES, Home, Retirement
         from quorumshift.domain.maintenance.plan import Circumstances
         from quorumshift.domain.request.freeze import why_frozen
         from quorumshift.usecases.maintenance import Maintainer
 
-        settings, clock, logs = self.settings, self.clock, self.client("logs")
+        settings, clock = self.settings, self.clock
         region, account = self.locate("deploy").split(":")[3:5]
         return Maintainer(
             name=settings.service,
             home=Home(region, account, settings.cluster, settings.ecs_services),
             tasks=EcsPlacements(self.client("ecs"), settings.cluster, settings.ecs_services),
-            notices=Stream(Retirement, "notices", logs, settings.evidence_group, clock),
+            notices=self.storage.journal(Retirement, NOTICES, most=MOST_NOTICES),
             plans=self.due_plans,
             deploys=self.sequence("deploy"),
             configured=lambda: Circumstances(
@@ -262,7 +262,7 @@ class Wiring:
         )
 
     def evidence(self) -> Evidence:
-        return evidence(self.client, self.settings.service)
+        return self.storage.evidence
 
     @cached_property
     def slack(self) -> SlackNotifier:
@@ -603,6 +603,7 @@ class Wiring:
     ) -> DeploymentStopper:
         from quorumshift.usecases.stopping import DeploymentStopper
 
+        impatient = self.context._replace(client=lambda name, *_: self.client(name, _STOP_SECONDS))
         return (self.engine.stopper_class() or DeploymentStopper)(
             executions=self.executions,
             deployments=self.deployments,
@@ -610,5 +611,5 @@ class Wiring:
             clock=self.clock,
             request=request,
             tell=notify,
-            evidence=evidence(lambda name: self.client(name, _STOP_SECONDS), self.settings.service),
+            evidence=self.engine.storage(impatient).evidence,
         )

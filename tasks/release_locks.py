@@ -1,5 +1,5 @@
-"""Called by CloudFormation: checks a first installation, and releases every vote lock when the
-guard's stack is deleted."""
+"""Called by CloudFormation: checks a first installation, has the guard's table filled, and
+releases every vote lock when the guard's stack is deleted."""
 
 from __future__ import annotations
 
@@ -13,6 +13,8 @@ from tasks.wiring import answers_ping, patience, wiring
 
 _OBSERVE_SECONDS = 70
 """Longer than ``Observe`` may run."""
+_MIGRATE_SECONDS = 200
+"""A quiet log of three months takes hundreds of calls."""
 
 
 @answers_ping
@@ -23,13 +25,15 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     try:
         if "Observer" in given:
             failure = _check(event, given)
+        elif "Migrator" in given:
+            failure = _migrate(event, given)
         elif event["RequestType"] == "Delete":
             released = patience(context).call(lambda: _release(event["StackId"]))
     except Exception as error:  # noqa: BLE001 # it becomes the reason in the stack's events
         said = one_line(str(error))[:500]
         failure = (
-            f"The installation could not be checked: {said}. Create the stack again."
-            if "Observer" in given
+            f"The installation could not be checked: {said}. Try it again."
+            if given.keys() & {"Observer", "Migrator"}
             else f"The vote locks were not released: {said}. Delete the stack again. If you retain "
             "this resource instead, they expire after raft.lock_minutes."
         )
@@ -52,6 +56,17 @@ def _check(event: Mapping[str, Any], given: Mapping[str, Any]) -> str:
         why_unreached(lambdas, given["Observer"], w.clock, int(given["Seconds"]), nodes=nodes)
     )
     return why and f"{why}. `quorumshift doctor` names the fix. Then create the stack again."
+
+
+def _migrate(event: Mapping[str, Any], given: Mapping[str, Any]) -> str:
+    from quorumshift.adapters.aws.installation import why_not_migrated
+
+    w = wiring()
+    if event["RequestType"] != "Create":
+        return ""
+    lambdas = w.client("lambda", _MIGRATE_SECONDS)
+    why = one_line(why_not_migrated(lambdas, given["Migrator"], w.clock, int(given["Seconds"])))
+    return why and f"{why}. Then install again."
 
 
 def _release(stack: str) -> list[str]:

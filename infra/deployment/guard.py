@@ -27,7 +27,7 @@ from infra.deployment.functions import Functions, settings_of
 from infra.deployment.image_build import ImageBuild
 from infra.deployment.monitoring import Dashboard, NotificationTopic, OperatingAlarms
 from infra.deployment.state_machines import GitHubRole, GuardMachines
-from infra.deployment.storage import BootstrapTable, SnapshotBucket, evidence_log
+from infra.deployment.storage import BootstrapTable, GuardTable, SnapshotBucket, evidence_log
 from infra.network import SecurityGroups
 from infra.packaging.packages import Artifacts
 from infra.permissions.grants import Arns
@@ -39,6 +39,8 @@ from quorumshift.states import OBSERVE
 _SERVICE_EVENTS = (SERVICE_ACTION, "ECS Deployment State Change")
 _REACH_SECONDS = 200
 """New rules and roles need a moment, and a new cluster its bootstrap."""
+_TABLE_SECONDS = 60
+"""New rights need a moment."""
 _RELEASE_SECONDS = 1200
 """Lambda tries a function that dies three times."""
 
@@ -77,15 +79,19 @@ class GuardStack(Stack):
             GitHubRole(self, configuration, names, arns, service.task_roles)
         if configuration.raft.bootstrap_port:
             BootstrapTable(self, names)
-        evidence_log(self, configuration, adopted=configuration.adopt.service)
+        table = GuardTable(self, names)
+        log = evidence_log(self, configuration, adopted=configuration.adopt.service)
         days = configuration.raft.snapshot_days
         snapshots = SnapshotBucket(self, days).name if days else ""
         settings = settings_of(configuration, arns, traffic, snapshots)
         functions = Functions(engine, artifacts, settings, {}, undelivered)
         by_name = functions.by_name
+        for function in by_name.values():
+            function.node.add_dependency(table)
         if SLACK in by_name:
             notifications.post_to(by_name[SLACK], undelivered)
         GuardMachines(self, arns, artifacts.workflows, by_name)
+        self._check_table(functions, names.function(RECONCILE), log)
         needed = self.node.children
         rules = ReconcileRules(
             self,
@@ -131,6 +137,21 @@ class GuardStack(Stack):
         group: ec2.ISecurityGroup = SecurityGroups(self, configuration, vpc, (), ()).functions
         CfnOutput(self, "FunctionsSecurityGroup", value=group.security_group_id)
         return group.security_group_id
+
+    def _check_table(self, functions: Functions, reconciler: str, log: Construct) -> None:
+        """Create the resource that moves an earlier release's records into the table. It fails the
+        update that adds it if the functions cannot reach DynamoDB, and the old guard stays."""
+        CfnResource(
+            self,
+            "StateMigrated",
+            type="AWS::CloudFormation::CustomResource",
+            properties={
+                "ServiceToken": functions.by_name[RELEASE_LOCKS].function_arn,
+                "ServiceTimeout": _RELEASE_SECONDS,
+                "Migrator": reconciler,
+                "Seconds": _TABLE_SECONDS,
+            },
+        ).node.add_dependency(functions.by_name[RECONCILE], log)
 
     def _check_installation(self, configuration: Configuration, functions: Functions) -> None:
         """Create the resource that fails a first installation if the functions cannot reach ECS or

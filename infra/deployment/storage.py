@@ -1,4 +1,4 @@
-"""Creates the evidence log, the table for the bootstrap's record, and the bucket for snapshots."""
+"""Creates the evidence log, the tables, and the bucket for snapshots."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from constructs import Construct
 
 from infra.permissions.roles import accept
 from quorumshift.config import Configuration
-from quorumshift.config.settings import bootstrap_table, evidence_group
+from quorumshift.config.settings import bootstrap_table, evidence_group, guard_table
 from quorumshift.names import Names
 
 
@@ -36,18 +36,32 @@ class BootstrapTable(Construct):
 
     def __init__(self, scope: Construct, names: Names) -> None:
         super().__init__(scope, "Bootstrap")
-        kind = dynamodb.CfnTable
-        table = kind(
-            self,
-            "Table",
-            table_name=bootstrap_table(names.service),
-            billing_mode="PAY_PER_REQUEST",
-            key_schema=[kind.KeySchemaProperty(attribute_name="id", key_type="HASH")],
-            attribute_definitions=[
-                kind.AttributeDefinitionProperty(attribute_name="id", attribute_type="S")
-            ],
-        )
+        table = _table(self, bootstrap_table(names.service))
         accept(table, "DDB3", "an older version of its one item must never come back")
+
+
+class GuardTable(Construct):
+    """The table with all that a guard remembers. It is deleted with its stack: the next guard
+    begins with what runs then."""
+
+    def __init__(self, scope: Construct, names: Names) -> None:
+        super().__init__(scope, "State")
+        table = _table(self, guard_table(names.service))
+        accept(table, "DDB3", "an older state would be wrong, and the log has its audit trail")
+
+
+def _table(scope: Construct, name: str) -> dynamodb.CfnTable:
+    kind = dynamodb.CfnTable
+    return kind(
+        scope,
+        "Table",
+        table_name=name,
+        billing_mode="PAY_PER_REQUEST",
+        key_schema=[kind.KeySchemaProperty(attribute_name="id", key_type="HASH")],
+        attribute_definitions=[
+            kind.AttributeDefinitionProperty(attribute_name="id", attribute_type="S")
+        ],
+    )
 
 
 class SnapshotBucket(Construct):

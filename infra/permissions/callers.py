@@ -134,10 +134,12 @@ ROLLING = Needs(
     "ecs:DescribeServices DescribeTaskDefinition ListTaskDefinitions RegisterTaskDefinition "
     "TagResource UpdateService ListServiceDeployments StopServiceDeployment iam:PassRole "
     "logs:GetLogEvents states:ListExecutions DescribeExecution ecs:DescribeContainerInstances "
-    "ec2:DescribeInstances",
-    note="On all services, their roles, `<name>-deploy` and the evidence log group. Only `stop`, "
-    "which starts the rollback itself, needs those that change something. With a service for each "
-    "node, `replace` needs those of `deploy` instead of its own.",
+    "ListTasks DescribeTasks GetTaskProtection ec2:DescribeInstances ecr:DescribeImages "
+    "dynamodb:GetItem PutItem",
+    note="On all services, their roles, `<name>-deploy`, the evidence log group and the table "
+    "`quorumshift-<ECS service>-guard`. Only `stop`, which starts the rollback itself, needs those "
+    "that change something; `approve`, `reject` and `resume --accept-cluster` need `PutItem` too. "
+    "With a service for each node, `replace` needs those of `deploy` instead of its own.",
 )
 """Takes the place of CodeDeploy's and the load balancer's actions for rolling deployments."""
 

@@ -178,12 +178,14 @@ class Revision(_Revision, total=False):
     ``moved``: the same revision is deployed again, but its tag names another image by now.
     ``warnings``: where it may differ from what was meant.
     ``unfit``: why ECS cannot make a rolling deployment that has begun one node at a time.
+    ``beside``: in a rollback, the ARN of the revision that each other service gets.
     """
 
     serves: str
     moved: bool
     warnings: list[str]
     unfit: str
+    beside: dict[str, str]
 
 
 class NodeProgress(TypedDict):
@@ -287,7 +289,7 @@ class _Named(TypedDict):
 class Serving(TypedDict):
     """The revision that serves production traffic.
 
-    ``taskDefinition``: the ARN of the revision.
+    ``taskDefinition``: the ARN of the revision. If rolling, that of most healthy nodes, or empty.
     ``image``: its image.
     ``users``: where user traffic goes, as measured now; if rolling, which revisions run.
     """

@@ -60,7 +60,9 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
     rings = ringing(service)
     if request.ignore_alarms:
         notes += _ignored(rings)
-    elif hold and not hold.frozen:
+    elif (hold and not hold.frozen) or (
+        rings and nodes and nodes.repairs(replace(request, as_served=False))
+    ):
         notes += [f"alarm {one.name} fires already, so it does not stop this one" for one in rings]
     elif replaces:
         notes += [_must_end(alarm) for alarm in rings]
@@ -70,11 +72,11 @@ def gather(service: Service, request: Request, file: DefinitionFile | None = Non
     if hold:
         notes.append(f"it takes the place of {hold.deployment}, which is held: {hold.cause}")
     elif active is None:
-        handover, unsafe, waits = _order(service, nodes) if nodes else _votes(service)
+        handover, unsafe, waits = _order(service, nodes, request) if nodes else _votes(service)
         refusals += unsafe
         notes += waits
     if nodes:  # a file is judged once it is registered
-        refusals += [] if file else nodes.refusals(choice.base, choice.image)
+        refusals += [] if file else nodes.refusals(request, choice.base, choice.image)
         others = nodes.others(request, choice.base, same=after == live)
     return Preview(
         before=live,
@@ -243,8 +245,10 @@ def _votes(service: Service) -> tuple[str, list[str], list[str]]:
     return _path(prospect), refusals, notes
 
 
-def _order(service: Service, nodes: NodeByNode) -> tuple[str, list[str], list[str]]:
-    """The same for a rolling deployment."""
+def _order(
+    service: Service, nodes: NodeByNode, request: Request
+) -> tuple[str, list[str], list[str]]:
+    """The same for a rolling deployment. A node that is down may be why it goes back."""
     from quorumshift.cli.node_by_node import observe_fleet, predict
     from quorumshift.report.node_plan import summary
 
@@ -252,6 +256,9 @@ def _order(service: Service, nodes: NodeByNode) -> tuple[str, list[str], list[st
     if state.busy:
         return "", [_busy(state.busy)], []
     verdict = Cluster(service).verdict(state.seen)
+    sick = verdict.decision is not Decision.PROCEED
+    if sick and nodes.repairs(request) and not state.seen.unsupported:
+        return "", [], [f"a node that is not healthy goes first: {verdict.sentence}"]
     if verdict.decision is Decision.ABORT:
         return "", [verdict.sentence], []
     if verdict.decision is Decision.WAIT:

@@ -8,7 +8,7 @@ import getpass
 import os
 import socket
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -33,6 +33,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.state import ClusterState
     from quorumshift.domain.messages.execution import Execution
     from quorumshift.domain.releases import StackRelease
+    from quorumshift.engines.base import Context
     from quorumshift.usecases.stopping import DeploymentStopper
 
 
@@ -128,6 +129,10 @@ class Service(Wiring):
         settings = Settings.of(self.configuration, **dict.fromkeys(RESOURCES, ""))
         super().__init__(settings, functools.cache(lambda *which: self.account.client(*which)))
 
+    @property
+    def context(self) -> Context:
+        return super().context._replace(executions=lambda: self.executions)
+
     def locate(self, resource: str) -> str:
         if resource == "repository":
             return self.account.repository(self.names.repository)
@@ -162,13 +167,18 @@ class Service(Wiring):
         except ObservationFailed:
             return None
 
-    def serving(self) -> dict[str, str]:
-        """The revision that should serve, its image, and what users reach, as measured now."""
-        live = self.definitions.live()
-        image = self.definitions.image(live)
-        nodes = self.node_by_node
-        users = nodes.running() if nodes else self.traffic_meter.describe()
-        return {"taskDefinition": live, "image": image, "users": users}
+    def serving(self, healthy: Collection[str] | None = None) -> dict[str, str]:
+        """The revision that serves, its image, and what users reach, as measured now. ``healthy``:
+        the tasks of the healthy nodes, if they are known."""
+        if nodes := self.node_by_node:
+            live, users = nodes.serving(healthy)
+        else:
+            live, users = self.definitions.live(), self.traffic_meter.describe()
+        return {
+            "taskDefinition": live,
+            "image": live and self.definitions.image(live),
+            "users": users,
+        }
 
     def stopping(
         self, tell: Callable[[str], None], who: str = "", why: str = ""

@@ -247,6 +247,11 @@ def bootstrap_table(service: str) -> str:
     return f"quorumshift-{service}-bootstrap"
 
 
+def guard_table(service: str) -> str:
+    """Return the DynamoDB table with all that a service's guard remembers."""
+    return f"quorumshift-{service}-guard"
+
+
 def evidence_group(service: str) -> str:
     """Return the log group for a service's evidence. It holds one stream for each deployment."""
     return f"/quorumshift/{service}/evidence"

@@ -431,7 +431,11 @@ def _route_to_aws(
             name,
             f"{listed(without)} has no route to AWS, and no endpoint for {listed(lacking)}",
             "route 0.0.0.0/0 of these subnets to a NAT gateway, or add the VPC endpoints; an "
-            "internet gateway only serves tasks with a public address",
+            "internet gateway only serves tasks with a public address"
+            + "".join(
+                f"; that for {one} is a free gateway endpoint"
+                for one in sorted(lacking & _GATEWAYS)
+            ),
             interface_endpoints(region, mine[0].vpc, in_zone.values(), lacking - _GATEWAYS),
         )
         return
@@ -458,6 +462,8 @@ def endpoints_of_functions(configuration: Configuration) -> frozenset[str]:
     """Return the VPC endpoints of the APIs that the functions in the VPC call."""
     inside = [spec for spec in specs_of(configuration).values() if spec.reaches_nodes]
     called = {action.partition(":")[0] for spec in inside for action in spec.actions}
+    if not configuration.layout.has_load_balancer:
+        called.discard("ecr")  # without it a rollback pins every tag, and still works
     one_service = configuration.membership == MANAGED and not configuration.cluster.services
     only_if = {
         "application-autoscaling": one_service,

@@ -97,6 +97,8 @@ class RevisionChange:
     moved: Any = None
     unfit: str = ""
     """Why ECS cannot make a rolling deployment that has begun one node at a time."""
+    beside: Mapping[str, str] = field(default_factory=dict)
+    """In a rollback: each other service → ARN of its revision."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,7 +133,7 @@ class DeploymentRef:
 
     ``services``: those that it updates. ``restores``: it brings back the revisions from before an
     unfinished deployment. ``held_if_bad``: we may not roll it back. ``bake_seconds``: for how long
-    its first node must prove itself.
+    its first node must prove itself. ``converts``: a node's volume cannot go back after its start.
     """
 
     id: str = ""
@@ -139,6 +141,7 @@ class DeploymentRef:
     restores: bool = False
     held_if_bad: bool = False
     bake_seconds: int = 0
+    converts: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
+    from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
     from quorumshift.config.keys import OwnKeys
     from quorumshift.config.settings import Settings
     from quorumshift.function_specs import EngineFunctions
@@ -27,18 +28,21 @@ if TYPE_CHECKING:
         NodeByNode,
     )
     from quorumshift.ports.raft import RaftControl
-    from quorumshift.ports.system import Clock
+    from quorumshift.ports.system import Clock, Storage
     from quorumshift.ports.tasks import TaskDiscovery
     from quorumshift.usecases.stopping import DeploymentStopper
 
 
 class Context(NamedTuple):
-    """What an engine builds its adapters from. ``client``: AWS service → its client."""
+    """What an engine builds its adapters from. ``client``: AWS service and, optionally, a read
+    timeout in seconds → its client. ``executions``: returns those of ``deploy``. Only a command has
+    it, and only a command may meet the stacks of an earlier release."""
 
     settings: Settings
-    client: Callable[[str], Client]
+    client: Callable[..., Client]
     clock: Clock
     evidence: Callable[[], Evidence]
+    executions: Callable[[], StepFunctionsExecutions] | None = None
 
     @property
     def ecs_service(self) -> tuple[Client, str, str]:
@@ -92,6 +96,12 @@ class Engine(ABC):
     @abstractmethod
     def alarms(self, context: Context) -> AlarmReader:
         """Build the adapter that reads the alarms of deployments."""
+
+    def storage(self, context: Context) -> Storage:
+        """Build what keeps evidence, notices and sent messages. By default that is the log."""
+        from quorumshift.adapters.aws.streams import LogStorage
+
+        return LogStorage(context.client("logs"), context.settings.evidence_group, context.clock)
 
     def raft(self, context: Context, client: RaftControl) -> RaftControl:
         """Return the server kind's client, or a wrapper of it."""

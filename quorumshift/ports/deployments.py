@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
@@ -134,8 +134,7 @@ class NodeByNode(Protocol):
     first service."""
 
     def hold(self) -> Hold | None:
-        """The deployment that is held now. Ask this first: right after an execution's end it waits
-        until every read shows that end."""
+        """The deployment that is held now."""
 
     def accept_cluster(self) -> None:
         """Have the next healthy cluster that answers taken for the guarded one."""
@@ -148,6 +147,10 @@ class NodeByNode(Protocol):
         changed anything. It is the live one if that changed only other services. Raises
         ``InvalidRequest``."""
 
+    def repairs(self, request: Request) -> bool:
+        """Whether this deployment needs no healthy cluster: it goes back, or replaces a version
+        that has failed just after its deployment."""
+
     def is_deploying(self) -> bool:
         """Whether ECS has outdated tasks to replace."""
 
@@ -157,8 +160,9 @@ class NodeByNode(Protocol):
     def services(self) -> tuple[ServiceTasks, ...]:
         """Each service with its tasks."""
 
-    def running(self) -> str:
-        """Which revisions run, as a sentence."""
+    def serving(self, healthy: Collection[str] | None = None) -> tuple[str, str]:
+        """The revision (ARN) that most healthy tasks run, or empty, and a sentence with all their
+        versions. ``healthy``: the tasks of the healthy nodes; ``None``: ECS's word counts."""
 
     def risks(self) -> list[str]:
         """What in the services' settings would spoil the next deployment, with the fix."""
@@ -166,7 +170,7 @@ class NodeByNode(Protocol):
     def unguarded(self) -> str:
         """What ECS would do at the next deployment if nothing were locked, in words."""
 
-    def refusals(self, revision: str, image: str) -> list[str]:
+    def refusals(self, request: Request, revision: str, image: str) -> list[str]:
         """Why ECS could not deploy this revision (ARN) one node at a time. ``image``: replaces its
         own, unless it is empty."""
 
@@ -206,6 +210,9 @@ class ExecutionSequence(Protocol):
     def last_of(self, kind: str, since: float) -> LastExecution:
         """The newest execution whose name begins with ``kind``, among those that have not ended
         before ``since``."""
+
+    def find(self, is_it: Callable[[str], bool]) -> LastExecution:
+        """The execution whose ARN passes the test, among the newest hundred."""
 
     def start_after(self, last: str, kind: str, given: str) -> str:
         """Start the execution that follows the one named ``last``, unless another caller has.

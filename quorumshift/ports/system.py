@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Protocol, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
+
+if TYPE_CHECKING:
+    from quorumshift.ports.deployments import Evidence
 
 T = TypeVar("T")
 
@@ -35,8 +38,40 @@ class Journal(Protocol[T]):
     def wait_until_readable(self) -> None:
         """Wait until the last value can usually be read."""
 
-    def newest_first(self) -> Iterator[T]:
-        """All values."""
+    def newest_first(self, since: float = 0.0) -> Iterator[T]:
+        """All values. Those written before ``since`` (epoch seconds) may be left out."""
+
+
+class Storage(Protocol):
+    """Where a service keeps what AWS does not."""
+
+    @property
+    def evidence(self) -> Evidence:
+        """The results of checks, and approvals."""
+
+    @property
+    def sent(self) -> SentMessages:
+        """The notifications that must not be repeated."""
+
+    def journal(self, kind: type[T], name: str, *, most: int) -> Journal[T]:
+        """The values of one name. All but the ``most`` newest may be dropped."""
+
+
+class Item(NamedTuple):
+    """What is stored under a key. ``serial``: how often it was written; 0: never."""
+
+    text: str = ""
+    serial: int = 0
+
+
+class Table(Protocol):
+    """Texts under keys. Both calls raise ``Transient``."""
+
+    def get(self, key: str) -> Item:
+        """Read an item. It shows every write that has returned."""
+
+    def put(self, key: str, text: str, *, over: int | None) -> bool:
+        """Write an item if its serial is still ``over``; returns whether. ``None``: in any case."""
 
 
 class Clock(Protocol):

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from quorumshift.config.settings import Settings
     from quorumshift.domain.cluster.policy import Capabilities, Finding
     from quorumshift.domain.handover.steps import StepKind
+    from quorumshift.domain.rolling.versions import OneWay
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
 
@@ -98,6 +99,10 @@ class ServerKind:
     def requests(self, settings: Settings) -> frozenset[StepKind]:
         """Return which of ``DRAIN`` and ``DONE`` surround each restart."""
         return frozenset()
+
+    def one_way(self, settings: Settings) -> OneWay | None:
+        """Return the upgrades that cannot be rolled back, by the server's makers."""
+        return None
 
     def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
         """Return the source of the cluster's snapshots. Only a kind that accepts

@@ -15,12 +15,14 @@ from quorumshift.domain.handover.facts import Facts
 from quorumshift.domain.maintenance.notices import (
     HEALTH,
     INSTANCE_CHANGED,
+    KEPT_SECONDS,
     Home,
     Retirement,
     read_retirement,
 )
 from quorumshift.domain.maintenance.plan import (
     DUE,
+    RECENT_SECONDS,
     Circumstances,
     DuePlan,
     due_text,
@@ -34,8 +36,6 @@ from quorumshift.ports.system import Clock, Journal, Notifier, SentMessages
 from quorumshift.ports.tasks import Placements
 
 _DAY = 86_400
-_KEPT_SECONDS = 60 * _DAY
-"""For so long a notice counts. AWS announces a retirement 14 days ahead at most."""
 
 
 def may_make_a_node_due(event: Mapping[str, Any]) -> bool:
@@ -91,8 +91,8 @@ class Maintainer:
     ) -> str:
         """Replace the first due node, or report why it waits. Returns the name of the execution, if
         one was started. ``request``: returns what the engine needs to deploy a service again."""
-        since = self.clock.now() - _KEPT_SECONDS
-        notices = list(takewhile(lambda one: one.at > since, self.notices.newest_first()))
+        since = self.clock.now() - KEPT_SECONDS
+        notices = list(takewhile(lambda one: one.at > since, self.notices.newest_first(since)))
         placements, given = self.tasks.placements(), self.configured()
         if not (due := plan_due(facts, placements, notices, given).nodes):
             return ""
@@ -118,7 +118,7 @@ class Maintainer:
 
     def why_hold_must_end(self) -> str:
         """Say which nodes cannot wait for a held deployment any longer; empty: none."""
-        plan = next(self.plans.newest_first(), None)
+        plan = next(self.plans.newest_first(self.clock.now() - RECENT_SECONDS), None)
         waits = plan and plan.rule is Rule.HELD and plan.is_recent(self.clock.now())
         return due_text(plan.nodes).rstrip(".") if plan and waits and plan.is_urgent else ""
 

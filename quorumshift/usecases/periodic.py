@@ -17,6 +17,7 @@ from quorumshift.domain.deployment.budgets import LONGEST_EXECUTION_SECONDS
 from quorumshift.domain.deployment.progress import HookResult, Progress
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.messages.notice import (
+    Notification,
     not_guarded,
     quorum_lost,
     replacement_given_up,
@@ -315,8 +316,11 @@ class Alerter:
             self.notifier.publish(notice.subject, notice.message)
             return
         cause = f"lost-quorum-{fingerprint(seen, SAME_PROBLEM_SECONDS)}"
+        self.notify_once(cause, quorum_lost(self.service, lost))
+
+    def notify_once(self, cause: str, notice: Notification) -> None:
+        """Send a message, unless one with this cause was sent."""
         if not self.sent.was_sent(cause):
-            notice = quorum_lost(self.service, lost)
             self.notifier.publish(notice.subject, notice.message)
             self.sent.claim(cause)  # only now, so that a message that failed is sent again
 

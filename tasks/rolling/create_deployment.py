@@ -8,6 +8,7 @@ from quorumshift.domain.data import to_json
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.rolling.cache import Cache
 from quorumshift.domain.rolling.identity import Identity
+from quorumshift.domain.rolling.life import converts
 from quorumshift.engines.rolling.starting import begin
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
@@ -16,17 +17,18 @@ from tasks.wiring import answers_ping, wiring
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.deployment``. Raises ``DeploymentActive`` and ``DeploymentRefused``."""
-    w = wiring()
-    identity = deployments().identity.read() or Identity()
-    record, adopted = begin(deployments(), w.alarms, DeployState.read(event))
+    w, records, state = wiring(), deployments(), DeployState.read(event)
+    record, adopted = begin(records, w.alarms, w.sequence("deploy"), state)
+    at = records.situation(records.fleet.survey())
+    forbidden = record.foreign and not w.settings.roll_back_others
     return {
         "id": record.id,
         "adopted": adopted,
         "scalingSuspended": False,
         "services": list(record.targets),
         "restores": record.restores,
-        "heldIfBad": not record.has_way_back
-        or (record.foreign and not w.settings.roll_back_others),
+        "heldIfBad": forbidden or not record.has_way_back(at.services),
+        "converts": any(converts(record, one, at) for one in at.services),
         "bakeSeconds": w.settings.node_bake_seconds if record.bakes else 0,
-        "cache": to_json(Cache(record, identity, w.clock.now())),
+        "cache": to_json(Cache(record, records.store.identity.read() or Identity())),
     }

@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.adapters.aws.client import every
-from quorumshift.adapters.aws.streams import READABLE_SECONDS
 from quorumshift.domain.data import to_json
 from quorumshift.domain.deployment.budgets import ROOM_SECONDS
 from quorumshift.domain.deployment.marks import make_room as preempted_by
 from quorumshift.domain.errors import DeploymentActive
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.rolling.record import Status, id_for
+from quorumshift.domain.rolling.events import Stopped
+from quorumshift.domain.rolling.record import Status
+from quorumshift.engines.rolling.starting import release_if_orphaned
 from quorumshift.usecases.starting import Preemption, PreemptionDecision
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
@@ -20,8 +20,8 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``$.room``. A deployment whose execution has ended is held, so that this one can supersede
-    it."""
+    """→ ``$.room``. A deployment whose execution has ended, or that cannot go back, is held. Then
+    this one supersedes it."""
     w, state, records = wiring(), DeployState.read(event), deployments()
     last = state.optional(Preemption, "room") or Preemption(PreemptionDecision.WAIT)
     other = records.newest()
@@ -33,16 +33,11 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
             "minutes. Wait for its end (`quorumshift status`), then deploy again"
         )
     last = replace(last, waited=last.waited + state.timing.poll_seconds)
-    listing, machine = w.client("stepfunctions").list_executions, w.settings.deploy
-    executions = every(listing, "executions", stateMachineArn=machine, statusFilter="RUNNING")
-    if all(id_for(one["executionArn"]) != other.id for one in executions):
-        w.clock.sleep(READABLE_SECONDS)
-        if (left := records.find(other.id)) and left.is_open:
-            records.save(left.held(records.fleet.services(), "its execution has ended before it"))
+    if release_if_orphaned(records, w.sequence("deploy"), other):
         return dict(to_json(replace(last, reason=f"{other.id} has no execution")))
     if other.status is Status.RUNNING:
         why = preempted_by(state.execution.name, state.request.initiator, state.request.what())
         w.evidence().write(other.id, why)
-        records.stop(other.id)
+        records.apply(Stopped(other.id, preempted=True))
     reason = f"{other.id} is being rolled back"
     return dict(to_json(replace(last, reason=reason, deployment=other.id, stopped=True)))

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import contextlib
 from typing import Any
 
 from quorumshift.domain.data import table, to_json
 from quorumshift.domain.deployment.marks import build_mark
-from quorumshift.domain.errors import RollbackFailed
+from quorumshift.domain.errors import RollbackFailed, Transient
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.failure import ways_out
 from quorumshift.domain.messages.outcome import failed, held
-from quorumshift.domain.rolling.record import Status, id_for
-from quorumshift.domain.rolling.version import FROZEN, HELD, TWINS
-from quorumshift.engines.rolling.starting import FOLLOW, new_record
+from quorumshift.domain.rolling.events import Condemned
+from quorumshift.domain.rolling.memory import last_cache
+from quorumshift.domain.rolling.record import Record, Status, id_for
+from quorumshift.domain.rolling.services import running_text
+from quorumshift.domain.rolling.verdict import FROZEN, HELD, TWINS
+from quorumshift.engines.rolling.starting import FOLLOW, requested
 from quorumshift.usecases.retries import deliver
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
@@ -24,43 +28,56 @@ _HOLD = "It is held: no further node is replaced, and the votes stay locked"
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.outcome``, with ``"touched"`` and ``"held"``."""
     w, state, last = wiring(), DeployState.read(event), table(event, "observation")
-    is_held = False
+    is_held, record = False, None
     try:
-        now, touched = _leave_safe(state)
+        now, touched, record = _leave_safe(state)
         is_held = now == _HOLD
-        # The error of a rollback has its own, later account of the nodes.
-        health = str(last.get("health") or "") if "stop" not in event else ""
-        now = f"{now}. {health} {deployments().fleet.running_text()}" if touched else now
+        now = f"{now}. {_nodes(event)}" if touched else now
     except Exception as error:  # noqa: BLE001 # the execution must still reach its end
         now, touched = f"The votes stay locked. This could not be done: {error}", True
     now = " ".join(now.split())
     if is_held:
         why = table(last, "meaning").get("error")
-        outcome = held(w.settings.service, state, now, ways_out(why == FROZEN, twins=why == TWINS))
+        twins = why == TWINS
+        ways = record.ways_out(twins=twins) if record else ways_out(why == FROZEN, twins=twins)
+        outcome = held(w.settings.service, state, now, ways)
     else:
         outcome = failed(w.settings.service, state, now, touched)
     outcome = deliver(outcome, w.notifier, w.clock)
     return {**to_json(outcome), "touched": touched, "held": is_held}
 
 
-def _leave_safe(state: DeployState) -> tuple[str, bool]:
-    """Returns the state of the services, and whether a deployment had begun."""
+def _nodes(event: dict[str, Any]) -> str:
+    """Say how the nodes are. This function does not reach them, so it goes by the last poll. The
+    error of a rollback has its own, later account of their health."""
+    last = table(table(event, "rollback"), "poll") or table(event, "observation")
+    health = str(last.get("health") or "") if "stop" not in event else ""
+    return f"{health} {running_text(deployments().fleet.survey(), last.get('healthy'))}"
+
+
+def _leave_safe(state: DeployState) -> tuple[str, bool, Record | None]:
+    """Returns the state of the services, whether a deployment had begun, and its record if held."""
     w, records, error = wiring(), deployments(), state.error
+    own, kept = id_for(state.execution.id), last_cache(state.data)
     if error and error.name in (HELD, RollbackFailed.__name__):
-        return _HOLD, True
-    record = records.newest()
-    if record is None or record.id != id_for(state.execution.id):
+        with contextlib.suppress(Transient):
+            record = records.find(own)
+            return _HOLD, True, record if record and record.status is Status.HELD else None
+        return _HOLD, True, None
+    if not kept and ((record := records.newest()) is None or record.id != own):
         if state.deployment.id:
-            return "The votes stay locked", True
+            return "The votes stay locked", True, None
         if not state.data.get(FOLLOW) or (record and record.is_open):
             build = w.builds.stop(build_mark(state.execution.id)) if state.build.id else ""
             stopped = f"Build {build} still ran and was stopped. " if build else ""
-            return f"{stopped}Nothing was touched", False
-        record = new_record(records, w.alarms, state, records.fleet.services(), record)
-    if record.status is Status.RUNNING:
-        record = records.abandon(record, error.message if error else "its execution has failed")
+            return f"{stopped}Nothing was touched", False, None
+        records.apply(requested(state, w.alarms))
+    why = error.message if error else "its execution has failed"
+    record = records.apply(Condemned(own, why), kept).state.record
+    if record is None or record.id != own:
+        return "The votes stay locked", True, None
     if record.status is Status.HELD:
-        return _HOLD, True
+        return _HOLD, True, record
     if record.status is Status.ROLLING_BACK:
-        return f"Deployment {record.id} is being rolled back; another execution follows that", True
-    return f"Deployment {record.id} has ended ({record.deployment().progress.value})", True
+        return f"Deployment {own} is being rolled back; another execution follows that", True, None
+    return f"Deployment {own} has ended ({record.deployment().progress.value})", True, None

@@ -18,7 +18,8 @@ from tasks.wiring import answers_ping, wiring
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """Takes and returns the same data as ``tasks/observe.py``."""
-    w, fleet, known = wiring(), deployments().fleet, deployments().identity.read() or Identity()
+    w, fleet = wiring(), deployments().fleet
+    known = deployments().store.identity.read() or Identity()
     look = parse_cluster_state(observe(event, context))
     static = () if w.settings.manages_members else fleet.tasks(fleet.services(), deploying=False)[1]
     cluster = recognised(derive_facts(look.cluster, w.dialect, w.policy), known, static)

@@ -11,9 +11,10 @@ from quorumshift.domain.deployment.poll import DeploymentDecision
 from quorumshift.domain.errors import DeploymentHeld, RollbackFailed
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.recovery.rollback import RollbackDecision
+from quorumshift.domain.rolling.events import Stuck
 from quorumshift.domain.rolling.memory import WAIT, Poll
 from quorumshift.domain.rolling.rules import Phase
-from quorumshift.domain.rolling.version import HELD
+from quorumshift.domain.rolling.verdict import HELD
 from quorumshift.usecases.watching import RollbackStatus
 from tasks.rolling.wiring import deployments, guard
 from tasks.wiring import answers_ping, wiring
@@ -37,8 +38,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     poll = guard().poll(last, state.timing.poll_seconds)
     meaning, cluster = poll.meaning or WAIT, poll.cluster
     if meaning.decision is DeploymentDecision.DANGER:
-        if record := (records := deployments()).find(own):
-            records.save(record.held(records.fleet.services(), meaning.cause))
+        deployments().apply(Stuck(own, meaning.cause), poll.cache)
         health = "" if poll.health.rstrip(". ") in meaning.cause else poll.health
         cause = f"{meaning.cause.rstrip('. ')}. {health}"
         if meaning.error == HELD:

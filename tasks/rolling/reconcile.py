@@ -6,9 +6,10 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.messages.notice import kept
+from quorumshift.names import MIGRATE
 from quorumshift.usecases.maintenance import may_make_a_node_due
 from quorumshift.usecases.retries import RetryBudget
-from tasks.rolling.wiring import reconciler
+from tasks.rolling.wiring import deployments, reconciler
 from tasks.wiring import answers_ping, patience, wiring
 
 _RETRY_SECONDS = 45.0
@@ -17,8 +18,10 @@ _RETRY_SECONDS = 45.0
 
 @answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
-    """→ ``{"started", "reason"}``."""
+    """→ ``{"started", "reason"}``. For ``{"migrate": true}`` it only makes sure of the table."""
     w = wiring()
+    if event.get(MIGRATE):
+        return {"started": "", "reason": f"state {deployments().store.load(migrates=True).serial}"}
     patience(context).call(lambda: w.maintainer.remember(event))  # no notice comes again
     budget = RetryBudget(w.clock, w.clock.now() + _RETRY_SECONDS)
     maintains = may_make_a_node_due(event)

@@ -14,5 +14,5 @@ from tasks.wiring import answers_ping
 def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     """Takes and returns the same data as ``tasks/recover.py``."""
     if event.get("way"):  # first, because the function may die when the new cluster is up
-        deployments().identity.write(Identity())
+        deployments().store.identity.write(Identity())
     return recover(event, context)

@@ -7,8 +7,17 @@ from typing import Any
 
 from quorumshift.domain.errors import DeploymentRefused
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.rolling.record import Services
-from quorumshift.engines.rolling.starting import FOLLOW, is_automatic, why_unfit
+from quorumshift.domain.request.request import PREVIOUS
+from quorumshift.domain.rolling.services import Services, ServiceState
+from quorumshift.domain.rolling.state import State
+from quorumshift.engines.rolling.starting import (
+    FOLLOW,
+    goes_back,
+    is_automatic,
+    previous,
+    versions_beside,
+    why_unfit,
+)
 from tasks.register_task_definition import handler as register
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
@@ -18,21 +27,61 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.revision``, of the first service that is deployed. Raises ``DeploymentRefused``. What
     has begun cannot be refused: it gets ``"unfit"``, and then counts as a bad version."""
-    state, services = DeployState.read(event), deployments().fleet.services()
+    state, services = DeployState.read(event), deployments().fleet.survey()
+    stored = deployments().known(services)
     if restart := state.request.restart:
-        services = tuple(one for one in services if one.name == restart)
-        _refuse_unfit(services, _primaries(services))
-        return _change(services)
+        return _again(next(one for one in services if one.name == restart))
     if event.get(FOLLOW):
-        unfit = why_unfit(deployments(), services, _primaries(services))
-        last = deployments().newest()
-        if last and last.bad and not last.is_finished and is_automatic(state):
-            good = [one for one in services if one.primary.id not in last.bad]
-            services = [one for one in good if one.replaced or last.is_back(one)] or services
-        return _change(services) | ({"unfit": unfit[0]} if unfit else {})
+        return _followed(state, stored, services)
     _refuse_unfit(services, {})
+    named = state.request.task_definition or ""
+    if named == PREVIOUS and (back := previous(stored, services)):
+        named = back
+        event = {**event, "request": {**event["request"], "taskDefinition": back, "asServed": True}}
     found = register(event, context)
+    if named and not state.request.image:
+        found |= _as_before(state, stored, services, wiring().definitions.resolve(named))
     _refuse_unfit(services, _primaries(services) | {services[0].name: found["to"]})
+    return found
+
+
+def _again(service: ServiceState) -> dict[str, Any]:
+    """A new task for one service must run the same version, wherever its tags point now."""
+    pinner = deployments().pinner
+    _refuse_unfit([service], _primaries([service]))
+    if gone := pinner.why_gone({service.name: service.version}):
+        raise DeploymentRefused(
+            f"{gone}, so no successor could start. Push it again, or deploy another"
+        )
+    return _change(service.primary.revision, pinner.revision_for(service.version))
+
+
+def _followed(state: DeployState, stored: State, services: Services) -> dict[str, Any]:
+    unfit, last = why_unfit(deployments(), services, _primaries(services)), stored.record
+    changed = stored.changed(services)
+    if last and last.bad and not last.is_finished and is_automatic(state):
+        good = [one for one in services if one.primary.id not in last.bad]
+        services = [one for one in good if one.name in changed or last.is_back(one)] or services
+    first = next((one for one in services if one.name in changed), services[0])
+    to = first.primary.revision
+    if stored.asks_for_tag(first):
+        to = deployments().pinner.unpinned(to)
+    return _change(stored.good[first.name].revision, to) | ({"unfit": unfit[0]} if unfit else {})
+
+
+def _as_before(state: DeployState, stored: State, services: Services, base: str) -> dict[str, Any]:
+    """If ``base`` (ARN) is the first service's revision of a good version, the other services go
+    back to that version too. In a rollback so does each container of the first."""
+    pinner, (first, *others) = deployments().pinner, services
+    if not (versions := versions_beside(stored, services, state.request, base)):
+        return {}
+    if gone := pinner.why_gone(versions):
+        raise DeploymentRefused(f"{gone}. Push it again, or deploy another version")
+    beside = {one.name: pinner.revision_for(versions[one.name]) for one in others}
+    found: dict[str, Any] = {"beside": beside} if beside else {}
+    if goes_back(state.request):
+        to = pinner.revision_for(versions[first.name])
+        found |= {"to": to, "image": wiring().definitions.image(to)}
     return found
 
 
@@ -45,7 +94,5 @@ def _refuse_unfit(services: Services, revisions: Mapping[str, str]) -> None:
         raise DeploymentRefused(reasons[0])
 
 
-def _change(services: Services) -> dict[str, Any]:
-    first = next((one for one in services if one.replaced), services[0])
-    to, image = first.primary.revision, wiring().definitions.image
-    return {"from": first.serving, "to": to, "image": image(to), "registered": False}
+def _change(old: str, new: str) -> dict[str, Any]:
+    return {"from": old, "to": new, "image": wiring().definitions.image(new), "registered": False}

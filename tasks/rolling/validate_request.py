@@ -7,7 +7,6 @@ from typing import Any
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.maintenance.plan import DUE
 from quorumshift.domain.rolling.rules import Due
-from quorumshift.domain.rolling.services import unsettled
 from quorumshift.engines.rolling.starting import FOLLOW, RESTART
 from tasks.rolling.wiring import deployments
 from tasks.validate_request import handler as validate
@@ -42,7 +41,8 @@ def _follow(event: dict[str, Any], context: object) -> dict[str, Any]:
         raise InvalidRequest("follow: must be true, and cannot name something to deploy")
     found = validate({**event, "input": {"overrideFreeze": FOLLOW, **rest}}, context)
     found["request"] |= {"overrideFreeze": rest.get("overrideFreeze", ""), FOLLOW: True}
-    if not unsettled(deployments().fleet.services()):
+    services = deployments().fleet.survey()
+    if not deployments().known(services).changed(services):
         found["skipped"] = "ECS deploys nothing that could be followed"
     return {**found, FOLLOW: True}
 

@@ -3,14 +3,18 @@ runs."""
 
 from __future__ import annotations
 
+import contextlib
 from typing import Any
 
 from quorumshift.domain.data import table, to_json
-from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.deployment.progress import HookResult, answers_that_count
+from quorumshift.domain.errors import Transient
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.handover.facts import derive_facts
 from quorumshift.domain.messages.outcome import deployed
 from quorumshift.domain.rolling.memory import Poll
 from quorumshift.domain.rolling.rules import Phase
+from quorumshift.domain.rolling.services import running_text
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
 
@@ -26,10 +30,15 @@ def measured(event: dict[str, Any]) -> tuple[dict[str, Any], DeployState, str]:
     """Return what is there now, the execution's data with that, and the deployment that has
     superseded this one, if any."""
     w, state = wiring(), DeployState.read(event)
+    checks = state.observation.checks or ()
+    with contextlib.suppress(Transient):  # the polls have seen nearly all
+        checks = answers_that_count((*w.evidence().read(state.deployment.id), *checks))
+    seen = w.observer.judge_once(None)
+    healthy = derive_facts(seen.observation, w.dialect, w.policy).health.healthy
     found = {
-        "checks": to_json((*w.evidence().read(state.deployment.id), *_last_comparison(state))),
-        "cluster": to_json(w.observer.judge_once(None).verdict),
-        "serving": deployments().fleet.running_text(),
+        "checks": to_json((*checks, *_last_comparison(state))),
+        "cluster": to_json(seen.verdict),
+        "serving": running_text(deployments().fleet.survey(), {str(one.task) for one in healthy}),
     }
     ended = (table(table(event, key), "rollout") for key in ("rollback", "observation"))
     another = next((one["replacedBy"] for one in ended if one.get("replacedBy")), "")

@@ -7,6 +7,7 @@ from typing import Any
 from quorumshift.domain.data import to_json
 from quorumshift.domain.errors import ClusterUnsafe
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.rolling.state import State
 from quorumshift.engines.rolling.starting import continues
 from tasks.rolling.wiring import deployments, guard
 from tasks.verify_raft import handler as verify
@@ -17,7 +18,7 @@ from tasks.wiring import answers_ping
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.verification``. A deployment that has begun, or that repairs something, needs no
     healthy cluster: each release is checked by itself."""
-    facts = guard().observe(None).facts
+    facts = guard().observe(State()).facts
     if continues(deployments(), DeployState.read(event)):
         return dict(to_json(facts.verdict))
     if facts.known and facts.observation.unsupported:

@@ -30,7 +30,6 @@ def guard() -> Guard:
         apply=w.handover.apply,
         protection=w.protection,
         alarms=w.alarms,
-        evidence=w.evidence(),
         own_checks=w.own_checks,
         notifier=w.notifier,
     )

@@ -17,6 +17,7 @@ from tests.crash.logs import Logs
 from tests.crash.machines import ARNS, Execution, Machines
 from tests.crash.service import LOST, MEASURED_SECONDS, Service, Task
 from tests.crash.source import Source
+from tests.crash.tables import Tables
 from tests.sample import ACCOUNT, REPOSITORY, SETTINGS
 
 Operation = Callable[..., Any]
@@ -50,7 +51,8 @@ class Aws:
         self.unserved: list[str] = []
         self.suspended: set[str] = {"ScheduledScalingSuspended"}
         self.tags: dict[str, str] = {}
-        self.logs = Logs()
+        self.logs = Logs(lambda: hub.now)
+        self.tables = Tables()
         self.alarms: set[str] = set()
         self.listens = True
         self.source = Source(hub)
@@ -59,6 +61,7 @@ class Aws:
             "ecs": self._ecs(),
             "ecr": self.source.ecr,
             "codebuild": self.source.codebuild,
+            "dynamodb": self.tables.operations(),
             "logs": self.logs.operations(),
             "elbv2": {
                 "describe_listeners": self._listeners,

@@ -35,7 +35,7 @@ _WITH_RAW = ("describe_services", "describe_task_definition", "register_task_def
 """Their JSON goes around botocore (``adapters/aws/newer_fields.py``)."""
 FRESH_SECONDS = 30.0
 """How old a stale answer may be."""
-_MAY_BE_EMPTY = ("list_builds_for_project",)
+_MAY_BE_EMPTY = ("list_builds_for_project", "get_item")
 """What AWS itself may answer with nothing: there a proxy's page is refused before it is read."""
 _LEAVE_TRACES = ("get_task_protection", "observe")
 """Reads that the world remembers."""

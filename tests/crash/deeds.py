@@ -7,9 +7,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from quorumshift import registry
-from quorumshift.adapters.aws.logs import EvidenceLog
 from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.engines.base import Context
 from quorumshift.usecases.approvals import Approver
 from tests.crash.aws import ALARM
 from tests.crash.faults import APPROVE, EVENTS, Fault
@@ -110,9 +110,11 @@ class Deeds:
             return
         aws = {name: types.SimpleNamespace(**its) for name, its in self._aws.operations.items()}
         clock = Clock(self._world.functions)
+        engine = registry.engine(self._world.settings.engine)
+        context = Context(self._world.settings, lambda name, *_: aws[name], clock, None)
         approving = Approver(
-            evidence=EvidenceLog(aws["logs"], SETTINGS.evidence_group, clock),
-            answers=registry.engine(self._world.settings.engine).hook_answers(aws.__getitem__),
+            evidence=engine.storage(context).evidence,
+            answers=engine.hook_answers(aws.__getitem__),
             handovers=StepFunctionsHandovers(aws["stepfunctions"], SETTINGS.handover),
             clock=clock,
         )

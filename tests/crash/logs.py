@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable
 from typing import Any
 
 from tests.adapters.aws.api import refusal
 
-_TOKENS = ("nextForwardToken", "nextBackwardToken")
+PAGE_SECONDS = 3.4 * 3600
+"""A page covers no more time than this, however few lines it has (boto/boto3 issue 3718)."""
+_SPAN = int(PAGE_SECONDS * 1000)
 
 
 class Logs:
-    """``streams``: name → its lines."""
+    """``streams``: name → its lines. ``now``: returns epoch seconds."""
 
-    def __init__(self) -> None:
+    def __init__(self, now: Callable[[], float]) -> None:
         self.streams: dict[str, list[str]] = {}
+        self._times: dict[str, list[int]] = {}
+        self._now = now
 
     def operations(self) -> dict[str, Callable[..., Any]]:
         """Each, and who answers it."""
@@ -31,13 +36,38 @@ class Logs:
         return {}
 
     def _put(self, logStreamName: str, logEvents: list[dict[str, Any]], **_: Any) -> dict[str, Any]:
-        self.streams[logStreamName] += [str(one["message"]) for one in logEvents]
+        times = self._times_of(logStreamName)
+        for one in logEvents:
+            times.append(max(one["timestamp"], times[-1] + 1 if times else 0))
+            self.streams[logStreamName].append(str(one["message"]))
         return {}
 
-    def _read(self, logStreamName: str, nextToken: str = "", **_: Any) -> dict[str, Any]:
+    def _times_of(self, stream: str) -> list[int]:
+        """A test may have put lines into ``streams``. They are of now."""
+        times = self._times.setdefault(stream, [])
+        times += [int(self._now() * 1000)] * (len(self.streams[stream]) - len(times))
+        return times
+
+    def _read(
+        self, logStreamName: str, startFromHead: bool = False, nextToken: str = "", **more: Any
+    ) -> dict[str, Any]:
+        """The first page is empty, though more follow."""
         if logStreamName not in self.streams:
             raise refusal("ResourceNotFoundException")
-        lines = [] if nextToken == "end" else self.streams[logStreamName]
-        if not nextToken:  # a page may be empty though more follow
-            return {"events": [], **dict.fromkeys(_TOKENS, "more")}
-        return {"events": [{"message": line} for line in lines], **dict.fromkeys(_TOKENS, "end")}
+        times, now = self._times_of(logStreamName), int(self._now() * 1000)
+        first = max(more.get("startTime", 0), times[0] if times else now)
+        end = max(now, *times[-1:], first) + 1
+        if not nextToken:
+            low = high = first if startFromHead else end
+        elif startFromHead:
+            low = int(nextToken)
+            high = max(low, min(low + _SPAN, times[-1] + 1 if times else low))
+        else:
+            high = int(nextToken)
+            low = min(high, max(high - _SPAN, first))
+        found = range(bisect_left(times, low), bisect_left(times, high))
+        lines = self.streams[logStreamName]
+        events = [
+            {"message": lines[n], "timestamp": times[n], "ingestionTime": times[n]} for n in found
+        ]
+        return {"events": events, "nextForwardToken": str(high), "nextBackwardToken": str(low)}

@@ -45,7 +45,7 @@ def strikes(kind: str, call: Call) -> bool:
     read, raft = reads(call.operation), call.api == "raft"
     only = {
         "twice": not read,
-        "stale": read,
+        "stale": read and call.api != "dynamodb",  # its reads are consistent
         "strange": read and not raft,
         "ignored": raft and not read,
     }

@@ -35,12 +35,17 @@ class Build:
 
 
 class Source:
-    """``builds``: id → build. ``revisions``: ARN → image, oldest first."""
+    """``builds``: id → build. ``revisions``: ARN → image, oldest first. ``labels``: ARN → its
+    container's. ``tags``: tag → the digest that it names now. ``deleted``: digests that ECR has
+    lost."""
 
     def __init__(self, hub: Hub) -> None:
         self._hub = hub
         self.builds: dict[str, Build] = {}
         self.revisions = {f"{DEFINITION}11": f"{REPOSITORY}@{DIGEST}"}
+        self.labels: dict[str, dict[str, str]] = {}
+        self.tags: dict[str, str] = {}
+        self.deleted: set[str] = set()
         self.codebuild: dict[str, Operation] = {
             "batch_get_projects": lambda **_: {
                 "projects": [{"source": {"location": "https://github.com/team/sample.git"}}]
@@ -51,8 +56,9 @@ class Source:
             "stop_build": self._stop,
         }
         self.ecr: dict[str, Operation] = {
-            "describe_images": lambda imageIds, **_: {
-                "imageDetails": [{"imageDigest": imageIds[0].get("imageDigest", DIGEST)}]
+            "describe_images": self._images,
+            "describe_repositories": lambda **_: {
+                "repositories": [{"imageTagMutability": "MUTABLE"}]
             },
             "batch_get_image": lambda **_: {"images": [{"imageManifest": "{}"}]},
         }
@@ -63,8 +69,20 @@ class Source:
         }
 
     def digest(self, revision: str) -> str:
-        """Of what a task of this revision runs."""
+        """The one that this revision names; empty: it names a tag."""
         return self.revisions[revision].partition("@")[2]
+
+    def resolve(self, revision: str) -> str:
+        """The digest that a pull of this revision's image gets now."""
+        tag = self.revisions[revision].rpartition(":")[2]
+        return self.digest(revision) or self.tags.get(tag, DIGEST)
+
+    def _images(self, imageIds: list[dict[str, str]], **_: Any) -> dict[str, Any]:
+        (asked,) = imageIds
+        digest = asked.get("imageDigest") or self.tags.get(asked["imageTag"], DIGEST)
+        if digest in self.deleted:
+            raise refusal("ImageNotFoundException")
+        return {"imageDetails": [{"imageDigest": digest}]}
 
     def _start(
         self,
@@ -112,6 +130,7 @@ class Source:
             "name": "app",
             "image": self.revisions[arn],
             "healthCheck": {"command": ["CMD-SHELL", "true"]},
+            **({"dockerLabels": {**self.labels[arn]}} if self.labels.get(arn) else {}),
         }
         return {
             "taskDefinition": {
@@ -126,6 +145,7 @@ class Source:
     def _register(self, containerDefinitions: list[dict[str, Any]], **_: Any) -> dict[str, Any]:
         arn = f"{DEFINITION}{11 + len(self.revisions)}"
         self.revisions[arn] = str(containerDefinitions[0]["image"])
+        self.labels[arn] = containerDefinitions[0].get("dockerLabels", {})
         return copy.deepcopy(self._describe(arn))
 
     def _end(self, build: Build, how: str) -> None:

@@ -16,7 +16,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment import poll
 from quorumshift.domain.messages.execution import Event, EventType
 from quorumshift.domain.messages.failure import HOW_TO_END_A_HOLD
-from quorumshift.domain.rolling import version
+from quorumshift.domain.rolling import verdict
 from quorumshift.report.github import as_markdown
 from quorumshift.report.record import as_text, failure_of, record
 from quorumshift.report.timeline import Timeline
@@ -43,10 +43,10 @@ def names() -> set[str]:
         and len(call.args) > 1
         and isinstance(call.args[1], ast.Constant)
     }
-    rolling = Path(str(version.__file__)).read_text(encoding="utf-8")
+    rolling = Path(str(verdict.__file__)).read_text(encoding="utf-8")
     judged |= set(re.findall(r'fault\(\s*"(\w+)"', rolling)) | {
-        version.TWINS,
-        version.LOCKS_RUN_OUT,
+        verdict.TWINS,
+        verdict.LOCKS_RUN_OUT,
     }
     return (raised | judged | {poll.REPLACED}) - OF_COMMANDS - NEVER_LAST
 

@@ -1,7 +1,8 @@
 """Fails a first installation whose functions cannot reach ECS or the nodes: it would lock nothing.
+Also fails the update that adds the table, if they cannot reach that.
 
 A function without a route to AWS could not even answer CloudFormation. So one outside the VPC asks
-``Observe``, which is inside.
+one that is inside.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from quorumshift.domain.cluster.state import parse_cluster_state
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.text import and_list
+from quorumshift.names import MIGRATE
 from quorumshift.ports.system import Clock
 
 _PAUSE_SECONDS = 5.0
@@ -31,6 +33,32 @@ def why_unreached(lambdas: Any, function: str, clock: Clock, seconds: int, *, no
     while (why := _ask(lambdas, function, nodes=nodes)) and clock.now() < until:
         clock.sleep(_PAUSE_SECONDS)
     return why
+
+
+def why_not_migrated(lambdas: Any, function: str, clock: Clock, seconds: int) -> str:
+    """Have ``function`` fill the guard's table. Say why it cannot in time; empty: it has."""
+    until = clock.now() + seconds
+    while (why := _migrate(lambdas, function)) and clock.now() < until:
+        clock.sleep(_PAUSE_SECONDS)
+    return why
+
+
+def _migrate(lambdas: Any, function: str) -> str:
+    try:
+        answer = lambdas.invoke(FunctionName=function, Payload=json.dumps({MIGRATE: True}).encode())
+    except (ClientError, Transient) as refusal:
+        said = message(refusal) if isinstance(refusal, ClientError) else refusal
+        return f"Lambda did not run {function}: {said}"
+    if not answer.get("FunctionError"):
+        return ""
+    _, text = error(json.loads(answer["Payload"].read()))
+    if "DynamoDB" not in text:
+        return f"The guard cannot take over its records: {text[:400]}"
+    return (
+        f"The guard's functions cannot use DynamoDB ({text[:300]}). Without a NAT gateway, add the "
+        "gateway endpoint com.amazonaws.REGION.dynamodb to the route tables of their subnets; it "
+        "is free"
+    )
 
 
 def _ask(lambdas: Any, function: str, *, nodes: bool) -> str:

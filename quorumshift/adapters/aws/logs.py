@@ -15,8 +15,9 @@ from quorumshift.domain.deployment.progress import HookResult, answers_that_coun
 from quorumshift.domain.errors import Transient
 from quorumshift.ports.system import Clock
 
-_MOST_PAGES = 100
-"""A page holds 1 MB, which is more than anybody here reads."""
+_MOST_PAGES = 1000
+"""AWS also cuts pages by time: one has covered 3.4 hours (boto/boto3 issue 3718). The log is kept
+for three months, which makes 650."""
 _LONGEST = 200_000
 """Bytes of one event; CloudWatch Logs takes up to 256 KiB."""
 LINES = 100
@@ -44,6 +45,17 @@ def event_pages(
         f"the log stream {arguments['logGroupName']}/{stream} has not ended after {_MOST_PAGES} "
         "pages; try again"
     )
+
+
+def has_stream(logs: Any, group: str, stream: str) -> bool:
+    """Whether a stream exists."""
+    try:
+        logs.get_log_events(logGroupName=group, logStreamName=stream, limit=1)
+    except ClientError as error:
+        if code(error) == "ResourceNotFoundException":
+            return False
+        raise
+    return True
 
 
 def append(logs: Any, group: str, stream: str, line: str, at: float) -> None:
@@ -114,26 +126,17 @@ class SentMessageLog:
 
     def was_sent(self, cause: str) -> bool:
         """Whether this notification's log stream exists."""
-        try:
-            self._logs.get_log_events(**self._stream(cause), limit=1)
-        except ClientError as error:
-            if code(error) == "ResourceNotFoundException":
-                return False
-            raise
-        return True
+        return has_stream(self._logs, self._group, f"told-{cause}")
 
     def claim(self, cause: str) -> bool:
         """Create this notification's log stream. Returns whether this call created it."""
         try:
-            self._logs.create_log_stream(**self._stream(cause))
+            self._logs.create_log_stream(logGroupName=self._group, logStreamName=f"told-{cause}")
         except ClientError as error:
             if code(error) == "ResourceAlreadyExistsException":
                 return False
             raise
         return True
-
-    def _stream(self, cause: str) -> dict[str, str]:
-        return {"logGroupName": self._group, "logStreamName": f"told-{cause}"}
 
 
 class TaskLogs:

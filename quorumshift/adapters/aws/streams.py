@@ -12,24 +12,29 @@ from typing import Any, Generic, TypeVar
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import code
-from quorumshift.adapters.aws.logs import append, event_pages
+from quorumshift.adapters.aws.logs import (
+    EvidenceLog,
+    SentMessageLog,
+    append,
+    event_pages,
+    has_stream,
+)
 from quorumshift.domain.data import from_json, to_json
 from quorumshift.domain.text import one_line
 from quorumshift.ports.system import Clock
 
 T = TypeVar("T")
-READABLE_SECONDS = 5.0
+_READABLE_SECONDS = 5.0
 """How long a line is usually unreadable."""
 _PAGE = 20
 
 
 class Stream(Generic[T]):
-    """Implements ``ports.Journal`` with one value in each line. ``unreadable``: why the newest line
-    is no such value, if the last read found that."""
+    """Implements ``ports.Journal`` with one value in each line. A line that is no such value is
+    reported, and left out."""
 
     def __init__(self, kind: type[T], name: str, logs: Any, group: str, clock: Clock) -> None:
         self._name, self._logs, self._group, self._clock = name, logs, group, clock
-        self.unreadable = ""
         # A poll reads the same lines again and again.
         self._parse = functools.lru_cache(_PAGE)(lambda line: from_json(kind, json.loads(line)))
 
@@ -39,20 +44,25 @@ class Stream(Generic[T]):
 
     def wait_until_readable(self) -> None:
         """Wait for as long as the last line usually needs."""
-        self._clock.sleep(READABLE_SECONDS)
+        self._clock.sleep(_READABLE_SECONDS)
 
     def read(self) -> T | None:
         """The newest value."""
         return next(self.newest_first(), None)
 
-    def newest_first(self) -> Iterator[T]:
-        """All values. It reads no further than it is asked to."""
-        return (value for page in self.pages() for value in page)
+    def exists(self) -> bool:
+        """Whether anything was ever written."""
+        return has_stream(self._logs, self._group, self._name)
 
-    def pages(self) -> Iterator[list[T]]:
-        """The values, newest first. It reads no further than it is asked to."""
-        self.unreadable, first = "", True
+    def newest_first(self, since: float = 0.0) -> Iterator[T]:
+        """See ``ports.Journal``. It reads no further than it is asked to."""
+        return (value for page in self.pages(since) for value in page)
+
+    def pages(self, since: float = 0.0) -> Iterator[list[T]]:
+        """The values, newest first. Each quiet hour since the last one may cost an empty page, so
+        a caller that needs no old ones says ``since`` when."""
         which: dict[str, Any] = {"logGroupName": self._group, "limit": _PAGE}
+        which |= {"startTime": int(since * 1000)} if since > 0 else {}
         try:
             for page in event_pages(self._logs, self._name, oldest_first=False, **which):
                 values = []
@@ -60,18 +70,28 @@ class Stream(Generic[T]):
                     try:
                         values.append(self._parse(event["message"]))
                     except ValueError as error:
-                        self._report(event, error, newest=first)
-                    first = False
+                        self._report(event, error)
                 yield values
         except ClientError as error:
             if code(error) != "ResourceNotFoundException":  # else nothing was written yet
                 raise
 
-    def _report(self, event: dict[str, Any], error: ValueError, *, newest: bool) -> None:
+    def _report(self, event: dict[str, Any], error: ValueError) -> None:
         at = datetime.fromtimestamp(event.get("timestamp", 0) / 1000, UTC)
         text = (
             f"The line of {at:%Y-%m-%d %H:%M:%S} UTC in the log stream {self._group}/{self._name} "
             f"cannot be read ({str(error)[:200]}), and is left out"
         )
         print(one_line(f"quorumshift: {text}"), file=sys.stderr)
-        self.unreadable = text if newest else self.unreadable
+
+
+class LogStorage:
+    """Implements ``ports.Storage`` with the streams of one log group."""
+
+    def __init__(self, logs: Any, group: str, clock: Clock) -> None:
+        self._where = logs, group, clock
+        self.evidence, self.sent = EvidenceLog(*self._where), SentMessageLog(logs, group)
+
+    def journal(self, kind: type[T], name: str, *, most: int) -> Stream[T]:
+        """See ``ports.Storage``."""
+        return Stream(kind, name, *self._where)

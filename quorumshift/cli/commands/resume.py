@@ -92,7 +92,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     frozen = why_frozen(usual.freezes, usual.freeze_time_zone, time.time())
     if frozen and not options.override_freeze:
         return _refuse(f"{frozen}; --override-freeze WHY goes on all the same")
-    tell(f"Deployment {hold.deployment} is held: {hold.cause}. {nodes.running()}.")
+    tell(f"Deployment {hold.deployment} is held: {hold.cause}. {nodes.serving()[1]}.")
     if not hold.frozen and (alarms := [one.name for one in ringing(service)]):
         tell(f"These alarms fire now, and will not hold it again: {', '.join(alarms)}.")
     if not options.yes and not confirmed("replace its other nodes all the same? [y/N] "):

@@ -63,7 +63,7 @@ def _status(service: Service, options: argparse.Namespace) -> int:
     running = record if last is not None and last.running else None
     found: dict[str, Any] = {
         "service": service.names.service,
-        "serving": service.serving(),
+        "serving": service.serving(_healthy_tasks(cluster, nodes)),
         "deployment": _deployment(service, deployment),
         "execution": running,
         "last": None if running else record,
@@ -82,6 +82,12 @@ def _status(service: Service, options: argparse.Namespace) -> int:
     found |= answers(found)
     put(options.output, found, lambda: status_page(found, nodes, width()))
     return ExitCode.BROKEN if found["trouble"] else ExitCode.OK
+
+
+def _healthy_tasks(found: dict[str, Any], nodes: Sequence[NodeRow]) -> set[str] | None:
+    """The tasks of the healthy voters; ``None``: the cluster was not observed."""
+    healthy = table(table(found, "cluster"), "evidence").get("healthy") or ()
+    return {str(one.task) for one in nodes if one.address in healthy} if found["cluster"] else None
 
 
 def _with_rules(
@@ -106,10 +112,11 @@ def _due(service: Service, nodes: Sequence[NodeRow]) -> DuePlan | None:
 
     from quorumshift.adapters.aws.account import readable_errors
     from quorumshift.adapters.aws.functions import error_code
+    from quorumshift.domain.maintenance.plan import RECENT_SECONDS
 
     try:
         with readable_errors(service.names):
-            plan = next(service.due_plans.newest_first(), None)
+            plan = next(service.due_plans.newest_first(time.time() - RECENT_SECONDS), None)
     except ObservationFailed as failure:
         # The policy of an earlier release's blue/green does not allow this.
         if not error_code(failure).startswith("AccessDenied"):

@@ -179,7 +179,7 @@ def _request(
         **_target(options.to, service, known),
         "approval": options.approval_at or bool(options.approval),
         "skipSnapshot": options.no_snapshot or None,
-        "asServed": True if service.settings.services else None,  # the others go back too
+        "asServed": True if service.node_by_node else None,  # sidecars and other services too
     }
     if options.now:
         target["deploymentConfig"] = service.blue_green.all_at_once

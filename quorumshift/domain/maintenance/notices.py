@@ -19,6 +19,10 @@ HEALTH, RETIREMENT = "aws.health", "AWS_ECS_TASK_PATCHING_RETIREMENT"
 """The source of the event, and its ``eventTypeCode``."""
 INSTANCE_CHANGED, DRAINING = "ECS Container Instance State Change", "DRAINING"
 """The ``detail-type`` of an instance's event, and the status of one that is drained."""
+NOTICES, MOST_NOTICES = "notices", 200
+"""The name of their journal, and how many it must keep."""
+KEPT_SECONDS = 60 * 86_400
+"""For so long a notice counts. AWS announces a retirement 14 days ahead at most."""
 _CLUSTER = re.compile(r"arn:[^/|]*:cluster/[^/|]*")
 _TASK_ID = re.compile(r"[0-9a-f]{32}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 

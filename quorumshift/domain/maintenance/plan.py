@@ -17,7 +17,9 @@ from quorumshift.domain.text import and_list
 
 DUE = "due"
 """How the name of an execution begins that replaces due nodes. Also a key of its request, and the
-log stream of the plans."""
+journal of the plans."""
+RECENT_SECONDS = 2 * EVERY_SECONDS
+"""For so long a plan counts. While a node is due, each periodic run stores a new one."""
 URGENT_SECONDS = 48 * 3600.0
 """So long before its deadline a node waits for no freeze or approval any more. Managed draining
 waits no longer than that (ECS Developer Guide, "Managed instance draining")."""
@@ -97,8 +99,8 @@ class DuePlan:
         return any(one.is_urgent(self.at) for one in self.nodes)
 
     def is_recent(self, now: float) -> bool:
-        """Whether it still counts. While a node is due, each periodic run stores a new plan."""
-        return now - self.at <= 2 * EVERY_SECONDS
+        """Whether it still counts."""
+        return now - self.at <= RECENT_SECONDS
 
     def is_too_late(self, node_seconds: float) -> bool:
         """Whether AWS may come first: time is short and only the operator can help, or the nodes

@@ -86,8 +86,21 @@ def first_command(code: str, execution: str, state: DeployState) -> Command:
     return _COMMANDS.get(code, STATUS)
 
 
-def ways_out(frozen: bool, *, twins: bool = False) -> str:
-    """Return how a hold ends. ``frozen``: only a freeze holds it. ``twins``: nodes run twice."""
+def ways_out(
+    frozen: bool, *, twins: bool = False, one_way: bool = False, gone: bool = False
+) -> str:
+    """Return how a hold ends. ``frozen``: only a freeze holds it. ``twins``: nodes run twice.
+    ``one_way``: the old version must not come back. ``gone``: its image cannot be pulled."""
+    if one_way and frozen:
+        return (
+            "wait, because it goes on when the freeze ends; or run `quorumshift resume "
+            "--override-freeze WHY` to go on now"
+        )
+    forward = "deploy a fixed version in your usual way, or run `quorumshift resume` to go on"
+    if one_way:
+        return f"go forward: {forward}"
+    if gone:
+        return f"{forward}. To go back, push that image again, and then run `quorumshift stop`"
     if twins:
         return (
             "run `quorumshift stop`, which sets 0/100 percent and rolls back. Then set "

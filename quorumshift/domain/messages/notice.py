@@ -124,6 +124,8 @@ def _started_node_by_node(state: DeployState) -> str:
         f"deployment is {then}."
     )
     final = " Once the last old voter has left, it cannot be undone."
+    if deployment.converts:
+        return f"{text} It goes one way: once a new node has started, it is held instead."
     return text + final * state.irreversible
 
 
@@ -213,6 +215,21 @@ def health_changed(service: str, text: str, *, well: bool) -> Notification:
         "" if well else " Read the log of the node that is down, and bring it back or replace it."
     )
     return compose(service, title, _about(), text + then, (STATUS, PLAN))
+
+
+def failed_late(service: str, deployment: str, text: str, *, final: bool) -> Notification:
+    """Report that a voter has failed just after its deployment. ``text``: what has happened.
+    ``final``: that deployment was irreversible."""
+    back = Command("quorumshift rollback", "go back to the version before; that node goes first")
+    then = "It was irreversible, so deploy a fixed version" if final else f"Run `{back.line}` now"
+    text = (
+        f"A voter has failed just after deployment {deployment}: {text} If the version is the "
+        f"cause, its other nodes will follow. {then}, unless you know of another cause."
+    )
+    commands = (STATUS,) if final else (back, STATUS)
+    return compose(
+        service, "a voter of the new version has failed", _about(deployment), text, commands
+    )
 
 
 def replacement_given_up(seen: ClusterObservation) -> str:

@@ -1,9 +1,9 @@
 """Decides what a poll must read again. An account's clusters share AWS's quotas.
 
-``GetLogEvents`` allows 25 calls a second, 10 in some regions, and that cannot be raised (CloudWatch
-Logs User Guide, "Quotas"). ``ListTasks`` and ``DescribeTasks`` share 20 (ECS API Reference,
-"Request throttling"). So an execution keeps its record and the ARNs of the tasks. What it has kept
-may only tell it to go on waiting: before it does anything, it reads again.
+``ListTasks`` and ``DescribeTasks`` share 20 calls a second (ECS API Reference, "Request
+throttling"). So an execution keeps the ARNs of the tasks. They may only tell it to go on waiting:
+before it does anything, it lists them again. It also keeps its record, and goes on with that while
+the table does not answer.
 """
 
 from __future__ import annotations
@@ -12,12 +12,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
 from quorumshift.domain.rolling.identity import Identity
-from quorumshift.domain.rolling.record import Record, Services
-from quorumshift.domain.rolling.services import primaries
+from quorumshift.domain.rolling.record import Record, Status
+from quorumshift.domain.rolling.services import Services
+from quorumshift.domain.rolling.state import State
 
 _KEPT_SECONDS = 120.0
-_READ_EVERY_SECONDS = 5.0
-"""A line of the log usually needs so long to become readable."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,12 +25,10 @@ class Cache:
 
     record: Record
     identity: Identity
-    read_at: float
-    """When the log was last asked."""
-    later: str = ""
-    """The id of a record that began after this one."""
-    primaries: tuple[str, ...] = ()
-    """ECS's primary deployments at that time."""
+    read_at: float = 0.0
+    """Before then the table is not asked, because it has not answered."""
+    unsaved: bool = False
+    """The table lacks the last changes of ``record``."""
     tasks: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """Service → the ARNs of its running and stopped tasks."""
     counts: Mapping[str, str] = field(default_factory=dict)
@@ -59,8 +56,11 @@ class Cache:
             listed_at=self.listed_at if self.unchanged(services, now) else now,
         )
 
-    def needs_log(self, services: Services, now: float, *, urgent: bool) -> bool:
-        """Whoever stops or supersedes a deployment also updates a service, so the log is read at
-        once then. ``urgent``: a step may follow, or an answer is awaited."""
-        turned = self.primaries not in ((), primaries(services))
-        return turned or now - self.read_at >= (_READ_EVERY_SECONDS if urgent else _KEPT_SECONDS)
+    def over(self, stored: State | None) -> State:
+        """Return the stored state with the changes that it lacks, unless somebody has ended the
+        deployment meanwhile. ``None``: the table cannot be read."""
+        if stored is None or stored.record is None:
+            return State.of(self.record)
+        ended = self.record.status is Status.RUNNING and stored.record.status is not Status.RUNNING
+        lacks = self.unsaved and stored.record.id == self.record.id and not ended
+        return replace(stored, record=self.record) if lacks else stored

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import Node
@@ -19,26 +18,24 @@ from quorumshift.domain.deployment.progress import (
     answers_that_count,
 )
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.domain.rolling import copies, drains, version
+from quorumshift.domain.rolling import baking, copies, drains, life, verdict
+from quorumshift.domain.rolling.events import Completed, Observed
 from quorumshift.domain.rolling.memory import (
     MOST_ITEMS,
     WAIT,
-    Bake,
     Limits,
     Observation,
     Poll,
-    Trouble,
 )
-from quorumshift.domain.rolling.nodes import Move, health_text, may_lead_first, next_move
+from quorumshift.domain.rolling.nodes import Move, health_text, next_move
 from quorumshift.domain.rolling.record import LAG_SECONDS, Record, Status
 from quorumshift.domain.rolling.rules import Gate, Phase, Rule
 from quorumshift.domain.rolling.services import unsettled
+from quorumshift.domain.rolling.state import State
 from quorumshift.domain.text import and_list
 
-_TRANSFER_SECONDS = 30.0
-"""How long the bake tries to make its node the leader. Some servers cannot choose the next one."""
 _SHOWS_SECONDS = 5.0
-"""How long ECS and the evidence log usually need to show a change."""
+"""How long ECS usually needs to show a change."""
 _PHASES = {Rule.APPROVAL: Phase.WAITING_FOR_APPROVAL, Rule.FREEZE: Phase.FROZEN}
 _ENDS = {
     Status.SUCCEEDED: Phase.DEPLOYED,
@@ -55,7 +52,7 @@ class Decision:
 
     poll: Poll
     """Its ``meaning`` says whether the execution goes on."""
-    record: Record | None
+    state: State
     """To be saved if it differs from the observed one."""
     move: Move
     check: Node | None = None
@@ -64,12 +61,15 @@ class Decision:
     """An approval to ask for."""
     rolls_back: bool = False
     """Services have got the bad version since the rollback began, and must go back too."""
+    unpins: tuple[str, ...] = ()
+    """The services that must get their revision with its tags, and not our pinned copy."""
 
     def only_waits(self, seen: Observation) -> bool:
         """Whether nothing is to be done, stored or ended."""
-        acts = self.move.step or self.move.compare or self.check or self.ask or self.rolls_back
+        deploys = self.rolls_back or self.unpins
+        acts = self.move.step or self.move.compare or self.check or self.ask or deploys
         goes_on = self.poll.meaning == WAIT and not self.poll.memory.fault
-        return goes_on and not acts and self.record == seen.record
+        return goes_on and not acts and self.state == seen.state
 
 
 def decide(seen: Observation, last: Poll, limits: Limits) -> Decision:
@@ -84,6 +84,10 @@ class _Decider:
     def __init__(self, seen: Observation, last: Poll, limits: Limits) -> None:
         self.seen, self.limits, self.now = seen, limits, seen.at
         self.gap = max(0.0, seen.at - last.at)
+        self.state = seen.state
+        self.situation = life.Situation(
+            seen.services, seen.at, not limits.managed, limits.roll_back_others, limits.one_way
+        )
         self.check: Node | None = None
         self.ask: Pause | None = None
         self.poll = replace(
@@ -93,9 +97,10 @@ class _Decider:
             cluster=seen.facts.observation,
             verdict=seen.facts.verdict,
             health=health_text(seen.facts, seen.tasks),
+            healthy=tuple(str(node.task) for node in seen.facts.health.healthy),
             unseen="",
             meaning=WAIT,
-            memory=version.remember_cluster(last, seen),
+            memory=verdict.remember_cluster(last, seen),
         )
 
     def decide(self) -> Decision:
@@ -105,10 +110,12 @@ class _Decider:
             mixed = bool(unsettled(seen.services) or self.poll.memory.left)
             unfinished = record if record and mixed and not record.is_finished else None
             move = self._move(unfinished, self._gate_without_execution(unfinished, mixed=mixed))
-            return Decision(self.poll, record, move)
+            return Decision(self.poll, self.state, move)
         record = self._follow(record)
         if record.status not in self._going_on():
             return self._end(record, assess=True)
+        if pinned := tuple(one.name for one in seen.services if self.state.asks_for_tag(one)):
+            return self._unpinning(pinned)
         self._judge(record)
         gate = self._gate(record)
         move = self._move(record, gate)
@@ -117,17 +124,20 @@ class _Decider:
         # cannot happen in an unsupported cluster, and twins serve clients for as long as we wait.
         stuck = seen.facts.observation.unsupported and move.step is None
         if memory.fault and (move.at_rest or stuck or self.now - memory.fault_at >= LAG_SECONDS):
-            return Decision(replace(self.poll, meaning=memory.fault), record, Move(move.reason))
+            return Decision(replace(self.poll, meaning=memory.fault), self.state, Move(move.reason))
         if self._finds_stragglers(record):
             self._remember(rolled_back_at=self.now, progress_at=self.now)
-            return Decision(self.poll, record, Move(move.reason), rolls_back=True)
+            return Decision(self.poll, self.state, Move(move.reason), rolls_back=True)
         if gate is None and move.whole and self._is_complete(record):
             if waits := self._last_comparison():
                 self.poll = replace(self.poll, waits_for=waits.reason, rule=waits.rule)
-                return Decision(self.poll, record, waits)
-            done = Status.ROLLED_BACK if self.poll.is_rollback else Status.SUCCEEDED
-            return self._end(replace(record, status=done), assess=False)
-        return Decision(self.poll, record, move, self.check, self.ask)
+                return Decision(self.poll, self.state, waits)
+            return self._end(self._after(Completed(record.id), record), assess=False)
+        return Decision(self.poll, self.state, move, self.check, self.ask)
+
+    def _after(self, event: Observed | Completed, record: Record) -> Record:
+        self.state = life.advance(self.state, event, self.situation).state
+        return self.state.record or record
 
     def _remember(self, **what: object) -> None:
         self.poll = replace(self.poll, memory=replace(self.poll.memory, **what))
@@ -142,32 +152,54 @@ class _Decider:
     def _follow(self, record: Record) -> Record:
         seen, poll = self.seen, self.poll
         if seen.later:
-            record = record.superseded(seen.later)
+            record = replace(record, status=Status.SUPERSEDED, message=seen.later)
         elif record.status in self._going_on():
-            record = record.following(seen.services, poll.memory.targets, self.now)
+            record = self._after(Observed(record.id, poll.memory.targets), record)
         if poll.is_rollback:
+            self._count_failures_of_rollback(record)
             return record
         primaries = {one.name: one.primary.id for one in seen.services}
         shown = {name: one for name, one in record.targets.items() if primaries[name] == one.id}
         self._remember(targets={**poll.memory.targets, **shown})
-        found = (one for name in version.updated(seen, record) for one in seen.failures[name])
+        new = (
+            (one, record.targets[one.name]) for one in seen.services if one.name in record.targets
+        )
+        found = (task for one, target in new for task in one.failures(target.id))
         failures = {one.task: one for one in (*poll.failures, *found)}
         counted = [one for one in failures.values() if one.task not in record.excused]
         self.poll = replace(
             self.poll,
             failures=tuple(counted[-MOST_ITEMS:]),
             alarms=tuple(one for one in seen.alarms if one.name not in record.excused),
-            # Those of the last poll count too, because the evidence lags.
             checks=answers_that_count((*poll.checks, *seen.checks)),
         )
         return record
 
+    def _count_failures_of_rollback(self, record: Record) -> None:
+        """A deployment that ECS makes primary again brings its earlier failures along."""
+        services, before = self.seen.services, self.poll.memory.failed_before
+        if before is None:
+            before = tuple(task.arn for one in services for task in one.tasks if task.failure)
+            self._remember(failed_before=before)
+        back = (one for one in services if record.is_back(one) and one.primary.id not in record.bad)
+        found = (task for one in back for task in one.failures(one.primary.id))
+        failures = {
+            one.task: one for one in (*self.poll.failures, *found) if one.task not in before
+        }
+        self.poll = replace(self.poll, failures=tuple(failures.values())[-MOST_ITEMS:])
+
+    def _unpinning(self, names: tuple[str, ...]) -> Decision:
+        shown = self.poll.memory.targets
+        self._remember(targets={name: one for name, one in shown.items() if name not in names})
+        why = f"{and_list(names)} must get the image that the tag names now."
+        return Decision(replace(self.poll, waits_for=why), self.state, Move(why), unpins=names)
+
     def _judge(self, record: Record) -> None:
         if not self.poll.is_rollback:
-            memory = version.remember_version(self.poll.memory, self.seen, record, self.gap)
+            memory = verdict.remember_version(self.poll.memory, self.seen, record, self.gap)
             self.poll = replace(self.poll, memory=memory)
         if not self.poll.memory.fault:
-            fault = version.find_fault(self.poll, self.seen, record, self.limits)
+            fault = verdict.find_fault(self.poll, self.seen, record, self.limits)
             self._remember(fault=fault, fault_at=self.now)
 
     # The rules that hold back all nodes
@@ -186,14 +218,14 @@ class _Decider:
         if memory.fault:
             return Gate(Rule.BAD_VERSION, memory.fault.cause)
         if self.poll.is_rollback:
-            return self._stabilising()
+            return self._stabilising() or self._distrusting()
         if record.targets.keys() - memory.targets.keys():
             return Gate(Rule.NOT_FOLLOWED, "ECS does not show the deployment yet.")
-        new = version.new_nodes(self.seen, record, memory)
+        new = verdict.new_nodes(self.seen, record, memory)
         healthy = [node for node in new if node in self.seen.facts.health.healthy]
         if gate := self._stabilising() or self._checking(healthy):
             return gate
-        gate = self._baking(self._proving(record))
+        gate = self._baking(record) or (self._distrusting() if record.restores else None)
         if gate is None and memory.left:
             gate = self._approval(record) or self._freeze(record)
         if gate:  # these count against no node's time
@@ -210,43 +242,27 @@ class _Decider:
         self.check = next((node for node in new if node.task not in self.poll.memory.checked), None)
         return Gate(Rule.CHECKS, f"{self.check.address} is being checked.") if self.check else None
 
-    def _proving(self, record: Record) -> Sequence[Node]:
-        """The new nodes, as long as their version must still bake."""
-        seen, memory = self.seen, self.poll.memory
-        bake = memory.bake
-        proven = bake and bake.done and not any(bake.task in one.outdated for one in seen.tasks)
+    def _proving(self, record: Record) -> list[Node]:
+        """The new nodes whose version must still bake."""
         followed = self.poll.deployment.id and not self.poll.is_rollback
-        if proven or not (followed and record.bakes and self.limits.bake_seconds):
-            return ()
-        return version.of_another_revision(seen, record, version.new_nodes(seen, record, memory))
+        bakes = followed and self.limits.bake_seconds
+        return baking.unproven(self.seen, record, self.poll.memory) if bakes else []
 
-    def _baking(self, new: Sequence[Node]) -> Gate | None:
-        """If AWS stops the node that bakes, the next new voter begins anew."""
-        bake, facts = self.poll.memory.bake, self.seen.facts
-        healthy = [node for node in new if node in facts.health.healthy]
-        runs = next((node for node in new if bake and node.task == bake.task), None)
-        if not (node := runs or next(iter(healthy), None)):
-            return None
-        bake = self._after_setback(bake, node) if bake and runs else Bake(str(node.task), self.now)
-        term = facts.health.term if node is facts.health.leader else bake.term
-        done = node in healthy and self.now - bake.since >= self.limits.bake_seconds
-        self._remember(bake=replace(bake, term=term, done=done))
-        if done:
-            return None
-        moves = may_lead_first(facts) and term is None and self.now - bake.since < _TRANSFER_SECONDS
-        why = f"{node.address} must {facts.observation.verb} for {self.limits.bake_seconds} s"
-        return Gate(Rule.BAKING, f"{why} to prove its version.", node.address if moves else "")
+    def _baking(self, record: Record) -> Gate | None:
+        seconds = self.limits.bake_seconds
+        memory, gate = baking.baked(
+            self.seen, record, self.poll.memory, self._proving(record), seconds
+        )
+        self.poll = replace(self.poll, memory=memory)
+        return gate
 
-    def _after_setback(self, bake: Bake, node: Node) -> Bake:
-        """The bake begins again if its node has lost the leadership, or was unhealthy. A single
-        observation may only be a late reply."""
-        health, troubles = self.seen.facts.health, dict(self.poll.memory.troubles)
-        deposed = bake.term is not None and (health.leader, health.term) != (node, bake.term)
-        trouble = troubles.pop(bake.task, Trouble())
-        if node not in health.healthy or not (deposed or trouble.observations > 1):
-            return bake
-        self._remember(troubles=troubles)
-        return Bake(bake.task, self.now, setbacks=bake.setbacks + 1)
+    def _distrusting(self) -> Gate | None:
+        """If a node of the way back has failed, its successor bakes before another one begins."""
+        memory, seconds = self.poll.memory, self.limits.bake_seconds
+        if not (self.poll.failures and memory.left) or self.now - memory.steady_since >= seconds:
+            return None
+        why = f"A node of the rollback has failed, so all must stay healthy for {seconds} s."
+        return Gate(Rule.BAKING, why)
 
     def _approval(self, record: Record) -> Gate | None:
         """The first pause is before the first node, and the second one after it."""
@@ -254,12 +270,13 @@ class _Decider:
             approval = approval_of(self.poll.checks, pause)
             approved = approval.answer and approval.answer.passed
             if pause.name in record.mark.approve and not approved:
-                self.ask = None if approval.question else pause
+                asked = approval.question and pause.name in self.poll.memory.notified
+                self.ask = None if asked else pause
                 return Gate(Rule.APPROVAL, f"It waits for `quorumshift approve` {place_of(pause)}.")
         return None
 
     def _freeze(self, record: Record) -> Gate | None:
-        return Gate(Rule.FREEZE, self.seen.frozen) if version.is_frozen(self.seen, record) else None
+        return Gate(Rule.FREEZE, self.seen.frozen) if verdict.is_frozen(self.seen, record) else None
 
     # The nodes, and the end
 
@@ -267,7 +284,8 @@ class _Decider:
         seen, poll = self.seen, self.poll
         each = seen.tasks
         if record:
-            known = record.rolling_back() if poll.memory.fault and not poll.is_rollback else record
+            condemned = poll.memory.fault and not poll.is_rollback
+            known = life.rolling_back(record) if condemned else record
             each = known.marking(each, seen.services)
         compared = poll.memory.copies
         odd = compared.odd if compared else ()
@@ -338,7 +356,7 @@ class _Decider:
             not record.foreign or limits.roll_back_others or record.ended_by is EndedBy.REQUEST
         )
         late = [one for one in self.seen.services if not record.is_back(one)]
-        if not (poll.is_rollback and allowed and late):
+        if not (record.status is Status.ROLLING_BACK and allowed and late):
             return False
         since = max(poll.memory.began, poll.memory.rolled_back_at, *(s.primary.at for s in late))
         twins = not limits.managed and any(one.runs_twice for one in late)
@@ -355,7 +373,7 @@ class _Decider:
         if stuck := [one.name for one in each if one.outdated or one.name in kept]:
             if self.now - poll.memory.progress_at >= LAG_SECONDS:
                 cause = f"ECS has not rolled back {', '.join(stuck)}"
-                self.poll = replace(poll, meaning=version.fault(version.HELD, cause))
+                self.poll = replace(poll, meaning=verdict.fault(verdict.HELD, cause))
             return False
         if unsettled(seen.services):
             self.poll = replace(poll, waits_for="ECS is stopping the last old tasks.")
@@ -372,9 +390,7 @@ class _Decider:
         meaning = DeploymentAssessment(DeploymentDecision.SUCCEEDED)
         if assess:
             meaning = assess_deployment(poll, self.seen.facts.policy)
-        # A record that is superseded by a later one is not written again.
-        saved = self.seen.record if self.seen.later else record
-        return Decision(replace(poll, meaning=meaning), saved, Move(""))
+        return Decision(replace(poll, meaning=meaning), self.state, Move(""))
 
 
 def place_of(pause: Pause) -> str:

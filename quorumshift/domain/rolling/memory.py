@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from quorumshift.domain.data import from_json
+from quorumshift.domain.data import from_json, table
 from quorumshift.domain.deployment.poll import (
     DeploymentAssessment,
     DeploymentDecision,
@@ -17,7 +17,6 @@ from quorumshift.domain.deployment.progress import (
     Deployment,
     HookResult,
     Progress,
-    TaskFailure,
 )
 from quorumshift.domain.handover.facts import Facts
 from quorumshift.domain.handover.steps import StepKind
@@ -26,9 +25,13 @@ from quorumshift.domain.rolling.copies import Compared
 from quorumshift.domain.rolling.record import Record
 from quorumshift.domain.rolling.rules import DueNode, Phase, Rule
 from quorumshift.domain.rolling.services import ServiceState, ServiceTasks, Target
+from quorumshift.domain.rolling.state import State
+from quorumshift.domain.rolling.versions import OneWay
 
 MOST_ITEMS = 100
 """How many steps and failed tasks an execution keeps."""
+_RESULTS = ("stop", "observation", "deployment")
+"""Where the states leave a cache, the last one first."""
 WAIT = DeploymentAssessment(DeploymentDecision.WAIT)
 
 
@@ -45,6 +48,7 @@ class Limits:
     """Whether the server kind can compare its members' copies."""
     requests: frozenset[StepKind] = frozenset()
     """See ``drains``."""
+    one_way: OneWay | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,18 +59,21 @@ class Observation:
     services: tuple[ServiceState, ...]
     tasks: tuple[ServiceTasks, ...]
     """Of each service."""
-    record: Record | None
-    """That of the execution which asks. Without an execution, the newest."""
+    state: State
+    """With the record of the execution which asks. Without an execution, with the newest."""
     missing: tuple[str, ...] = ()
     """The configured services that are gone."""
     later: str = ""
     """The id of a record that began after the execution's."""
-    failures: Mapping[str, tuple[TaskFailure, ...]] = field(default_factory=dict)
-    """Service → the new tasks that have failed."""
     alarms: tuple[Alarm, ...] = ()
     checks: tuple[HookResult, ...] = ()
     frozen: str = ""
     """Why nothing new is deployed now."""
+
+    @property
+    def record(self) -> Record | None:
+        """That of ``state``."""
+        return self.state.record
 
     @property
     def at(self) -> float:
@@ -131,6 +138,10 @@ class Memory:
     voted: Mapping[str, float] = field(default_factory=dict)
     """Task → when it was first seen as a healthy voter."""
     bake: Bake | None = None
+    baked: tuple[str, ...] = ()
+    """What the finished bakes have proven; see ``baking``."""
+    failed_before: tuple[str, ...] | None = None
+    """The tasks that had failed when the rollback began."""
     troubles: Mapping[str, Trouble] = field(default_factory=dict)
     """By task."""
     leader: str = ""
@@ -161,6 +172,8 @@ class Poll(NodeByNodeObservation):
     """In the order of their turns."""
     health: str = ""
     """How many voters are healthy, and which are down, as sentences."""
+    healthy: tuple[str, ...] | None = None
+    """The tasks of the healthy voters."""
     cache: Cache | None = None
 
     @classmethod
@@ -190,3 +203,9 @@ class Poll(NodeByNodeObservation):
     def is_rollback(self) -> bool:
         """Whether it follows the way back."""
         return self.phase is Phase.ROLLING_BACK
+
+
+def last_cache(data: Mapping[str, Any]) -> Cache | None:
+    """Return the newest cache in an execution's data."""
+    results = (table(table(data, "rollback"), "poll"), *(table(data, key) for key in _RESULTS))
+    return next((from_json(Cache, one["cache"]) for one in results if one.get("cache")), None)

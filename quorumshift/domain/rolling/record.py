@@ -1,7 +1,7 @@
-"""The stored record of a rolling deployment, and how it follows what ECS does.
+"""The stored record of a rolling deployment, and what it says about ECS's services.
 
 A deployment of ours covers the deployments of all services, and belongs to one execution. The
-services decide what is under way, and the record only who may act on it.
+services decide what is under way, and the record only who may act on it. ``life`` changes it.
 """
 
 from __future__ import annotations
@@ -12,20 +12,22 @@ from enum import StrEnum
 
 from quorumshift.domain.deployment.marks import Mark, mark_for
 from quorumshift.domain.deployment.progress import Deployment, EndedBy, Progress
+from quorumshift.domain.messages.failure import ways_out
 from quorumshift.domain.rolling.rules import Due
 from quorumshift.domain.rolling.services import (
+    Services,
     ServiceState,
     ServiceTasks,
     Target,
     primaries,
     unsettled,
 )
+from quorumshift.domain.rolling.versions import Version, Versions
 
 BACK = "-rollback"
 """What the id of a rollback adds to that of its deployment."""
 LAG_SECONDS = 60.0
 """How long ECS may show the state from before a change."""
-Services = Sequence[ServiceState]
 
 
 class Status(StrEnum):
@@ -47,7 +49,7 @@ class Record:
     mark: Mark
     began: float
     before: Mapping[str, str]
-    """ARN of the revision to roll back to."""
+    """ARN of the revision to roll back to. Releases up to 0.3.0 have no ``versions``."""
     targets: Mapping[str, Target] = field(default_factory=dict)
     """ECS's deployments that belong to it."""
     foreign: bool = False
@@ -67,7 +69,7 @@ class Record:
     frozen: bool = False
     """It is held only until the freeze ends."""
     bakes: bool = False
-    """Its version must prove itself on one node."""
+    """Its first node bakes even in the version from before: a secret may have changed."""
     resumed: bool = False
     """The operator has ended a hold with it, whatever is wrong now."""
     unfit: str = ""
@@ -78,12 +80,22 @@ class Record:
     """The one service that it deploys again, if that is all it does."""
     due: Mapping[str, Due] = field(default_factory=dict)
     """Task → why AWS is going to stop it, if the guard has started it for that."""
-
-    @property
-    def has_way_back(self) -> bool:
-        """Whether a rollback helps. What ignores the alarms at the operator's request goes back
-        already, and has nothing better behind it."""
-        return not self.ungated or bool(self.due)
+    versions: Versions = field(default_factory=dict)
+    """The good version, to which a rollback returns."""
+    earlier: tuple[str, ...] = ()
+    """The keys of the versions that were good before that one."""
+    tried: Versions = field(default_factory=dict)
+    """What its targets run, as far as that has shown."""
+    back: Mapping[str, Target] = field(default_factory=dict)
+    """ECS's deployments that belong to its rollback."""
+    irreversible: bool = False
+    """The request or the configuration says so of any change. ``mark`` says it of this one."""
+    converted: str = ""
+    """The service whose volume a one-way version has opened first."""
+    image_gone: bool = False
+    """It is held because the registry has lost an image of the good version."""
+    after: str = ""
+    """The id of the record before it."""
 
     @property
     def is_open(self) -> bool:
@@ -115,92 +127,84 @@ class Record:
         mixed = unsettled(services) or len({self.is_back(one) for one in services}) > 1
         return self.holds(services) and bool(mixed)
 
+    def ways_out(self, *, twins: bool = False) -> str:
+        """Return how its hold ends. ``twins``: nodes run twice."""
+        one_way = bool(self.converted)
+        return ways_out(self.frozen, twins=twins, one_way=one_way, gone=self.image_gone)
+
+    # Versions
+
+    def good(self, service: str) -> Version:
+        """The version to which a service goes back."""
+        return self.versions.get(service) or Version(self.before.get(service, ""))
+
     def is_back(self, service: ServiceState) -> bool:
-        """Whether a service heads for the revision from before."""
-        return service.primary.revision == self.before.get(service.name)
+        """Whether a service heads for the good version. Before a task has pulled a tag, that is
+        believed only if the tag has no reason to have moved, or the deployment is ours."""
+        good, ours = self.good(service.name), self.back.get(service.name)
+        running = (one.version for one in service.current if one.wanted)
+        if any(map(good.differs, (service.version, *running))):
+            return False
+        if good.is_same(service.version) or (ours and ours.id == service.primary.id):
+            return True
+        return not self._tag_may_have_moved(good)
+
+    def _tag_may_have_moved(self, good: Version) -> bool:
+        """Whether the new version uses a tag of the good one, and has not shown the same digest."""
+        for image in good.images:
+            images = (one for version in self.tried.values() for one in version.images)
+            pulled = {one.digest for one in images if one.name == image.name}
+            if pulled and pulled - {""} != {image.digest}:
+                return True
+        return False
+
+    def is_proven(self, service: str, version: Version) -> bool:
+        """Whether this version of a service has been good."""
+        return self.good(service).is_same(version) or version.key in self.earlier
+
+    def is_earlier(self, version: Version) -> bool:
+        """Whether it is a version from before the good one, or its revision reads like that."""
+        return version.key in self.earlier or version.key_of_names in self.earlier
+
+    def reverts(self, services: Services) -> bool:
+        """Whether it leads from the good version back to an earlier one."""
+        changed = [one for one in services if not self.is_back(one)]
+        shown = [one for one in changed if self.good(one.name).differs(one.version)]
+        return bool(shown) and all(self.is_earlier(one.version) for one in shown)
+
+    def has_way_back(self, services: Services) -> bool:
+        """Whether a rollback helps. What goes back already has nothing better behind it."""
+        if self.restores:
+            return not all(map(self.is_back, services))
+        return bool(self.due) or not (self.ungated or self.reverts(services))
+
+    def is_final(self, services: Services) -> bool:
+        """Whether it is irreversible, and no task of the good version is left."""
+        tasks = [(one.name, task) for one in services for task in one.tasks if task.wanted]
+        old = any(not self.good(name).differs(task.version) for name, task in tasks)
+        return self.mark.irreversible and not (old if tasks else unsettled(services))
 
     def marking(self, each: Sequence[ServiceTasks], services: Services) -> tuple[ServiceTasks, ...]:
         """Add to the tasks of each service what this record knows of their versions. Once a
-        version is known as bad, only the revisions from before it get votes."""
+        version is known as bad, only the good one gets votes."""
         only_back = self.status is Status.ROLLING_BACK or {*self.bad} & {*primaries(services)}
-        suspects = self.suspects
         return tuple(
             replace(
                 tasks,
                 may_retire=one.primary.id not in self.bad and (not only_back or self.is_back(one)),
-                unproven=frozenset(t for t in tasks.outdated if tasks.started_by[t] in suspects),
+                unproven=tasks.outdated & self._suspect_tasks(one),
                 due=self.due,
             )
             for tasks, one in zip(each, services, strict=True)
         )
 
-    def following(self, services: Services, shown: Mapping[str, Target], now: float) -> Record:
-        """Return the record after what ECS has done meanwhile: it takes in services that were
-        updated late, and notices a rollback or a second deployment. ``shown``: the targets that
-        were seen as primary before."""
-        if self.status is Status.ROLLING_BACK and (later := self._superseding(services)):
-            return self.superseded(later.name)
-        if self.status is not Status.RUNNING:
-            return self
-        late = {name: one for name, one in unsettled(services).items() if one.id not in self.bad}
-        if self.foreign and late and not self.targets:  # it was started for other deployments
-            return self.superseded(late[min(late)].name)
-        if self.restarts and (others := late.keys() - {self.restarts}):
-            return self.superseded(late[min(others)].name)  # no alarm or bake would guard them here
-        record = replace(self, targets={**late, **self.targets, **shown})
-        for service in services:
-            target = record.targets.get(service.name)
-            if target is None or service.primary.id == target.id:
-                continue
-            if (
-                service.name in shown
-                or service.has_known(target)
-                or now - self.began >= LAG_SECONDS
-            ):
-                return record._overtaken(service, target)
-        return record
-
-    def _overtaken(self, service: ServiceState, target: Target) -> Record:
-        """The record after a service has got another primary deployment than ``target``."""
-        primary, before = service.primary, self.before[service.name]
-        failed = service.why_failed(target.id)
-        undone = primary.revision == before and (target.revision != before or failed)
-        if not (undone or primary.at < target.at):  # only ECS makes an older one primary again
-            return self.superseded(primary.name)
-        why = f"the service {service.name} was rolled back: {failed or 'by ECS or its owner'}"
-        return replace(self, ended_by=EndedBy.ENGINE, message=why).rolling_back()
-
-    def _superseding(self, services: Services) -> Target | None:
-        """A deployment of a third revision that somebody has started during the rollback."""
-        for one in services:
-            target, primary = self.targets.get(one.name), one.primary
-            later = target and primary.at > target.at and primary.revision != target.revision
-            if later and not self.is_back(one):
-                return primary
-        return None
-
-    def superseded(self, by: str) -> Record:
-        """Return the record after a later deployment has taken over."""
-        return replace(self, status=Status.SUPERSEDED, message=by)
-
-    def rolling_back(self) -> Record:
-        """Return the record by which only the revisions from before get another node."""
-        bad = dict.fromkeys((*self.bad, *(one.id for one in self.targets.values())))
-        return replace(self, status=Status.ROLLING_BACK, bad=tuple(bad))
-
-    def held(self, services: Services, why: str, *, frozen: bool = False) -> Record:
-        """Return the record by which no further node is replaced."""
-        own = {one.id for one in self.targets.values() if not self.restores}
-        bad = (one.primary.id for one in services if one.primary.id in own or not self.is_back(one))
-        moving = {one.id for one in unsettled(services).values()}
-        return replace(
-            self,
-            status=Status.HELD,
-            message=why,
-            held_at=primaries(services),
-            bad=tuple(sorted({*self.bad, *(() if frozen else bad)} & moving)),
-            frozen=frozen,
-        )
+    def _suspect_tasks(self, service: ServiceState) -> set[str]:
+        good, suspects = self.good(service.name), self.suspects
+        return {
+            task.arn
+            for task in service.tasks
+            if task.version.deployment in suspects or good.differs(task.version)
+        }
 
     def deployment(self) -> Deployment:
         """In the words that all engines share."""

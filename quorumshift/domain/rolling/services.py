@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any
 
+from quorumshift.domain.deployment.progress import TaskFailure
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.rolling.rules import Due
+from quorumshift.domain.rolling.versions import Version
+from quorumshift.domain.text import and_list
 
 UNFOLLOWED = "ecs-svc-"
 """How the id of a deployment begins while no execution follows it."""
@@ -30,10 +34,33 @@ class Target:
 
 
 @dataclass(frozen=True, slots=True)
+class RanTask:
+    """A task that runs, or that ECS still remembers."""
+
+    arn: str
+    version: Version
+    """It names the task's deployment."""
+    address: str = ""
+    wanted: bool = True
+    """It was not told to stop."""
+    started: bool = True
+    """A container of it has run."""
+    healthy: bool = True
+    """It runs, and no health check of ECS fails."""
+    failure: TaskFailure | None = None
+    """Why it has stopped, if nobody wanted that."""
+
+
+@dataclass(frozen=True, slots=True)
 class ServiceState:
-    """One service, as DescribeServices returns it."""
+    """One service, as DescribeServices returns it. The other fields are empty until its tasks
+    were read."""
 
     described: Mapping[str, Any]
+    tasks: tuple[RanTask, ...] = ()
+    """Oldest first."""
+    planned: Version | None = None
+    """What the primary deployment's revision says of its version."""
 
     @property
     def name(self) -> str:
@@ -52,6 +79,35 @@ class ServiceState:
         )
 
     @property
+    def current(self) -> tuple[RanTask, ...]:
+        """The tasks of the primary deployment, also those that have stopped."""
+        primary = self.primary.id
+        return tuple(one for one in self.tasks if one.version.deployment == primary)
+
+    @property
+    def version(self) -> Version:
+        """What ECS heads for: the version of the primary deployment's newest task."""
+        if started := [one for one in self.current if one.started]:
+            return ([one for one in started if one.wanted] or started)[-1].version
+        primary = self.primary
+        return replace(self.planned or Version(primary.revision), deployment=primary.id)
+
+    def failures(self, deployment: str) -> tuple[TaskFailure, ...]:
+        """The tasks of one deployment that have failed."""
+        its = (one for one in self.tasks if one.version.deployment == deployment)
+        return tuple(one.failure for one in its if one.failure)
+
+    @property
+    def fallback(self) -> Version | None:
+        """What ECS's own rollback would return to, if that still has a task."""
+        done = [one for one in self._deployments if one.get("rolloutState") == "COMPLETED"]
+        last = max(map(_target, done), key=lambda target: target.at, default=None)
+        if last is None or last == self.primary:
+            return None
+        its = (one for one in self.tasks if one.wanted and one.version.deployment == last.id)
+        return next((one.version for one in its if one.started), None)
+
+    @property
     def replaced(self) -> tuple[Target, ...]:
         """The other deployments that still have tasks, oldest first."""
         found = (
@@ -68,12 +124,6 @@ class ServiceState:
         that ECS has not given up. In ECS's own rollback that is the primary one."""
         sound = (one for one in self.replaced if not self.why_failed(one.id))
         return min((*sound, self.primary), key=lambda target: target.at).revision
-
-    @property
-    def goes_back(self) -> bool:
-        """Whether ECS replaces a later revision by the one that served."""
-        revision = self.primary.revision
-        return revision == self.serving and any(one.revision != revision for one in self.replaced)
 
     @property
     def runs_twice(self) -> bool:
@@ -127,14 +177,36 @@ def _target(deployment: Mapping[str, Any]) -> Target:
     return Target(str(deployment["id"]), str(deployment["taskDefinition"]), created)
 
 
-def primaries(services: Sequence[ServiceState]) -> tuple[str, ...]:
+Services = Sequence[ServiceState]
+
+
+def primaries(services: Services) -> tuple[str, ...]:
     """The ids of the deployments that ECS heads for."""
     return tuple(one.primary.id for one in services)
 
 
-def unsettled(services: Sequence[ServiceState]) -> dict[str, Target]:
+def unsettled(services: Services) -> dict[str, Target]:
     """Service → its primary deployment, if another one still has tasks."""
     return {one.name: one.primary for one in services if one.replaced}
+
+
+def serving(services: Services, healthy: Collection[str] | None) -> list[Version]:
+    """Return the version of each task that serves. ``healthy``: the tasks of the healthy nodes;
+    ``None``: only ECS was asked."""
+    tasks = (task for one in services for task in one.tasks if task.wanted and task.healthy)
+    return [task.version for task in tasks if healthy is None or task.arn in healthy]
+
+
+def running_text(services: Services, healthy: Collection[str] | None) -> str:
+    """Say which versions are :func:`serving`. A revision that names a tag gets its digest."""
+
+    def name(version: Version) -> str:
+        revision, digest = version.revision.rpartition("/")[2], version.digest_of_tag
+        return f"{revision} at {digest[:19]}" if digest else revision
+
+    each = sorted(Counter(map(name, serving(services, healthy))).items())
+    counted = [f"{version} ({n} task{'s' * (n != 1)})" for version, n in each]
+    return f"Now running: {and_list(counted)}" if each else "No healthy task runs"
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,9 +225,7 @@ class ServiceTasks:
     may_retire: bool = True
     """Whether its current tasks may take votes. Not if their version is known as bad."""
     unproven: frozenset[str] = frozenset()
-    """The outdated tasks of a deployment that never finished."""
-    started_by: Mapping[str, str] = field(default_factory=dict)
-    """Task → id of its deployment."""
+    """The outdated tasks whose version was never good, or has failed since."""
     due: Mapping[str, Due] = field(default_factory=dict)
     """Task → why AWS is going to stop it, if the deployment was started for that."""
 

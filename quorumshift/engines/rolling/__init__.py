@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from types import MappingProxyType
 from typing import TYPE_CHECKING, cast
 
@@ -10,14 +11,20 @@ from quorumshift.engines.base import Context, Engine
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
+    from quorumshift.domain.rolling.record import Record
     from quorumshift.engines.rolling.commands import FleetReader
     from quorumshift.engines.rolling.fleet import Fleet
     from quorumshift.engines.rolling.records import RollingDeployments
+    from quorumshift.engines.rolling.store import Store
     from quorumshift.function_specs import EngineFunctions
     from quorumshift.ports.deployments import AlarmReader
     from quorumshift.ports.raft import RaftControl
     from quorumshift.ports.tasks import TaskDiscovery
     from quorumshift.usecases.stopping import DeploymentStopper
+
+_WAIT_SECONDS = 5
+"""For an answer of the table, the log or ECR. A rollback goes on without them, and must have the
+time left for that."""
 
 
 class Rolling(Engine):
@@ -72,6 +79,7 @@ class Rolling(Engine):
         )
 
     def deployments(self, context: Context, tasks: TaskDiscovery) -> RollingDeployments:
+        from quorumshift.engines.rolling.images import Pinner
         from quorumshift.engines.rolling.records import RollingDeployments
 
         def definitions(revision: str) -> EcsTaskDefinitions:
@@ -86,8 +94,31 @@ class Rolling(Engine):
                 aliases=settings.other_containers,
             )
 
-        settings, logs = context.settings, context.client("logs")
-        return RollingDeployments(settings, cast("Fleet", tasks), logs, definitions, context.clock)
+        def last_resort() -> Record | None:
+            if not context.executions:
+                return None
+            from quorumshift.engines.rolling.commands import record_in_executions
+
+            return record_in_executions(context.executions())
+
+        settings, fleet = context.settings, cast("Fleet", tasks)
+        pinner = Pinner(context.client("ecr", _WAIT_SECONDS), definitions)
+        store = self.storage(context)
+        return RollingDeployments(settings, fleet, store, pinner, context.clock, cache(last_resort))
+
+    def storage(self, context: Context) -> Store:
+        from quorumshift.adapters.aws.table import DynamoTable
+        from quorumshift.config.settings import guard_table
+        from quorumshift.engines.rolling.store import Store
+
+        settings = context.settings
+        return Store(
+            DynamoTable(context.client("dynamodb", _WAIT_SECONDS), guard_table(settings.service)),
+            context.client("logs", _WAIT_SECONDS),
+            settings.evidence_group,
+            context.clock,
+            may_lack_table=context.executions is not None,
+        )
 
     def alarms(self, context: Context) -> AlarmReader:
         from quorumshift.engines.rolling.fleet import NamedAlarms

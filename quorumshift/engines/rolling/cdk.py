@@ -15,8 +15,10 @@ from aws_cdk import aws_ecs as ecs
 from infra.deployment.engine import EngineResources
 from infra.deployment.guard import GuardStack
 from infra.permissions.grants import allow
+from quorumshift.config.settings import guard_table
 from quorumshift.engines.rolling import functions
 from quorumshift.function_specs import action_of
+from quorumshift.names import RECONCILE
 from quorumshift.states import OBSERVE
 
 
@@ -37,12 +39,17 @@ class Resources(EngineResources):
             arns.of("ecs", "service-deployment", f"{arns.names.cluster}/{one}/*")
             for one in arns.service_names
         )
+        table = arns.of("dynamodb", "table", guard_table(arns.names.service))
         resources = {
             functions.START_DEPLOY: [arns.state_machine(deploy)],
             functions.LIST_DEPLOYS: [arns.state_machine(deploy)],
             functions.READ_STACK: [Aws.STACK_ID],
             "ec2:DescribeInstances": ["*"],  # it takes no resource
             functions.ASK_OBSERVE: [arns.function(OBSERVE)],
+            functions.ASK_RECONCILE: [arns.function(RECONCILE)],
+            functions.READ_STATE: [table],
+            functions.WRITE_STATE: [table],
+            functions.FIND_IMAGES: [arns.of("ecr", "repository", "*")],
             "ecs:ListServiceDeployments": arns.services(),
             "ecs:StopServiceDeployment": arns.services(),
             functions.STOP_A_DEPLOYMENT: list(deployments),

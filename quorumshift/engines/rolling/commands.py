@@ -2,23 +2,41 @@
 
 from __future__ import annotations
 
+import contextlib
+import sys
+from collections import Counter
+from collections.abc import Collection
 from dataclasses import dataclass
-from itertools import islice
 from typing import TYPE_CHECKING
 
-from quorumshift.adapters.aws.streams import READABLE_SECONDS
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.percentages import complaints
+from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.messages.execution import Execution
-from quorumshift.domain.messages.failure import ways_out
 from quorumshift.domain.request.request import PREVIOUS, Request
+from quorumshift.domain.rolling.cache import Cache
+from quorumshift.domain.rolling.events import Stopped
 from quorumshift.domain.rolling.identity import Identity
+from quorumshift.domain.rolling.life import why_no_way_back
+from quorumshift.domain.rolling.memory import last_cache
 from quorumshift.domain.rolling.record import Record, Status, id_for
-from quorumshift.domain.rolling.services import ServiceTasks, unsettled, why_twins
+from quorumshift.domain.rolling.services import (
+    ServiceTasks,
+    running_text,
+    serving,
+    unsettled,
+    why_twins,
+)
 from quorumshift.domain.text import and_list
 from quorumshift.engines.rolling.fitness import judge, without_guard
 from quorumshift.engines.rolling.records import RollingDeployments
-from quorumshift.engines.rolling.starting import FOLLOW, LOOKS_BACK, revisions_beside, why_unfit
+from quorumshift.engines.rolling.starting import (
+    FOLLOW,
+    goes_back,
+    previous,
+    versions_beside,
+    why_unfit,
+)
 from quorumshift.ports.deployments import Hold
 from quorumshift.usecases.stopping import (
     CREATION_SECONDS,
@@ -32,6 +50,18 @@ from quorumshift.usecases.stopping import (
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
     from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
+
+_LOOKS_BACK = 100
+"""How many executions are searched for that of a deployment."""
+
+
+def record_in_executions(executions: StepFunctionsExecutions) -> Record | None:
+    """Return the newest record that an execution has in its data."""
+    print(
+        "quorumshift: the guard's table does not answer; going by its executions", file=sys.stderr
+    )
+    caches = (last_cache(executions.place(one.id).document) for one in executions.newest(5))
+    return next((one.record for one in caches if one), None)
 
 
 class FleetReader:
@@ -48,45 +78,34 @@ class FleetReader:
             executions,
             definitions,
         )
-        self._fleet, self._clock = deployments.fleet, deployments.clock
-        self._caught_up = False
-
-    def _catch_up(self) -> None:
-        """Wait for the last record of an execution that has just ended: a script runs its next
-        command sooner than the log shows that."""
-        last = None if self._caught_up else next(self._executions.newest(1), None)
-        self._caught_up = True
-        if last and last.stopped and (age := self._clock.now() - last.stopped) < READABLE_SECONDS:
-            self._clock.sleep(READABLE_SECONDS - max(0.0, age))
+        self._fleet = deployments.fleet
 
     def hold(self) -> Hold | None:
-        self._catch_up()
-        services, record = self._fleet.services(), self._deployments.newest()
-        if not (record and record.holds_mixed(services)):
+        if not (record := self._deployments.newest()) or record.status is not Status.HELD:
+            return None
+        record = self._deployments.known(services := self._fleet.survey()).record or record
+        if not record.holds_mixed(services):
             return None
         cause, before = record.message.rstrip(". "), record.before[services[0].name]
-        twins = why_twins(self.services()) if self._deployments.has_twins(services) else ""
-        ways, final = ways_out(record.frozen, twins=bool(twins)), record.mark.irreversible
+        has_twins = self._deployments.situation(services).has_twins
+        twins = why_twins(self.services()) if has_twins else ""
+        ways, final = record.ways_out(twins=bool(twins)), record.mark.irreversible
         return Hold(record.id, cause, ways, before, final, record.frozen, twins)
 
     def accept_cluster(self) -> None:
-        self._deployments.identity.write(Identity())
+        self._deployments.store.identity.write(Identity())
 
     def execution_of(self, hold: Hold) -> Execution | None:
-        executions = self._executions.newest(LOOKS_BACK)
+        executions = self._executions.newest(_LOOKS_BACK)
         return next((one for one in executions if id_for(one.id) == hold.deployment), None)
 
     def previous(self) -> str:
-        if hold := self.hold():
-            return hold.before
-        services = self._fleet.services()
-        now, first = {one.name: one.primary.revision for one in services}, services[0].name
-        records = islice(self._deployments.newest_first(), LOOKS_BACK)
-        changes = (one for one in records if one.status is Status.SUCCEEDED and one.before != now)
-        last = next(changes, None)
-        if last and last.before.keys() == now.keys() and last.before[first] == now[first]:
-            return now[first]
-        return self._definitions.resolve(PREVIOUS)
+        services = self._fleet.survey()
+        stored = previous(self._deployments.known(services), services)
+        return stored or self._definitions.resolve(PREVIOUS)
+
+    def repairs(self, request: Request) -> bool:
+        return goes_back(request) or self._deployments.state().has_failed_late
 
     def is_deploying(self) -> bool:
         return bool(unsettled(self._fleet.services()))
@@ -95,12 +114,20 @@ class FleetReader:
         return next(filter(None, (one.given_up_since(at) for one in self._fleet.services())), "")
 
     def services(self) -> tuple[ServiceTasks, ...]:
-        services, record = self._fleet.services(), self._deployments.newest()
-        _, each = self._fleet.tasks(services, deploying=False)
-        return record.marking(each, services) if record and record.is_open else each
+        fleet, services = self._fleet, self._fleet.services()
+        read = fleet.listings([one.name for one in services])
+        _, each = fleet.tasks(services, deploying=False, read=read)
+        if not ((record := self._deployments.newest()) and record.is_open):
+            return each
+        services = fleet.with_tasks(services, read)
+        return (self._deployments.known(services).record or record).marking(each, services)
 
-    def running(self) -> str:
-        return self._fleet.running_text()
+    def serving(self, healthy: Collection[str] | None = None) -> tuple[str, str]:
+        services = self._fleet.survey()
+        versions = serving(services, healthy)
+        counts = Counter(one.key_of_images for one in versions)
+        most = max(versions, key=lambda one: counts[one.key_of_images], default=None)
+        return most.revision if most else "", running_text(services, healthy)
 
     def risks(self) -> list[str]:
         settings, services = self._deployments.settings, self._fleet.services()
@@ -112,18 +139,36 @@ class FleetReader:
         services = (one.described for one in self._fleet.services())
         return without_guard(self._deployments.settings, services)
 
-    def refusals(self, revision: str, image: str) -> list[str]:
-        services = self._fleet.services()
+    def refusals(self, request: Request, revision: str, image: str) -> list[str]:
+        services, deployments = self._fleet.survey(), self._deployments
         revisions = {one.name: one.primary.revision for one in services}
         revisions[services[0].name] = revision
-        return why_unfit(self._deployments, services, revisions, image)
+        found, stored = (
+            why_unfit(deployments, services, revisions, image),
+            deployments.known(services),
+        )
+        if (
+            (last := stored.record)
+            and last.converted
+            and last.holds(services)
+            and goes_back(request)
+        ):
+            why = why_no_way_back(last, deployments.situation(services))
+            found.append(f"{why}. Next: {last.ways_out()}")
+        if gone := deployments.pinner.why_gone(
+            versions_beside(stored, services, request, revision)
+        ):
+            found.append(f"{gone}. Push it again, or deploy another version")
+        return found
 
     def others(self, request: Request, revision: str, *, same: bool) -> str:
-        services = self._fleet.services()
+        services = self._fleet.survey()
         if not (names := [one.name for one in services[1:]]):
             return ""
-        if beside := revisions_beside(self._deployments, services, request, revision):
-            each = (f"{name} gets {beside[name].rpartition('/')[2]}" for name in names)
+        if beside := versions_beside(
+            self._deployments.known(services), services, request, revision
+        ):
+            each = (f"{name} gets {beside[name].revision.rpartition('/')[2]}" for name in names)
             return f"{and_list(list(each))}, as before"
         what = "their own revisions again" if same else "this image, and no other change"
         return f"{and_list(names)} get {what}"
@@ -141,17 +186,23 @@ class RollingStopper(DeploymentStopper):
         record = self.deployments.newest()
         if record is None or record.id != id_for(execution.id):
             return DeploymentStopper.stop(self, execution)
-        is_held = record.holds(services := self.deployments.fleet.services())
+        is_held = record.holds(services := self.deployments.fleet.survey())
         if record.status is not Status.RUNNING and not is_held:
             return DeploymentStopper.stop(self, execution)
-        if record.restores and not self.deployments.has_twins(services):
+        if record.restores and not self.deployments.situation(services).has_twins:
             then = "`quorumshift resume` goes on with it" if is_held else "let it end"
             text = f"deployment {record.id} is itself a rollback, so it was not stopped; {then}"
             return StopResult(StopEffect.NOTHING, text, record.id)
-        if record.mark.irreversible and self._has_no_old_voter(record):
+        if record.mark.irreversible and not record.converted and self._has_no_old_voter(record):
             return too_late(record.id)
-        self._record(record.id)
-        self.deployments.stop(record.id)
+        stop, state = Stopped(record.id), self.deployments.known(services)
+        if not (why := self.deployments.outcome(state, stop, services).refusal):
+            self._record(record.id)
+            why = self.deployments.apply(stop, Cache(record, Identity())).refusal
+        if why:
+            then = "Deploy a fixed version, or let this one go on"
+            text = f"deployment {record.id} was not stopped, because {why}. {then}"
+            return StopResult(StopEffect.NOTHING, text, record.id)
         who = "the execution" if execution.running and not is_held else "a new execution"
         text = f"deployment {record.id} is being rolled back, one node at a time; {who} follows it"
         return StopResult(StopEffect.STOPPED_DEPLOYMENT, text, record.id)
@@ -172,8 +223,12 @@ class RollingStopper(DeploymentStopper):
     def _has_no_old_voter(self, record: Record) -> bool:
         """Until ECS shows the deployment, every task looks current."""
         shown = {one.name: one.primary.id for one in self.deployments.fleet.services()}
-        if not record.targets or any(shown[name] != to.id for name, to in record.targets.items()):
+        if record.targets.keys() != shown.keys() or any(
+            shown[name] != to.id for name, to in record.targets.items()
+        ):
             return False
-        seen = self.look(record.id)
-        old = any(node.colour is Colour.BLUE for node in seen.voters)
-        return bool(seen.voters) and not seen.membership_unknown and not old
+        with contextlib.suppress(ObservationFailed):  # then what ECS shows must do
+            seen = self.look(record.id)
+            old = any(node.colour is Colour.BLUE for node in seen.voters)
+            return bool(seen.voters) and not seen.membership_unknown and not old
+        return False

@@ -15,7 +15,7 @@ from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.raft import check_healthy, read_observation
 from quorumshift.doctor.service import read_definition, read_service
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.maintenance.plan import DUE, DuePlan
+from quorumshift.domain.maintenance.plan import DUE, RECENT_SECONDS, DuePlan
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
 from quorumshift.engines.rolling.fitness import (
     CONTROLLER,
@@ -104,7 +104,8 @@ def read_retirement_wait(aws: Aws) -> str | None:
 def read_due(aws: Aws) -> DuePlan | None:
     """Read the reconciler's plan for the voters that AWS is going to stop, if there are any."""
     group, clock = evidence_group(aws.expected.configuration.names.service), SystemClock()
-    plan = Stream(DuePlan, DUE, aws("logs"), group, clock).read()
+    plans = Stream(DuePlan, DUE, aws("logs"), group, clock)
+    plan = next(plans.newest_first(clock.now() - RECENT_SECONDS), None)
     return plan if plan and plan.is_recent(clock.now()) else None
 
 

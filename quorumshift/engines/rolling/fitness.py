@@ -167,6 +167,14 @@ def _disk(kind: ServerKind, rejoins: bool | None, definition: Json, node: Json) 
     return Finding("disk", f"{seen}, which can lose committed writes", fix)
 
 
+def keeps_data(definition: Json) -> bool:
+    """Whether a container writes to a volume that outlives the task."""
+    containers = definition.get("containerDefinitions") or ()
+    mounts = (mount for one in containers for mount in one.get("mountPoints") or ())
+    written = {one.get("sourceVolume") for one in mounts if not one.get("readOnly")}
+    return any(_outlives(one) for one in definition.get("volumes") or () if one["name"] in written)
+
+
 def _outlives(volume: Json) -> str:
     """``instance``, ``task`` or empty."""
     docker = volume.get("dockerVolumeConfiguration") or {}

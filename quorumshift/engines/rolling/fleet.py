@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import ipaddress
-from collections import Counter
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
@@ -11,15 +11,23 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.alarms import AlarmConfiguration, alarms_of
-from quorumshift.adapters.aws.client import chunks, code, every, message
+from quorumshift.adapters.aws.client import chunks, code, every, message, missing_action
 from quorumshift.adapters.aws.ecs.instances import has_static_port
-from quorumshift.adapters.aws.ecs.service import EcsService, TaskListing, TaskLocks, list_tasks
+from quorumshift.adapters.aws.ecs.service import (
+    EcsService,
+    TaskListing,
+    TaskLocks,
+    list_tasks,
+    own_address,
+)
 from quorumshift.adapters.connection import endpoint
 from quorumshift.domain.cluster.observation import Colour, RaftView
 from quorumshift.domain.deployment.progress import Alarm, TaskFailure
 from quorumshift.domain.errors import DeploymentRefused, MissingResource, Transient
-from quorumshift.domain.rolling.services import ServiceState, ServiceTasks, Target
-from quorumshift.domain.text import and_list
+from quorumshift.domain.rolling.services import RanTask, ServiceState, ServiceTasks, Target
+from quorumshift.domain.rolling.versions import Version
+from quorumshift.domain.text import one_line
+from quorumshift.engines.rolling import images
 from quorumshift.ports.raft import RaftControl
 from quorumshift.ports.tasks import GreenTask, Roster
 
@@ -31,6 +39,7 @@ _END_ONE = (
     " A deployment is unfinished while it has a task, also a locked one. Finish the last one with "
     "`quorumshift resume`, or end it with `quorumshift stop`"
 )
+_STARTING = ("PROVISIONING", "PENDING")
 Listings = Mapping[str, TaskListing]
 """By service."""
 
@@ -62,6 +71,7 @@ class Fleet:
             for one in services
         }
         self._first = self._each[services[0]]
+        self._containers, self._planned = (container, *aliases), dict[str, Version]()
 
     def present(self) -> tuple[tuple[ServiceState, ...], tuple[str, ...]]:
         """The active services in the configured order, and the names of the others."""
@@ -85,6 +95,63 @@ class Fleet:
                 "cluster.services or names.service, and deploy the stack"
             )
         return services
+
+    def survey(self) -> tuple[ServiceState, ...]:
+        """All of them with their tasks. The policy for an earlier release's `stop` allows no task
+        to be read; then the revisions alone must do."""
+        services = self.services()
+        try:
+            read = {
+                one.name: TaskListing(self._each[one.name].every_task(), {}) for one in services
+            }
+        except ClientError as error:
+            if not missing_action(error):
+                raise
+            return services
+        return self.with_tasks(services, read)
+
+    def with_tasks(
+        self, services: Sequence[ServiceState], read: Listings
+    ) -> tuple[ServiceState, ...]:
+        """Add to the services what was read of their tasks."""
+
+        def oldest_first(name: str) -> list[dict[str, Any]]:
+            return sorted(read[name].tasks, key=lambda task: str(task.get("createdAt")))
+
+        return tuple(
+            replace(
+                one,
+                tasks=tuple(self._ran(one.name, task) for task in oldest_first(one.name)),
+                planned=self.planned(one.primary.revision),
+            )
+            for one in services
+        )
+
+    def _ran(self, service: str, task: dict[str, Any]) -> RanTask:
+        status = task.get("lastStatus")
+        exited = any("exitCode" in one for one in task.get("containers") or ())
+        starting = status in _STARTING or task.get("stopCode") == "TaskFailedToStart"
+        return RanTask(
+            arn=str(task["taskArn"]),
+            version=images.pulled(self.planned(task["taskDefinitionArn"]), task),
+            address=own_address(task),
+            wanted=task.get("desiredStatus") != "STOPPED",
+            started=exited or not starting,
+            healthy=status == "RUNNING" and task.get("healthStatus") != "UNHEALTHY",
+            failure=self._each[service].failure_of(task),
+        )
+
+    def planned(self, revision: str) -> Version:
+        """What a revision (ARN) says of its version; nothing if it was deleted."""
+        if revision not in self._planned:  # a revision never changes
+            try:
+                version = images.planned(revision, self.definition(revision), self._containers)
+            except ClientError as error:
+                if code(error) not in ("ClientException", "InvalidParameterException"):
+                    raise
+                version = Version(revision)
+            self._planned[revision] = version
+        return self._planned[revision]
 
     def listings(
         self, names: Sequence[str], known: Mapping[str, Sequence[str]] | None = None
@@ -115,9 +182,6 @@ class Fleet:
                 tasks=frozenset(task.arn for task in roster.tasks),
                 outdated=frozenset(t.arn for t in roster.tasks if t.colour is not Colour.BLUE),
                 surges=service.surges and not any(map(has_static_port, read[service.name].tasks)),
-                started_by={
-                    t["taskArn"]: str(t.get("startedBy")) for t in read[service.name].tasks
-                },
             )
             for service, roster in zip(services, rosters, strict=True)
         )
@@ -149,28 +213,11 @@ class Fleet:
 
     def failures(self, deployment: str) -> tuple[TaskFailure, ...]:
         """The current tasks that failed."""
-        return self.failures_of({one.name: one.primary for one in self.services()})
-
-    def failures_of(
-        self, targets: Mapping[str, Target], read: Listings | None = None
-    ) -> tuple[TaskFailure, ...]:
-        """The tasks of these deployments that failed. ``targets``: by service. Without ``read``
-        only stopped tasks are read, and no lock, which not every caller may."""
-        found: list[TaskFailure] = []
-        for name, one in targets.items():
-            its = self._each[name]
-            found += its.failures_in(read[name].stopped, {one.id}) if read else its.failures(one.id)
-        return tuple(found)
+        return tuple(task for one in self.survey() for task in one.failures(one.primary.id))
 
     def revisions(self) -> dict[str, str]:
         """Address of a running task → ARN of its task definition."""
         return {at: arn for one in self._each.values() for at, arn in one.revisions().items()}
-
-    def running_text(self) -> str:
-        """Say which revisions run."""
-        each = Counter(arn.rpartition("/")[2] for arn in self.revisions().values())
-        counted = [f"{name} ({n} task{'s' * (n != 1)})" for name, n in sorted(each.items())]
-        return f"Now running: {and_list(counted)}" if each else "No task runs"
 
     def live(self) -> str:
         """ARN of the first service's primary revision."""
@@ -207,18 +254,20 @@ class Fleet:
             raise Transient(f"ECS does not show the new deployment of {service} yet; try again")
         return primary
 
-    def abandon(self, service: str) -> None:
-        """Have ECS roll back the service's running deployment, if there is one."""
+    def abandon(self, service: str) -> bool:
+        """Have ECS roll back the service's running deployment. Returns whether there was one."""
         which: dict[str, Any] = {"cluster": self._cluster, "service": service}
         listing, running = self._ecs.list_service_deployments, ["PENDING", "IN_PROGRESS"]
-        for one in list(every(listing, "serviceDeployments", status=running, **which)):
-            try:
+        try:
+            found = list(every(listing, "serviceDeployments", status=running, **which))
+            for one in found:
                 self._ecs.stop_service_deployment(
                     serviceDeploymentArn=one["serviceDeploymentArn"], stopType="ROLLBACK"
                 )
-            except ClientError as error:
-                if code(error) != "ConflictException":  # it has ended
-                    raise
+        except ClientError as error:  # it has ended, or ECS cannot do that for this service
+            print(one_line(f"ECS does not roll {service} back: {message(error)}"), file=sys.stderr)
+            return False
+        return bool(found)
 
 
 @dataclass(frozen=True, slots=True)

@@ -40,23 +40,29 @@ LIST_DEPLOYS = "states:ListExecutions#deploy"
 STOP_A_DEPLOYMENT = "ecs:StopServiceDeployment#deployment"
 """Without ``#deployment``: on the services. Apart, so that a policy lists the services once."""
 READ_STACK = "cloudformation:DescribeStacks"
-ASK_OBSERVE = "lambda:InvokeFunction#observe"
+ASK_OBSERVE, ASK_RECONCILE = "lambda:InvokeFunction#observe", "lambda:InvokeFunction#reconcile"
+READ_STATE, WRITE_STATE = "dynamodb:GetItem#guard", "dynamodb:PutItem#guard"
+"""These two are on the guard's table. Without ``#guard``: on the bootstrap's."""
+FIND_IMAGES = "ecr:DescribeImages#any"
+"""On every repository of the account: a sidecar's image must be there for a rollback too."""
 
-_READ_DEPLOYMENT = ("ecs:DescribeServices", "logs:GetLogEvents")
+_READ_DEPLOYMENT = ("ecs:DescribeServices", READ_STATE, "logs:GetLogEvents")
+_WRITE_STATE = (WRITE_STATE, *WRITE_EVIDENCE)
 _OBSERVE = (*_READ_DEPLOYMENT, *READ_TASKS)
-_LOCK = (*_OBSERVE, *LOCK_TASKS, *WRITE_EVIDENCE, "sns:Publish")
+_LOCK = (*_OBSERVE, *LOCK_TASKS, *_WRITE_STATE, "sns:Publish")
 _REGISTER = (
     "ecs:DescribeTaskDefinition",
     "ecs:ListTaskDefinitions",
     "ecs:RegisterTaskDefinition",
     "ecs:TagResource",
     "iam:PassRole",
+    FIND_IMAGES,
 )
 _UPDATE = (
     "ecs:UpdateService",
-    # A rollback registers a revision again if its owner has deregistered it.
+    # A rollback registers a copy of a revision that is deregistered, or whose tag has moved.
     *_REGISTER,
-    # Only ECS can roll back a deployment of the same revision.
+    # ECS's own rollback keeps the tasks that have not changed.
     "ecs:ListServiceDeployments",
     "ecs:StopServiceDeployment",
     STOP_A_DEPLOYMENT,
@@ -87,22 +93,21 @@ _ROLES = {
             *_READ_DEPLOYMENT,
             *_REGISTER,
             "ecr:BatchGetImage",
-            "ecr:DescribeImages",
             "ecr:DescribeRepositories",
             *_LIST_TASKS,
         ),
     ),
-    "Locker": _Role(("PollDeployment", "Act", "AnswerSucceeded", "Conclude"), _LOCK),
+    "Locker": _Role(("Act", "AnswerSucceeded", "Conclude"), _LOCK),
     "Deployer": _Role(
         ("MakeRoom", "CreateDeployment", "StopDeployment", "NotifyFailed"),
-        (*_READ_DEPLOYMENT, *_LIST_TASKS, *_UPDATE, *WRITE_EVIDENCE, "sns:Publish", LIST_DEPLOYS),
+        (*_READ_DEPLOYMENT, *_LIST_TASKS, *_UPDATE, *_WRITE_STATE, "sns:Publish", LIST_DEPLOYS),
     ),
     "Follower": _Role(
-        (RECONCILE, KEEP, REPAIR, "PollRollback"),
+        (RECONCILE, KEEP, REPAIR, "PollDeployment", "PollRollback"),
         (*_LOCK, *_UPDATE, START_DEPLOY, LIST_DEPLOYS, *_START_REPAIR, READ_INSTANCES),
     ),
     SAVE_SNAPSHOT: _Role((SAVE_SNAPSHOT,), _OBSERVE),
-    RECOVER: _Role((RECOVER,), (*_OBSERVE, *WRITE_EVIDENCE, *_START_REPAIR)),
+    RECOVER: _Role((RECOVER,), (*_OBSERVE, *_WRITE_STATE, *_START_REPAIR)),
 }
 _POLL: dict[str, Any] = {"timeout_seconds": 290, "memory": 512}
 """A poll plans and acts, so it gets the memory of ``Plan`` and the time of ``Act``."""
@@ -123,8 +128,8 @@ _OWN_HANDLERS = (
 _RELEASE_LOCKS = FunctionSpec(
     # It has its own role, and stays outside the VPC: it runs when all else has been deleted.
     RELEASE_LOCKS,
-    (*LOCK_TASKS, "ecs:ListTasks", READ_STACK),
-    "Checks a first installation, and releases every vote lock when this stack is deleted",
+    (*LOCK_TASKS, "ecs:ListTasks", READ_STACK, ASK_RECONCILE),
+    "Checks an installation, and releases every vote lock when this stack is deleted",
     timeout_seconds=290,
 )
 

@@ -9,10 +9,9 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from quorumshift import registry
-from quorumshift.adapters.aws.streams import READABLE_SECONDS
 from quorumshift.domain.cluster.matching import wait_after_scale_in
 from quorumshift.domain.cluster.observation import ClusterObservation, Node
-from quorumshift.domain.deployment.approval import Pause, approval_of
+from quorumshift.domain.deployment.approval import Pause
 from quorumshift.domain.deployment.poll import assess_deployment
 from quorumshift.domain.deployment.progress import Alarm, HookResult
 from quorumshift.domain.errors import ChangeRefused, Transient
@@ -25,12 +24,14 @@ from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.rolling.cache import Cache
 from quorumshift.domain.rolling.copies import Compared
 from quorumshift.domain.rolling.decision import Decision, decide, place_of
+from quorumshift.domain.rolling.events import Straggling, Updated
 from quorumshift.domain.rolling.identity import Identity, identity_of, recognised
 from quorumshift.domain.rolling.memory import MOST_ITEMS, WAIT, DoneStep, Limits, Observation, Poll
-from quorumshift.domain.rolling.record import Record, Services, Status
+from quorumshift.domain.rolling.record import Record
 from quorumshift.domain.rolling.rules import Rule
-from quorumshift.domain.rolling.services import ServiceState, primaries
-from quorumshift.domain.rolling.version import FROZEN
+from quorumshift.domain.rolling.services import ServiceState
+from quorumshift.domain.rolling.state import State
+from quorumshift.domain.rolling.verdict import FROZEN
 from quorumshift.domain.text import one_line
 
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.policy import Capabilities
     from quorumshift.engines.rolling.fleet import Listings
     from quorumshift.engines.rolling.records import RollingDeployments
-    from quorumshift.ports.deployments import AlarmReader, Evidence
+    from quorumshift.ports.deployments import AlarmReader
     from quorumshift.ports.system import Notifier
     from quorumshift.usecases.observer import Observer
     from quorumshift.usecases.own_checks import OwnChecks
@@ -73,24 +74,25 @@ class Guard:
     apply: Callable[[Step, ClusterObservation], None]
     protection: EcsTaskProtection
     alarms: AlarmReader
-    evidence: Evidence
     own_checks: OwnChecks | None
     notifier: Notifier
 
     def __post_init__(self) -> None:
         self.settings, self.clock = (settings := self.deployments.settings), self.deployments.clock
+        self.store, kind = self.deployments.store, registry.server_kind(settings.dialect)
         self.limits = Limits(
             settings.manages_members,
             settings.node_minutes * 60,
             settings.node_bake_seconds,
             settings.roll_back_others,
             self.observer.compares,
-            registry.server_kind(settings.dialect).requests(settings),
+            kind.requests(settings),
+            kind.one_way(settings),
         )
         self.votes_by_itself = settings.manages_members and self.dialect.automatic_promotion
         self._identity: Identity | None = None
         self._read: Listings = {}
-        self._alarms_at, self._renewed = 0.0, False
+        self._alarms_at, self._renewed, self._migrates = 0.0, False, True
 
     def poll(self, last: Poll, seconds: int) -> Poll:
         """Follow a deployment for ``seconds``, or until a node is done or the phase changes."""
@@ -103,10 +105,8 @@ class Guard:
                 poll = replace(poll, at=self.clock.now(), waited=waited, unseen=str(error))
                 poll = replace(poll, meaning=assess_deployment(poll, self.settings.policy))
                 pause = IDLE
-                self.sweep_without_log()
+                self.sweep_without_state()
             news = (poll.memory.left, poll.checks, poll.phase)
-            if poll.meaning != WAIT and poll.cache:  # the next states read the record from the log
-                self.clock.sleep(max(0, poll.cache.record.began + READABLE_SECONDS - poll.at))
             if poll.meaning != WAIT or self.clock.now() >= until:
                 return poll
             is_news = news != (last.memory.left, last.checks, last.phase)
@@ -124,62 +124,83 @@ class Guard:
         known = last.cache.unchanged(services, now) if last.cache else {}
         thorough |= len(known) < len(services) or not last.cluster
         thorough |= bool(last.steps) and now - last.steps[-1].at < PAUSE  # another one may follow
-        cache, checks = self._read_log(last, services, thorough=thorough)
-        if self.clock.now() - now > _FRESH_SECONDS:  # the log took long
+        stored, cache, checks = self._load(last, thorough=thorough)
+        if self.clock.now() - now > _FRESH_SECONDS:  # the table took long
             services, known, thorough = fleet.services(), {}, True
-        if cache is None:
-            if now - last.memory.began >= last.deadline:
-                raise Transient("the deployment's record cannot be read from the evidence log")
-            why = "The deployment's record is not readable yet."
-            return replace(last, waits_for=why, meaning=WAIT), PAUSE
         if thorough or not last.cluster:
             read = fleet.listings([one.name for one in services], known)
             cache = cache.after_listing(services, {n: one.arns for n, one in read.items()}, now)
         elif not (read := self._read if last.rule in _WAITS_FOR_TIME else {}):
             read = fleet.described(known, [node.task for node in last.cluster.nodes if node.task])
         self._read = read
-        self._identity, record = cache.identity, cache.record
-        gates: dict[str, Any] = {"later": cache.later}
+        self._identity, state = cache.identity, self.deployments.resolved(cache.over(stored))
+        gates: dict[str, Any] = {}
+        if state.record and state.record.id != cache.record.id:
+            gates, stored, state = {"later": state.record.id}, None, State.of(cache.record)
         if not last.is_rollback:
-            watched = {one.name: one.primary for one in services} | dict(record.targets)
-            gates |= {
-                "alarms": () if record.ungated else self._alarms(last, thorough=thorough),
-                "checks": checks,
-                "failures": {n: fleet.failures_of({n: one}, read) for n, one in watched.items()},
-            }
-        seen = self._observe(record, services, read, follows=True, **gates)
+            alarms = () if cache.record.ungated else self._alarms(last, thorough=thorough)
+            gates.update(alarms=alarms, checks=checks)
+        seen = self._observe(state, services, read, follows=True, **gates)
         decision = decide(seen, replace(last, cache=cache), self.limits)
-        if not (thorough or decision.only_waits(seen)):
+        lacks = cache.unsaved and stored is not None
+        if not (thorough or (decision.only_waits(seen) and not lacks)):
             last = replace(last, cache=cache, checks=decision.poll.checks)
             return self._iterate(last, thorough=True)
-        if (record := decision.record or record) != cache.record:
-            self.deployments.save(record)
-        if decision.rolls_back:
-            record = self.deployments.roll_back(record)
-        poll, pause = self.carry_out(seen, decision)
-        return replace(poll, cache=replace(cache, record=record, identity=self._identity)), pause
+        if not (saved := self.deployments.save(stored, decision.state)):
+            return replace(last, cache=cache, meaning=WAIT), _SOON  # decide again, on the new one
+        if stored or decision.state != state:
+            cache = saved.kept_in(cache)
+        if stored and saved.unsaved:
+            cache = replace(cache, read_at=self.clock.now() + LONGEST_POLL)
+        cache = self._deploy(seen, decision, cache)
+        poll, pause = self.carry_out(
+            seen, replace(decision, poll=replace(decision.poll, cache=cache))
+        )
+        return replace(poll, cache=replace(poll.cache or cache, identity=self._identity)), pause
 
-    def _read_log(
-        self, last: Poll, services: Services, *, thorough: bool
-    ) -> tuple[Cache | None, tuple[HookResult, ...]]:
-        """Return the cache with what others have written, and the answers to checks and approvals.
-        If the log does not answer, the deployment goes on by what ECS shows."""
-        cache, now, own = last.cache, self.clock.now(), last.deployment.id
-        urgent = thorough or last.rule is Rule.APPROVAL
-        if cache and not cache.needs_log(services, now, urgent=urgent):
-            return replace(cache, primaries=primaries(services)), ()
-        cache = cache and replace(cache, read_at=now, primaries=primaries(services))
-        with contextlib.suppress(*(Transient,) * bool(cache)):
-            newest = self.deployments.newest()
-            record = newest if newest and newest.id == own else self.deployments.find(own)
-            if record and newest and not (last.is_rollback and record.status is Status.RUNNING):
-                if cache is None or last.rule is Rule.CLUSTER_UNKNOWN:  # it may be accepted now
-                    identity = self.deployments.identity.read() or Identity()
-                    cache = Cache(record, identity, now, primaries=primaries(services))
-                cache = replace(cache, record=record, later=newest.id if newest.id != own else "")
-            return cache, () if last.is_rollback else self.evidence.read(own)
-        # A call that gets no answer takes many seconds, so the next steps do without.
-        return cache and replace(cache, read_at=self.clock.now() + LONGEST_POLL), ()
+    def _load(
+        self, last: Poll, *, thorough: bool
+    ) -> tuple[State | None, Cache, tuple[HookResult, ...]]:
+        """Return the stored state, the cache, and the answers to checks and approvals. If the table
+        does not answer there is no state, and the deployment goes on by what ECS shows."""
+        cache, own, store = last.cache, last.deployment.id, self.store
+        if cache and self.clock.now() < cache.read_at:
+            return None, cache, ()
+        try:
+            stored, self._migrates = store.load(migrates=self._migrates), False
+            if cache is None or last.rule is Rule.CLUSTER_UNKNOWN:  # it may be accepted now
+                identity = store.identity.read() or Identity()
+                cache = (
+                    replace(cache, identity=identity) if cache else Cache(self._own(own), identity)
+                )
+            if last.rule is Rule.APPROVAL:
+                return stored, cache, store.evidence.read(own)
+            return (
+                stored,
+                cache,
+                store.evidence.stored(own) if thorough and not last.is_rollback else (),
+            )
+        except Transient:
+            if cache is None:
+                raise
+            # A call that gets no answer takes seconds, so the next steps do without.
+            return None, replace(cache, read_at=self.clock.now() + LONGEST_POLL), ()
+
+    def _own(self, deployment: str) -> Record:
+        if record := self.deployments.find(deployment):
+            return record
+        raise Transient(f"the guard's table has no record of {deployment}")
+
+    def _deploy(self, seen: Observation, decision: Decision, cache: Cache) -> Cache:
+        """Update the services that the decision names. Returns the cache after that."""
+        deployments, own = self.deployments, cache.record.id
+        if decision.rolls_back:
+            return deployments.apply(Straggling(own), cache).kept_in(cache)
+        for service in (one for one in seen.services if one.name in decision.unpins):
+            revision = deployments.pinner.unpinned(service.primary.revision)
+            updated = Updated(own, {service.name: deployments.fleet.deploy(service.name, revision)})
+            cache = deployments.apply(updated, cache).kept_in(cache)
+        return cache
 
     def _alarms(self, last: Poll, *, thorough: bool) -> tuple[Alarm, ...]:
         """``DescribeAlarms`` allows 9 calls a second, and no alarm's period is under ten."""
@@ -188,25 +209,25 @@ class Guard:
         self._alarms_at = self.clock.now()
         return self.alarms.describe()
 
-    def observe(self, record: Record | None) -> Observation:
+    def observe(self, state: State) -> Observation:
         """Read everything for one decision without an execution."""
         fleet = self.deployments.fleet
         if self._identity is None:  # before the nodes are asked, or their log could look shorter
-            self._identity = self.deployments.identity.read() or Identity()
+            self._identity = self.store.identity.read() or Identity()
         services, missing = fleet.present()
         read = fleet.listings([one.name for one in services])
-        return self._observe(record, services, read, follows=False, missing=missing)
+        return self._observe(state, services, read, follows=False, missing=missing)
 
     def _observe(
         self,
-        record: Record | None,
+        state: State,
         services: tuple[ServiceState, ...],
         read: Listings,
         *,
         follows: bool,
         **more: Any,
     ) -> Observation:
-        """Ask the nodes. ``follows``: an execution follows ``record``. ``more``: further fields."""
+        """Ask the nodes. ``follows``: an execution follows the record. ``more``: further fields."""
         fleet, settings = self.deployments.fleet, self.settings
         roster, each = fleet.tasks(services, deploying=follows, read=read)
         cluster = self.observer.of_roster(roster)
@@ -216,16 +237,17 @@ class Guard:
         static = () if settings.manages_members else each
         facts = replace(facts, observation=recognised(facts, self._identity or Identity(), static))
         frozen = why_frozen(settings.freezes, settings.freeze_time_zone, self.clock.now())
-        return Observation(facts, services, each, record, frozen=frozen, **more)
+        services = fleet.with_tasks(services, read)
+        return Observation(facts, services, each, state.knowing(services), frozen=frozen, **more)
 
     def sweep(
-        self, record: Record | None, failed: list[str], kinds: Collection[StepKind] = _ALL
+        self, state: State, failed: list[str], kinds: Collection[StepKind] = _ALL
     ) -> tuple[Observation, Decision]:
         """Do the steps of these ``kinds`` that are safe beside any other actor. Adds those that
         fail to ``failed``."""
         tried = set()
         while True:
-            seen = self.observe(record)
+            seen = self.observe(state)
             decision = decide(seen, Poll.without_execution(seen.at), self.limits)
             step = decision.move.step
             if not (step and step.kind in kinds and decision.move.shared) or step in tried:
@@ -235,11 +257,11 @@ class Guard:
             if not (after := self.act(decision.poll, step, seen)[0]).steps:
                 failed.append(after.waits_for)
 
-    def sweep_without_log(self, kinds: Collection[StepKind] = _ALL) -> None:
+    def sweep_without_state(self, kinds: Collection[StepKind] = _ALL) -> None:
         """Sweep with ECS and the nodes alone, because another service may not answer."""
         known, self._identity = self._identity, self._identity or Identity()
         with contextlib.suppress(Transient):
-            self.sweep(None, [], kinds)
+            self.sweep(State(), [], kinds)
         self._identity = known
 
     def remember(self, seen: Observation, *, always: bool = False) -> None:
@@ -247,12 +269,12 @@ class Guard:
         how far its log is."""
         found, known = identity_of(seen.facts), self._identity or Identity()
         if found and (always or found.members != known.members):
-            self.deployments.identity.write(found)
+            self.store.identity.write(found)
             self._identity = found
 
     def _loses_identity(self, step: Step, seen: Observation) -> bool:
-        """Whether the step removes the last member by which the cluster is recognised."""
-        known = self._identity.members if self._identity else ()
+        """Whether the step removes the last known member of a cluster without an id."""
+        known = self._identity.members if self._identity and not self._identity.cluster else ()
         left = {node.raft_id for node in seen.facts.observation.voters if node.raft_id in known}
         return step.kind is StepKind.REMOVE and left == {step.raft_id}
 
@@ -274,7 +296,7 @@ class Guard:
 
     def carry_out(self, seen: Observation, decision: Decision) -> tuple[Poll, float]:
         """Do what was decided. Returns the state after it, and the pause until the next one."""
-        poll, record, move = decision.poll, decision.record, decision.move
+        poll, record, move = decision.poll, decision.state.record, decision.move
         if poll.meaning != WAIT:
             return poll, 0
         if move.step:
@@ -285,7 +307,7 @@ class Guard:
         if move.compare and (found := self.observer.compare(seen.facts.observation)):
             compared = Compared.after(poll.memory.copies, found, seen.facts, self.clock.now())
             return replace(poll, memory=replace(poll.memory, copies=compared)), 0
-        self.remember(seen)
+        poll = self._if_table_answers(poll, lambda: self.remember(seen))
         if record and poll.deployment.id:
             if decision.check:
                 return self._check(poll, record, decision.check), 0
@@ -296,6 +318,17 @@ class Guard:
                 poll = self._notify_once(poll, FROZEN, "paused", text)
             poll = self._warn_of_waits(poll, record)
         return poll, self._pause(poll, at_rest=move.at_rest)
+
+    def _if_table_answers(self, poll: Poll, write: Callable[[], None]) -> Poll:
+        """Do a write that no step needs. Returns the poll, which notes if it has failed."""
+        if poll.cache and self.clock.now() < poll.cache.read_at:
+            return poll
+        try:
+            write()
+        except Transient:
+            later = self.clock.now() + LONGEST_POLL
+            return replace(poll, cache=poll.cache and replace(poll.cache, read_at=later))
+        return poll
 
     def act(self, poll: Poll, step: Step, seen: Observation) -> tuple[Poll, float]:
         """Try a step once. If it fails, ``waits_for`` says why."""
@@ -342,22 +375,15 @@ class Guard:
         if own := self.own_checks:
             url = f"http://{node.address}:{self.settings.port}"
             found = replace(own, test_url=url).ask(record.deployment(), found)
-        self.evidence.write(record.id, found)
+        poll = self._if_table_answers(poll, lambda: self.store.evidence.write(record.id, found))
         memory = replace(poll.memory, checked=checked)
         return replace(poll, checks=(*poll.checks, found), memory=memory)
 
     def _ask(self, poll: Poll, pause: Pause) -> Poll:
         text, deployment = f"It waits for your approval {place_of(pause)}.", poll.deployment.id
-        poll = self._notify_once(poll, pause.name, "waits for your approval", text, pause)
         asking = HookResult(f"Pause {pause.name}", True, text, {pause.asks: ""})
-        self.evidence.write(deployment, asking)
-        # Whoever follows the execution answers at once, and `approve` reads only the log.
-        until = self.clock.now() + IDLE
-        with contextlib.suppress(Transient):
-            while not approval_of(self.evidence.read(deployment), pause).question:
-                if self.clock.now() >= until:
-                    break
-                self.clock.sleep(PAUSE)
+        self.store.evidence.write(deployment, asking)
+        poll = self._notify_once(poll, pause.name, "waits for your approval", text, pause)
         return replace(poll, checks=(*poll.checks, asking))
 
     def _warn_of_waits(self, poll: Poll, record: Record) -> Poll:

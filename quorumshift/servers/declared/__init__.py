@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from quorumshift.config.settings import Settings
     from quorumshift.doctor.checks import Group
     from quorumshift.domain.handover.steps import StepKind
+    from quorumshift.domain.rolling.versions import OneWay
     from quorumshift.ports.raft import RaftControl
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
@@ -61,6 +62,11 @@ class Declared(ServerKind):
 
         both = (StepKind.DRAIN, StepKind.DONE)
         return frozenset(one for one in both if getattr(settings.raft_options, one))
+
+    def one_way(self, settings: Settings) -> OneWay | None:
+        from quorumshift.servers.declared.upgrades import ONE_WAY
+
+        return ONE_WAY.get(settings.raft_options.server)
 
     # Provisioning
 

@@ -90,6 +90,8 @@ TOKEN = (
 )
 _DONE = range(200, 300)
 _NOT_YET = (http.client.TOO_EARLY, http.client.TOO_MANY_REQUESTS, http.client.SERVICE_UNAVAILABLE)
+NOT_TOLD = "not told"
+"""Stands for the id of a cluster whose admin API has none."""
 
 
 class HttpRaft(Changes):
@@ -362,7 +364,7 @@ def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
     raft_id = _text(body, "id")
     roles = {one.raft_id: one.role for one in members}
     learns = roles.get(raft_id) is RaftRole.LEARNER
-    leader = body.get("leader")
+    leader, cluster = body.get("leader"), _text(body, "cluster")
     report = Report(
         raft_id=raft_id,
         term=_number(body, "term"),
@@ -373,8 +375,8 @@ def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
         connections=_number(body, "connections") if "connections" in body else None,
         alarms=_alarms(body),
         learns=learns,
+        cluster="" if cluster == NOT_TOLD else cluster,
     )
-    cluster = _text(body, "cluster")
     confirmed = body.get("confirmed")
     if confirmed is not None and not isinstance(confirmed, bool):
         raise ValueError("`confirmed` is not true or false")

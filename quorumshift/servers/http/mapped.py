@@ -25,6 +25,7 @@ from quorumshift.servers.changes import (
 )
 from quorumshift.servers.http.config import FACTS, AdminApi
 from quorumshift.servers.http.control import (
+    NOT_TOLD,
     STRANGERS,
     TOKEN,
     UNKNOWN_CALLS,
@@ -183,7 +184,7 @@ def as_agreed(api: AdminApi, address: str, facts: Mapping[str, Any]) -> dict[str
     applied = _number(facts["applied_index"])
     return {
         "id": _name(facts["id"]) if "id" in facts else id_at(_host(address)) or address,
-        "cluster": _name(facts.get("cluster", "not told")),
+        "cluster": _name(facts.get("cluster", NOT_TOLD)),
         "term": _number(facts.get("term", 0)),
         "leader": leader,
         "lastIndex": _number(facts["last_index"]),

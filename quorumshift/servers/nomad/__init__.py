@@ -3,8 +3,13 @@
 from __future__ import annotations
 
 from types import MappingProxyType
+from typing import TYPE_CHECKING
 
+from quorumshift.domain.rolling.versions import MINOR, OneWay
 from quorumshift.servers.autopilot import AutopilotKind, Table
+
+if TYPE_CHECKING:
+    from quorumshift.config.settings import Settings
 
 _EVERY = "stale&namespace=*"
 
@@ -28,6 +33,10 @@ class Nomad(AutopilotKind):
         ),
     )
     whole_snapshots_from = (1, 9)  # hashicorp/nomad issue 23665
+
+    def one_way(self, settings: Settings) -> OneWay:
+        """By "Upgrade Nomad", a server can be downgraded only by provisioning the cluster anew."""
+        return OneWay(self.images, MINOR, at_first_start=True)
 
 
 KIND = Nomad()

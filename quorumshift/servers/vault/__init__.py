@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
     from quorumshift.adapters.access import Access
     from quorumshift.config.settings import Settings
+    from quorumshift.domain.rolling.versions import OneWay
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
@@ -40,6 +41,12 @@ class Vault(ServerKind):
         automatic_promotion=True,
         newer_may_lead=False,  # a newer active node may change what is stored
     )
+
+    def one_way(self, settings: Settings) -> OneWay:
+        """Vault must not fail over to an older release. A standby converts nothing."""
+        from quorumshift.domain.rolling.versions import PATCH, OneWay
+
+        return OneWay((self.name,), PATCH, at_first_start=False)
 
     def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
         from quorumshift.servers.vault.client import VaultClient

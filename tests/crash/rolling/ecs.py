@@ -7,7 +7,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from tests.crash.aws import Aws, Operation, when
-from tests.crash.rolling.scheduler import CRASHED, DRAINED, SCALED, Scheduler
+from tests.crash.rolling.scheduler import CANNOT_PULL, CRASHED, DRAINED, SCALED, Scheduler
 from tests.crash.service import Task, TaskSet
 from tests.sample import ACCOUNT, SETTINGS
 
@@ -47,7 +47,8 @@ class RollingAws(Aws):
 
     def _running(self, service: str, **_: Any) -> dict[str, Any]:
         """A service's name stands for the ARN of its deployment."""
-        runs = self._service.primaries[service] is not self._service.completed[service]
+        scheduler, primary = self._service, self._service.primaries[service]
+        runs = primary is not scheduler.completed[service] and primary not in scheduler.by_ecs
         return {"serviceDeployments": [{"serviceDeploymentArn": service}] * runs}
 
     def _definition(self, **given: Any) -> dict[str, Any]:
@@ -124,6 +125,13 @@ class RollingAws(Aws):
 
     def _task(self, task: Task) -> dict[str, Any]:
         told = {**super()._task(task), "group": f"service:{task.set.group}"}
+        has_pulled = (
+            task in self._service.flaws or task.running or not task.arn.startswith("arn:10.1.")
+        )
+        digest = {"imageDigest": self._service.digest(task.set)} if has_pulled else {}
+        told["containers"] = [
+            {"name": "app", "image": self.source.revisions[task.set.revision], **digest}
+        ]
         told["createdAt"] = when(self._service.created[task])
         told |= {"containerInstanceArn": _instance(task)} if self._service.on_ec2 else {}
         if (since := self._service.stopping.get(task)) is None:
@@ -133,8 +141,10 @@ class RollingAws(Aws):
         return {**told, **self._ending(since, reason), "lastStatus": last}
 
     def _ending(self, at: float, reason: str) -> dict[str, Any]:
-        code = {"stopCode": "EssentialContainerExited"} if reason == CRASHED else {}
-        return super()._ending(at, reason) | code
+        codes = {CRASHED: "EssentialContainerExited", CANNOT_PULL: "TaskFailedToStart"}
+        return super()._ending(at, reason) | (
+            {"stopCode": codes[reason]} if reason in codes else {}
+        )
 
 
 def _instance(task: Task) -> str:

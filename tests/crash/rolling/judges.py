@@ -49,7 +49,7 @@ STEP_SECONDS = 1.5
 
 
 class RollingWatcher(Watcher):
-    """``settled``: from when to when only current tasks ran and voted, and their revisions.
+    """``settled``: from when to when only current tasks ran and voted, and their digests.
     ``bad_since``: since when an alarm fires or a task of a bad version has failed."""
 
     world: RollingWorld
@@ -119,7 +119,7 @@ class RollingWatcher(Watcher):
             return BEYOND_TOLERANCE
         down = {one.address for one in world.cluster.voters() if not one.up}
         retired = {at for _, at, why in service.ended if why == RETIRED} & down
-        flaws = {service.bad.get(one.revision) for one in service.primaries.values()}
+        flaws = set(map(service.flaw_of, service.primaries.values()))
         if retired and flaws <= {CRASHES, NEVER_JOINS}:
             return BEYOND_TOLERANCE  # no successor could take their place before the date
         stopped = {at for _, at, why in service.ended if why == SCALED} & down
@@ -177,7 +177,7 @@ class RollingWatcher(Watcher):
         }
         for task in self._voting:
             if world.hub.now - self._voted[task] >= world.settings.node_bake_seconds:
-                self._baked.add(task.set.revision)
+                self._baked.add(service.digest(task.set))
         self._voting = voting
         self._ever_locked |= self.locked()
         # A voter whose version is going to take it down spends the tolerance already.
@@ -197,8 +197,12 @@ class RollingWatcher(Watcher):
         if was and not settled:
             self.settled[-1] = (self.settled[-1][0], world.hub.now, self.settled[-1][2])
         if settled and not was:
-            revisions = frozenset(task.set.revision for task in service.staying)
-            self.settled.append((world.hub.now, float("inf"), revisions))
+            digests = frozenset(service.digest(task.set) for task in service.staying)
+            self.settled.append((world.hub.now, float("inf"), digests))
+        if service.unread and not self.world.deeds.reverted:
+            self.say(
+                "converted", f"the old version got the volume of {service.unread[0].set.group}"
+            )
 
     def before_step(self) -> None:
         """Remember what ``stepped`` compares with."""
@@ -242,7 +246,7 @@ class RollingWatcher(Watcher):
             return  # no gate holds up a rollback, which the revision alone does not always show
         begun = not service.shape.stops_first
         frozen = any(a + MEASURED_SECONDS < world.hub.now < b for a, b in world.freezes)
-        same = task.set.revision == service.primaries[task.set.group].revision
+        same = service.digest(task.set) == service.digest(service.primaries[task.set.group])
         left = world.deeds.deadlines.get(task.set.group, math.inf) - world.hub.now
         self._given_up_in_freeze += frozen and not (same and left <= URGENT_SECONDS)
         if self._given_up_in_freeze > begun:
@@ -251,10 +255,9 @@ class RollingWatcher(Watcher):
             one for one in self.kept() if service.is_current(one) and one.set.made >= world.began
         ]
         now = world.hub.now
-        served = {OLD, *self._baked}.union(*(revisions for _, _, revisions in self.settled))
-        # Beside another execution, one registers the same image under several numbers.
-        images = {world.image_of(revision) for revision in served}
-        fresh = (one for one in new if world.image_of(one.set.revision) not in images)
+        first = service.digest(service.made[0])
+        served = {first, *self._baked}.union(*(one for _, _, one in self.settled if len(one) == 1))
+        fresh = (one for one in new if service.digest(one.set) not in served)
         tenures = [now - self._voted.get(one, now) for one in fresh]
         scaled_in = service.desired < world.size  # then the new voter is one too many
         early = (begun or scaled_in) and not service.shape.joins
@@ -267,15 +270,15 @@ class RollingWatcher(Watcher):
 
     def _is_due(self, task: Task) -> bool:
         """Whether AWS is going to stop it, whatever fires, and its successor is no new version."""
-        group = task.set.group
-        same = task.set.revision == self.world.service.primaries[group].revision
+        group, service = task.set.group, self.world.service
+        same = service.digest(task.set) == service.digest(service.primaries[group])
         return same and group in self.world.deeds.deadlines
 
     def _repairs(self, task: Task) -> bool:
         """Whether the task gives way to a later deployment than the one that made it go wrong."""
         service = self.world.service
         primary = service.primaries[task.set.group]
-        return primary.revision not in service.bad and primary.made > (self.bad_since or 0)
+        return not service.flaw_of(primary) and primary.made > (self.bad_since or 0)
 
     def _failed_unseen(self) -> int:
         """How many voters have failed so recently that no observation has to show it."""
@@ -297,7 +300,10 @@ class RollingWatcher(Watcher):
 
     def may_run(self, one: Execution) -> bool:
         """The repair loop runs for as long as a version that votes by itself is held, or ECS
-        starts tasks that cannot join."""
+        starts tasks that cannot join. The watch matters only for a bad version."""
+        service = self.world.service
+        if one.name.startswith("watch-"):
+            return not any(service.flaws.get(task) in FAIL_AS_VOTERS for task in self.voting())
         return (self.world.service.shape.joins and self.is_held()) or self._cannot_be_whole()
 
     def _cannot_be_whole(self) -> bool:
@@ -305,7 +311,7 @@ class RollingWatcher(Watcher):
         voter is missing."""
         service = self.world.service
         flawed = (one for one in service.completed.values() if one in service.primaries.values())
-        fails = any(service.bad.get(one.revision) in (CRASHES, NEVER_JOINS) for one in flawed)
+        fails = any(service.flaw_of(one) in (CRASHES, NEVER_JOINS) for one in flawed)
         last = self.world.aws.messages[-1:] if fails else ()
         return any("voters are healthy" in " ".join(text.split()) for _, _, text in last)
 
@@ -351,11 +357,13 @@ def judge(world: RollingWorld) -> Iterator[Wrong]:
     )
     if any(ours.count(name) > asked for name in ours):
         yield "twice", "a service was deployed twice for one execution"
-    ran = [revisions for _, _, revisions in world.watcher.settled]
+    ran = [digests for _, _, digests in world.watcher.settled]
     another = any(one.name in ("second", "skip") for one in world.machines.all.values())
     registered = (world.first.data or {}).get("revision") if world.deploys_itself else None
     new = registered["to"] if registered else world.new  # a doubled call registers two
-    if must_deploy(world) and {new} not in (ran if another else ran[-1:]):
+    if must_deploy(world) and not any(
+        _digests(world, new) >= one for one in (ran if another else ran[-1:])
+    ):
         yield "deployed", "the new version does not run"
 
 
@@ -366,8 +374,8 @@ def _told(world: RollingWorld, one: Execution) -> Iterator[Wrong]:
     if len(last) > 1 or not (last or quiet or never_ran(world, one, TELL_AN_END)):
         yield f"told {one.name}", f"the last messages about {one.name} were {sorted(last)}"
     meanwhile = {
-        revisions
-        for begin, end, revisions in world.watcher.settled
+        digests
+        for begin, end, digests in world.watcher.settled
         if one.started < end and begin <= (one.stopped or 0)
     }
     earlier = [each for each in world.machines.all.values() if each.started < one.started]
@@ -390,13 +398,33 @@ def _told(world: RollingWorld, one: Execution) -> Iterator[Wrong]:
     revision = (one.data or {}).get("revision") or {}
     # Somebody else may deploy only some of the services. We register a revision for each.
     some = "follow" in one.given or one.name.startswith("due-")
-    ran = [each for each in meanwhile if some or min(each) == revision.get("to")]
-    if succeeded and not any(revision["to"] in each for each in ran):
+    wanted = _digests(world, revision.get("to", ""))
+    if succeeded and not any(each & wanted if some else each <= wanted for each in meanwhile):
         yield f"true {one.name}", f"{one.name} has not deployed, and it was said"
-    back = any(max(each) <= revision.get("from", "") for each in meanwhile)
+    back = any(each <= _served(world, one) for each in meanwhile)
     if any(each.startswith("rolled back") for each in last) and not back:
         yield f"true {one.name}", f"{one.name} was not rolled back, and it was said"
     if any(each.startswith("superseded") for each in last):
         later = sum(made.made >= one.started for made in world.service.made)
         if later <= (0 if "follow" in one.given else len(world.service.counts)):
             yield f"true {one.name}", f"{one.name} was not superseded, and it was said"
+
+
+def _digests(world: RollingWorld, revision: str) -> set[str]:
+    """What the deployments of a revision, or of a copy of it, have run."""
+    service, images = world.service, world.aws.source.revisions
+    its = (one for one in service.made if images[one.revision] == images.get(revision))
+    return {service.digest(one) for one in its}
+
+
+def _served(world: RollingWorld, one: Execution) -> set[str]:
+    """The digests that a rollback of this execution may end with: those of the first version, or of
+    the last one that an earlier execution has deployed."""
+    ends = [
+        each.stopped
+        for each in world.machines.all.values()
+        if each.machine == DEPLOY and "VerifyOutcome" in each.states and each.started < one.started
+    ]
+    last = max(filter(None, ends), default=0)
+    settled = [digests for begin, _, digests in world.watcher.settled if begin <= last]
+    return {*settled[-1]} if settled else {world.service.digest(world.service.made[0])}

@@ -1,6 +1,8 @@
 """Simulates ECS's rolling scheduler, for one service or for one service for each node.
 
-A ``TaskSet`` is a deployment of ECS here, and its ``group`` is the name of its service.
+A ``TaskSet`` is a deployment of ECS here, and its ``group`` is the name of its service. It resolves
+a tag with its first task, and keeps that digest (ECS Developer Guide, "Container image
+resolution").
 """
 
 from __future__ import annotations
@@ -28,6 +30,7 @@ BREAKER_FAILURES = 3
 ENTRIES = 600
 """Of the Raft log, so that a new node lags for some seconds."""
 SCALED, CRASHED = "Scaling activity initiated by deployment", "Essential container in task exited"
+CANNOT_PULL = "CannotPullContainerError: not found"
 RETIRED = "Service sample: ECS is performing maintenance on the underlying infrastructure"
 DRAINED = "Service sample: container instance is in DRAINING state"
 BAD = ("bad:crashes", "bad:joins", "bad:alarm", "bad:check", "bad:voter", "bad:hangs")
@@ -68,8 +71,9 @@ JOINING = {
 class Scheduler(Service):
     """``counts``: service → its desired count. ``primaries``: service → its PRIMARY deployment.
     ``stopping``: task → when it was told to stop. ``failed``: how many tasks of a deployment have.
-    ``rollbacks``: the deployments that lead back to an earlier revision. ``bad``: revision → what
-    is wrong with the tasks that start now. ``breaker``: whether the circuit breaker rolls back.
+    ``rollbacks``: the deployments that lead back to an earlier revision. ``bad``: revision or
+    digest → what is wrong with the tasks that start now.
+    ``breaker``: whether the circuit breaker rolls back.
     ``percent``: service → its two percentages. ``renews``: whether it protects an outdated task
     anew. ``deployed`` is told of each change of a deployment's state."""
 
@@ -86,9 +90,22 @@ class Scheduler(Service):
         self.created: dict[Task, float] = dict.fromkeys(self.tasks, hub.now - 86_400)
         self.failed: Counter[TaskSet] = Counter()
         self.rollbacks: set[TaskSet] = set()
+        self.by_ecs: set[TaskSet] = set()
         self.bad: dict[str, str] = {}
         self.flaws: dict[Task, str] = {}
         self.breaker = False
+        self.resolve: Callable[[str], str] = lambda revision: ""
+        """Returns the digest that a revision's image has now."""
+        self.digests: dict[TaskSet, str] = {}
+        self.deleted: set[str] = set()
+        """The digests that cannot be pulled."""
+        self.keeps_tasks = True
+        """Whether its own rollback makes the old deployment primary again, or deploys anew."""
+        self.converts = False
+        """Whether a volume is lost for the first version once another has opened it."""
+        self.converted: set[str] = set()
+        self.unread: list[Task] = []
+        """The tasks that were given such a volume."""
         self.votes_for = 0.0
         """Seconds from its vote until a task crashes or hangs as a voter."""
         self.renews = True
@@ -134,6 +151,14 @@ class Scheduler(Service):
         """Whether its service's PRIMARY deployment started it."""
         return task.set is self.primaries[task.set.group]
 
+    def digest(self, one: TaskSet) -> str:
+        """What a deployment's tasks run, or would if the first one started now."""
+        return self.digests.get(one) or self.resolve(one.revision)
+
+    def flaw_of(self, one: TaskSet) -> str:
+        """What is wrong with a task of this deployment that starts now."""
+        return self.bad.get(one.revision) or self.bad.get(self.digest(one), "")
+
     def refuses_lock(self, task: Task) -> str:
         """See there. Each service has its own cap, and a stopping task counts against it."""
         if task in self.stopping:
@@ -158,7 +183,10 @@ class Scheduler(Service):
             return
         before = self.primaries[name]
         one = self._add(name, revision, self.hub.now)
-        if revision < before.revision or (revision == before.revision and before in self.rollbacks):
+        had = [self.digest(each) for each in self.made[:-1] if each.group == name]
+        digest, last = self.digest(one), self.digest(before)
+        again = before in self.rollbacks and digest == last
+        if again or (digest in had and had.index(digest) < had.index(last)):
             self.rollbacks.add(one)
         self.deployed(one, "IN_PROGRESS")
         self.sweep()
@@ -166,10 +194,13 @@ class Scheduler(Service):
     def roll_back(self, name: str) -> None:
         """Make the last completed deployment PRIMARY again, as ECS's own rollback does."""
         failed, back = self.primaries[name], self.completed[name]
-        if failed is back:
+        if failed is back or failed in self.by_ecs:
             return
         self.broken[failed] = self.hub.now
+        if not self.keeps_tasks:
+            back = self._add(name, back.revision, self.hub.now)
         self.rollbacks.add(back)
+        self.by_ecs.add(back)
         self.primaries[name], self.turned_at = back, self.hub.now
         if back not in self.sets:
             self.sets.append(back)
@@ -292,7 +323,18 @@ class Scheduler(Service):
         self.created[one.tasks[-1]] = self.hub.now
 
     def _runs(self, task: Task) -> None:
-        self.flaws[task] = self.bad.get(task.set.revision, "")
+        one, first = task.set, self.digest(self.made[0])
+        if self.digest(one) in self.deleted:
+            self.failed[one] += task in one.tasks
+            self.end(task, CANNOT_PULL)
+            return
+        self.digests[one] = self.digest(one)
+        self.flaws[task] = self.flaw_of(one)
+        if self.converts and self.digests[one] != first:
+            self.converted.add(one.group)
+        elif one.group in self.converted and task in one.tasks:
+            self.unread.append(task)
+            self.flaws[task] = CRASHES
         if self.flaws[task] == CRASHES:
             self.hub.after(CRASHES_SECONDS, lambda: self._crash(task))
         super()._runs(task)

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.observation import Membership, RaftView
-from quorumshift.domain.rolling import decision, version
+from quorumshift.domain.rolling import decision, verdict
 from quorumshift.domain.rolling.nodes import _Cluster
 from quorumshift.engines.rolling.fleet import NamedAlarms
 from quorumshift.engines.rolling.reconciler import Reconciler
@@ -23,7 +23,7 @@ from tests.crash.rolling.world import KINDS, ROLLING_ENGINES, RollingWorld
 from tests.crash.world import BEGAN
 from tests.releases.test_promises import stored
 
-PARTS, SEEDS = 12, 31
+PARTS, SEEDS = 9, 41
 """Each part has one seed for every engine."""
 EXCUSED = {
     301: BEYOND_TOLERANCE,  # the new version hangs, and two tasks die within a second
@@ -351,7 +351,7 @@ PLANTED = {
     ),
     "a freeze is not heeded": (
         ("static,outside", "closed@0+900", "frozen"),
-        (version, "is_frozen", lambda seen, record: False),
+        (verdict, "is_frozen", lambda seen, record: False),
     ),
     "no node is checked": (
         ("static", "checks@0", "unchecked"),

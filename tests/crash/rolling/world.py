@@ -3,8 +3,10 @@
 deployed again), ``hold`` (``roll_back_others = false``), ``older`` (the file lacks that key),
 ``unbaked`` (no bake), ``passive`` (``replace_due_nodes = false``), ``asks`` (an approval is
 configured), ``stingy`` (ECS renews no lock of an outdated task), ``declared`` (the server is
-known only by a declaration) and ``early`` (it then says "ready" at once). All else is as in a file
-that ``init`` writes."""
+known only by a declaration), ``early`` (it then says "ready" at once), ``tagged`` (revisions name
+one tag, which each build moves), ``forced`` (the same, and no revision is registered), ``anew``
+(ECS's own rollback keeps no task, and resolves the tag again) and ``one-way`` (the new version
+converts its volume, and the file says so). All else is as in a file that ``init`` writes."""
 
 from __future__ import annotations
 
@@ -16,12 +18,10 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from email.utils import format_datetime
-from types import SimpleNamespace
 from typing import Any
 from urllib.parse import urlsplit
 
 from quorumshift import registry
-from quorumshift.adapters.aws.logs import append
 from quorumshift.config.checks import OwnCheck
 from quorumshift.config.keys import MANAGED, STATIC
 from quorumshift.config.settings import Settings
@@ -30,7 +30,8 @@ from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.data import key_at, to_json
 from quorumshift.domain.handover.lock_record import MOST_MINUTES, TAG, LockRecord
 from quorumshift.domain.rolling.record import id_for
-from quorumshift.engines.rolling.records import Reported
+from quorumshift.domain.rolling.state import State
+from quorumshift.domain.rolling.versions import Version
 from tests.crash.aws import ALARM
 from tests.crash.deeds import Deeds
 from tests.crash.faults import Fault, Schedule
@@ -54,7 +55,7 @@ from tests.crash.rolling.scheduler import (
 from tests.crash.service import LOST, Task
 from tests.crash.verdict import Wrong
 from tests.crash.world import BEGAN, FIRST, SERVICE, Ran, World, status_changed
-from tests.sample import DEFINITION, FUNCTIONS_OF, REPOSITORY
+from tests.sample import DEFINITION, DIGEST, FUNCTIONS_OF, REPOSITORY
 
 ROLLING = "rolling"
 ROLLING_ENGINES = tuple(
@@ -63,6 +64,10 @@ ROLLING_ENGINES = tuple(
         *(shape + who for who in ("", ",outside", ",outside,deaf") for shape in SHAPES | JOINING),
         *("double,deaf", "one-more,same", "each,outside,same", "static,outside,older,stingy"),
         *(f"{shape},outside,hold" for shape in ("double", "static", "each-joining")),
+        *(f"{shape},outside,tagged" for shape in ("double", "static", "each-joining")),
+        *(f"{shape},outside,forced" for shape in ("one-more", "static", "each")),
+        *("static,outside,tagged,anew", "stop-first,anew", "double,outside,deaf,forced,anew"),
+        "static,outside,one-way",
     )
 )
 """Their number is a prime, so that a seed's engine does not decide its size."""
@@ -72,7 +77,8 @@ DECLARED_ENGINES = tuple(
 )
 BREAKER, UPDATE, REVERT, CHECKS, CLOSED = "breaker", "update", "revert", "checks", "closed"
 TWINS, RETIRE, DRAIN = "twins", "retire", "drain"
-KINDS = (*BAD, BREAKER, UPDATE, REVERT, TWINS, RETIRE, DRAIN, CHECKS, CLOSED)
+NO_TABLE = "outage:dynamodb"
+KINDS = (*BAD, BREAKER, UPDATE, REVERT, TWINS, RETIRE, DRAIN, CHECKS, CLOSED, NO_TABLE)
 """Further faults. ``bad:``: tasks of the new version that start from then on crash, never join,
 make the alarm fire, fail the check, or crash or hang so many seconds after they got a vote.
 ``update``: somebody deploys a third revision. ``twins``: the same, at ECS's default percentages.
@@ -80,6 +86,7 @@ make the alarm fire, fail the check, or crash or hang so many seconds after they
 of now after so many seconds. ``drain``: the instances of ``#`` voters are drained, and terminated
 after so many seconds. No faults: ``breaker`` (ECS's circuit breaker rolls back), ``checks`` (one is
 configured) and ``closed`` (a deployment freeze, in whole minutes)."""
+TAG_OF_IMAGE = "stable"
 APART_SECONDS = 4.0
 """Between the updates of two services by somebody else."""
 READABLE_SECONDS = 2.0
@@ -108,6 +115,8 @@ def own_faults(seed: int, begin: float, end: float, *, may_end_holds: bool) -> S
     by_aws = dice.choice((Fault(RETIRE, when, 3 * 3600), Fault(DRAIN, when, 3 * 3600, 2)))
     # AWS gives days, not three hours. A freeze of hours would not last for those.
     others += [by_aws] * (dice.random() < 0.05 and may_end_holds and closed.seconds < 3600)
+    down = Fault(NO_TABLE, round(dice.uniform(0, end + 60), 1), dice.choice((20, 200, 1800)))
+    others += [down] * (dice.random() < 0.15)
     return (*bad, *breaker, *others, *gates)
 
 
@@ -122,17 +131,20 @@ class RollingDeeds(Deeds):
         super().__init__(world)
         self.struck: list[float] = []
         self.deadlines: dict[str, float] = {}
+        self.reverted = False
+        """Whether the team or ECS has been made to go back."""
 
     def do(self, fault: Fault) -> None:
         """Now."""
         world, service = self._world, self._service
+        self.reverted |= fault.kind in (REVERT, BREAKER, "stop:deployment")
         if fault.kind in BAD:
-            service.bad |= {world.new: fault.kind} if world.new != OLD else {}
+            service.bad |= dict.fromkeys(world.bad_versions, fault.kind)
             service.votes_for = fault.seconds
         elif fault.kind == BREAKER:
             service.breaker = True
         elif fault.kind in (UPDATE, TWINS, REVERT):
-            revision = OLD if fault.kind == REVERT else world.register(fault.kind)
+            revision = world.revert() if fault.kind == REVERT else world.register(fault.kind)
             world.update_all(revision, (100, 200) if fault.kind == TWINS else None)
         elif fault.kind == RETIRE:
             self._retire(service.staying, fault.seconds)
@@ -185,9 +197,16 @@ class RollingWorld(World):
         closed = (one for one in schedule if one.kind == CLOSED)
         self.freezes = [(BEGAN + one.at, BEGAN + one.at + one.seconds) for one in closed]
         self.updates: list[tuple[str, str]] = []
-        self.new = OLD if "same" in how else f"{DEFINITION}12"
+        self.new = OLD if {"same", "forced"} & {*how} else f"{DEFINITION}12"
+        self.is_tagged = bool({"tagged", "forced"} & {*how})
         super().__init__(schedule, size, engine=ROLLING, **more)
         self.service.deployed = lambda one, state: self.event("ECS Deployment State Change")
+        source = self.aws.source
+        self.service.resolve, self.service.deleted = source.resolve, source.deleted
+        self.service.keeps_tasks, self.service.converts = "anew" not in how, "one-way" in how
+        if self.is_tagged:
+            source.revisions[OLD] = f"{REPOSITORY}:{TAG_OF_IMAGE}"
+            self.service.digests = dict.fromkeys(self.service.made, DIGEST)
         self.service.renews = "stingy" not in how
         self.service.flawed = self.watcher.flaw_strikes
         if self._shape.joins:
@@ -204,9 +223,10 @@ class RollingWorld(World):
         for task in self.service.tasks:
             task.tags[key_at(TAG, BEGAN)] = LockRecord(until).text()
             self.service.lock(task, until)
-        seen = Reported(revisions=dict.fromkeys(self.service.counts, OLD), revisions_at=BEGAN - 600)
-        logs = SimpleNamespace(**self.aws.operations["logs"])
-        append(logs, self.settings.evidence_group, "health", json.dumps(to_json(seen)), BEGAN - 600)
+        # The installation has stored what ran. A case may still change that revision's image.
+        installed = State(good=dict.fromkeys(self.service.counts, Version(OLD)))
+        item = {"id": {"S": "state"}, "serial": {"N": "1"}}
+        self.aws.tables.items["state"] = item | {"value": {"S": json.dumps(to_json(installed))}}
 
     def _make_service(self) -> Scheduler:
         return Scheduler(self.hub, self.cluster, self.size, OLD, self._shape)
@@ -229,6 +249,7 @@ class RollingWorld(World):
             roll_back_others=None if "older" in self._how else "hold" not in self._how,
             replace_due_nodes="passive" not in self._how,
             approve=("before-traffic",) * ("asks" in self._how),
+            irreversible="one-way" in self._how,
             listener="",
             test_url="",
         )
@@ -239,6 +260,13 @@ class RollingWorld(World):
         found = (one for one in self.machines.all.values() if one.machine == DEPLOY)
         return next(found, Execution(DEPLOY, FIRST, "", BEGAN, "NONE"))
 
+    @property
+    def bad_versions(self) -> list[str]:
+        """What a fault of the first deployment's version strikes: a revision, or a digest."""
+        if self.is_tagged:
+            return [_digest(FIRST)]
+        return [self.new] * (self.new != OLD)
+
     def faults_left(self) -> bool:
         """See there."""
         return bool(self._updating) or super().faults_left()
@@ -247,7 +275,7 @@ class RollingWorld(World):
 
     def begin(self, name: str, given: dict[str, Any]) -> None:
         """Each deployment has another image."""
-        same = name == FIRST and self.new == OLD
+        same = name == FIRST and "same" in self._how
         if name == FIRST and not self.deploys_itself:
             self.update_all(OLD if same else self.register(name))
         else:
@@ -255,10 +283,20 @@ class RollingWorld(World):
             self.machines.start(DEPLOY, name, json.dumps({**image, **given}))
 
     def register(self, name: str) -> str:
-        """Register a revision, and return its ARN."""
-        containers = [{"image": f"{REPOSITORY}@{_digest(name)}"}]
+        """Push an image, and return the ARN of the revision that deploys it."""
+        source = self.aws.source
+        source.tags[TAG_OF_IMAGE] = _digest(name)
+        if "forced" in self._how:
+            return ""
+        image = source.revisions[OLD] if self.is_tagged else f"{REPOSITORY}@{_digest(name)}"
+        containers = [{"image": image}]
         found = self.aws.source.ecs["register_task_definition"](containerDefinitions=containers)
         return str(found["taskDefinition"]["taskDefinitionArn"])
+
+    def revert(self) -> str:
+        """Give the first image its tag again, and return the revision that deploys it."""
+        self.aws.source.tags[TAG_OF_IMAGE] = DIGEST
+        return "" if "forced" in self._how else OLD
 
     def image_of(self, revision: str) -> str:
         """The image of a revision (its ARN)."""
@@ -266,12 +304,13 @@ class RollingWorld(World):
         return str(found["taskDefinition"]["containerDefinitions"][0]["image"])
 
     def update_all(self, revision: str, percent: tuple[int, int] | None = None) -> None:
-        """Somebody else deploys it to one service after the other."""
+        """Somebody else deploys it to one service after the other. Without a revision, each service
+        is forced to deploy the one that it has."""
 
         def update(name: str) -> None:
             self._updating -= 1
             self.service.percent[name] = percent or self.service.percent[name]
-            self.service.update(name, revision)
+            self.service.update(name, revision or self.service.primaries[name].revision)
 
         for number, name in enumerate(self.service.counts):
             self._updating += 1

@@ -356,6 +356,18 @@ class EcsService:
         dead.sort(key=lambda task: str(task.get("stoppedAt") or task.get("stoppingAt") or ""))
         return tuple(self._failure(task) for task in dead)
 
+    def failure_of(self, task: dict[str, Any]) -> TaskFailure | None:
+        """Why a task has stopped, if it has and nobody wanted that."""
+        failed = task.get("desiredStatus") == _STOPPED and not _was_wanted(task)
+        return self._failure(task) if failed else None
+
+    def every_task(self) -> list[dict[str, Any]]:
+        """The running and the stopped tasks, without their locks."""
+        listed = (
+            _listed(self._ecs, self._cluster, self._service, s) for s in ("RUNNING", _STOPPED)
+        )
+        return list(self._locks.described(list(dict.fromkeys(chain(*listed)))))
+
     def revisions(self) -> dict[str, str]:
         """Address of a running task → ARN of its task definition."""
         found = (
@@ -536,6 +548,11 @@ def _address(task: dict[str, Any]) -> str:
             "subnets with IPv4, or with both"
         )
     return ""
+
+
+def own_address(task: dict[str, Any]) -> str:
+    """The IPv4 address of a task's own network interface; empty: it has none."""
+    return _address({**task, "lastStatus": ""})
 
 
 def _has_ipv6(task: dict[str, Any]) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import re
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, cast
@@ -22,6 +23,8 @@ from quorumshift.domain.errors import InvalidRequest, MissingResource
 from quorumshift.domain.request.images import digest_of, why_self_promoting
 from quorumshift.domain.request.preview import changes
 from quorumshift.domain.request.request import CURRENT, PREVIOUS
+
+_MOST_COMPARED = 5
 
 
 class EcsTaskDefinitions:
@@ -178,6 +181,18 @@ class EcsTaskDefinitions:
         if newest != base and self._describe(newest)[0] == wanted:
             return newest, False
         return self._register(wanted, tags), True
+
+    def edited(self, base: str, edit: Callable[[dict[str, Any]], None]) -> str:
+        """ARN of an active revision like ``base`` (ARN), after ``edit`` has changed each of its
+        containers in place. It is registered unless it is ``base``, or one of the newest."""
+        wanted, tags = self._describe(base)
+        before = copy.deepcopy(wanted)
+        for container in wanted["containerDefinitions"]:
+            edit(container)
+        if wanted == before and self.is_active(base):
+            return base
+        same = (one for one in self._arns()[:_MOST_COMPARED] if self._describe(one)[0] == wanted)
+        return next(same, "") or self._register(wanted, tags)
 
     def container_of_file(self, wanted: dict[str, Any], file: str) -> dict[str, Any]:
         """Check the task definition of a file, and return the service's container in it. A missing

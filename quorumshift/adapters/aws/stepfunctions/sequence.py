@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from itertools import takewhile
+from itertools import islice, takewhile
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -30,6 +30,12 @@ class StepFunctionsSequence:
         """See ``ports.ExecutionSequence``."""
         recent = takewhile(lambda one: (one.stopped or since) >= since, self._newest_first())
         return next((one for one in recent if one.name.startswith(f"{kind}-")), LastExecution())
+
+    def find(self, is_it: Callable[[str], bool]) -> LastExecution:
+        """See ``ports.ExecutionSequence``."""
+        return next(
+            (one for one in islice(self._newest_first(), 100) if is_it(one.arn)), LastExecution()
+        )
 
     def _newest_first(self, **which: Any) -> Iterator[LastExecution]:
         listing = self.steps.list_executions

@@ -6,7 +6,7 @@ hang, the cluster's own alarm, repeated elections. So do the team's alarms and c
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import Node, RaftRole
@@ -20,8 +20,8 @@ from quorumshift.domain.handover.locks import is_ours
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rolling.copies import current
 from quorumshift.domain.rolling.memory import Limits, Memory, Observation, Poll, Trouble
-from quorumshift.domain.rolling.record import LAG_SECONDS, Record
-from quorumshift.domain.rolling.services import ServiceState, why_twins
+from quorumshift.domain.rolling.record import Record
+from quorumshift.domain.rolling.services import why_twins
 from quorumshift.domain.text import comma_list
 
 HELD, FROZEN = "DeploymentHeld", "DeploymentsFrozen"
@@ -39,34 +39,12 @@ _LONGEST_GAP = 10.0
 _READ_LOG = "Read the task's log with `quorumshift report`, fix the image, and deploy it again."
 
 
-def updated(seen: Observation, record: Record) -> frozenset[str]:
-    """Return the services that get the new version. Some may have got it before the execution
-    began: their tasks had no lock, or an earlier execution has replaced them."""
-    since = min((one.at for one in record.targets.values()), default=seen.at) - LAG_SECONDS
-
-    def is_early(service: ServiceState) -> bool:
-        if (primary := service.primary).id not in record.unproven:
-            return primary.at >= since
-        return not record.bad or not (record.is_back(service) or primary.id in record.bad)
-
-    early = (one.name for one in seen.services if record.foreign and is_early(one))
-    return frozenset((*record.targets, *early))
-
-
 def new_nodes(seen: Observation, record: Record, memory: Memory) -> tuple[Node, ...]:
     """Return the nodes of the new version. Until ECS shows a deployment, all its service's tasks
     look current."""
-    names = updated(seen, record) - (record.targets.keys() - memory.targets.keys())
+    names = record.targets.keys() & memory.targets.keys()
     tasks = {task for one in seen.tasks if one.name in names for task in one.current}
     return tuple(node for node in seen.facts.observation.nodes if node.task in tasks)
-
-
-def of_another_revision(seen: Observation, record: Record, new: Sequence[Node]) -> Sequence[Node]:
-    """Return the new nodes that can prove the version. If only some services get another revision,
-    a node of the others proves nothing."""
-    changed = {one.name for one in seen.services if not record.is_back(one)}
-    tasks = {task for one in seen.tasks if one.name in changed for task in one.current}
-    return [node for node in new if node.task in tasks] if changed else new
 
 
 def remember_cluster(last: Poll, seen: Observation) -> Memory:
@@ -137,10 +115,12 @@ def find_fault(
     poll: Poll, seen: Observation, record: Record, limits: Limits
 ) -> DeploymentAssessment | None:
     """Return why the deployment, or its rollback, cannot go on; ``None``: it can."""
-    final = record.mark.irreversible and not poll.memory.left
-    if not (poll.is_rollback or final) and (bad := next(_bad(poll, seen, record, limits), None)):
-        return bad
-    return _late(poll, seen, record, limits)
+    if poll.is_rollback:
+        bad = first_fault(poll)  # it has no alarms and no checks, but tasks that do not start
+    else:
+        final = record.is_final(seen.services)
+        bad = None if final else next(_bad(poll, seen, record, limits), None)
+    return bad or _late(poll, seen, record, limits)
 
 
 def _bad(
@@ -165,7 +145,7 @@ def _bad(
             yield fault("RolloutFailed", cause, "If the image is the cause, fix it.")
     if lasting:
         yield fault("ClusterUnsupported", " ".join(facts.observation.unsupported))
-    if record.restores:  # there is nothing better to go back to
+    if record.restores and not record.has_way_back(seen.services):
         return
     yield from _misbehaviour(poll, seen, record)
     yield from _copies_not_whole(memory, seen, record)
@@ -175,12 +155,11 @@ def _bad(
 
 def _misbehaviour(poll: Poll, seen: Observation, record: Record) -> Iterator[DeploymentAssessment]:
     memory, facts = poll.memory, seen.facts
+    homes = {task.arn: one.name for one in seen.services for task in one.tasks}
     for one in poll.failures:
-        if one.task in memory.voted:
+        if one.task in memory.voted or one.task in _dead_voters(seen):
             code = "" if one.exit_code is None else f", exit code {one.exit_code}"
-            where = next(
-                (f" of {name}" for name in seen.failures if one in seen.failures[name]), ""
-            )
+            where = f" of {homes[one.task]}" if one.task in homes else ""
             after = "was ready" if facts.observation.declared else "had got its vote"
             cause = f"a new task{where} stopped after it {after}: {one.reason}{code}"
             yield fault("VoterCrashed", cause, _READ_LOG)
@@ -201,6 +180,13 @@ def _misbehaviour(poll: Poll, seen: Observation, record: Record) -> Iterator[Dep
         seconds = seen.at - memory.elections[0]
         cause = f"the new version has joined, and there were {MOST_ELECTIONS} elections in"
         yield fault("ClusterInDanger", f"{cause} {seconds:.0f} s", _READ_LOG)
+
+
+def _dead_voters(seen: Observation) -> set[str]:
+    """The tasks that had a vote when they stopped, although no poll may have seen them with it."""
+    dead = {node.address for node in seen.facts.observation.voters if not node.task}
+    last = {task.address: task.arn for one in seen.services for task in one.tasks}
+    return {last[address] for address in dead & last.keys()}
 
 
 def _copies_not_whole(
@@ -246,7 +232,8 @@ def _late(
             f"no node was replaced for {limits.node_seconds // 60} minutes: {waits_for}",
             "Read the new task's log. If it only needs more time, raise node_minutes.",
         )
-    if poll.waited >= poll.deadline + (limits.bake_seconds if poll.memory.bake else 0):
+    bakes = len(poll.memory.baked) + bool(poll.memory.bake and not poll.memory.bake.done)
+    if poll.waited >= poll.deadline + limits.bake_seconds * bakes:
         return fault(
             FROZEN if is_frozen(seen, record) and not poll.is_rollback else "DeadlinePassed",
             f"the deployment was still running after {poll.deadline // 60} minutes: {waits_for}",

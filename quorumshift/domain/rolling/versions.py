@@ -1,0 +1,136 @@
+"""Says what a version is: a revision, and the digest that each of its containers has pulled.
+
+A revision alone is none. ECS resolves its tags anew for each deployment, so the same revision may
+run another image, and a copy of it may run the same (ECS Developer Guide, "Container image
+resolution"). A tag's digest is unknown until a task has pulled it. So two versions may be neither
+:meth:`Version.is_same` nor :meth:`Version.differs`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import NamedTuple
+
+_NUMBERED = re.compile(r"(?:.*/)?([^/:]+):v?(\d+)\.(\d+)(?:\.(\d+))?")
+MINOR, PATCH = 2, 3
+"""How many numbers of a release are compared."""
+
+
+@dataclass(frozen=True, slots=True)
+class Image:
+    """What one container runs."""
+
+    container: str
+    name: str
+    """As the team's revision names it, also if a copy of ours has pinned it."""
+    digest: str = ""
+    """Empty: no task has pulled it yet."""
+    pinned: bool = False
+    """The revision is a copy of ours, which names the digest in place of the team's tag."""
+
+    def differs(self, other: Image) -> bool:
+        """Whether it is known to be another image."""
+        known = self.digest and other.digest
+        return self.digest != other.digest if known else self.name != other.name
+
+
+@dataclass(frozen=True, slots=True)
+class Version:
+    """What one service runs."""
+
+    revision: str
+    """Its ARN."""
+    images: tuple[Image, ...] = ()
+    """That of the deployed container first."""
+    settings: str = ""
+    """A fingerprint of the revision without its images. Empty: it was not read."""
+    deployment: str = ""
+    """The id of ECS's deployment that runs it."""
+    keeps_data: bool = False
+    """It writes to a volume that outlives the task."""
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether every digest is known."""
+        return bool(self.settings) and all(one.digest for one in self.images)
+
+    @property
+    def is_pinned(self) -> bool:
+        """Whether a tag of the team's was replaced by a digest."""
+        return any(one.pinned for one in self.images)
+
+    @property
+    def digest_of_tag(self) -> str:
+        """The deployed container's digest, if the revision names a tag."""
+        main = self.images[0] if self.images else None
+        return main.digest if main and not (main.pinned or "@" in main.name) else ""
+
+    def differs(self, other: Version) -> bool:
+        """Whether it is known to be another version."""
+        if not (self.settings and other.settings):
+            return self.revision != other.revision
+        images = zip(self.images, other.images, strict=False)
+        return self.settings != other.settings or any(a.differs(b) for a, b in images)
+
+    def is_same(self, other: Version) -> bool:
+        """Whether it is known to be the same version."""
+        one_deployment = bool(self.deployment) and self.deployment == other.deployment
+        known = one_deployment or (self.is_complete and other.is_complete)
+        return known and not self.differs(other)
+
+    @property
+    def key(self) -> str:
+        """Is equal for the same version. Empty: a digest is unknown."""
+        digests = (one.digest for one in self.images)
+        return fingerprint(self.settings, *digests) if self.is_complete else ""
+
+    @property
+    def key_of_names(self) -> str:
+        """Is equal for revisions that read the same, wherever their tags point."""
+        return fingerprint("names", self.settings, *(one.name for one in self.images))
+
+    @property
+    def key_of_images(self) -> str:
+        """Is equal for services that run the same images, whatever their settings are."""
+        return fingerprint(*sorted(one.digest or one.name for one in self.images))
+
+
+Versions = Mapping[str, Version]
+"""The version of a whole cluster, by service."""
+
+
+def differ(ones: Versions, others: Versions) -> bool:
+    """Whether a service that both have is known to run another version."""
+    return any(one.differs(others[name]) for name, one in ones.items() if name in others)
+
+
+def fingerprint(*texts: str) -> str:
+    """Return sixteen hex digits that depend on all texts."""
+    import hashlib  # only here: it loads OpenSSL, which is slow
+
+    return hashlib.sha256("\n".join(texts).encode()).hexdigest()[:16]
+
+
+class OneWay(NamedTuple):
+    """The upgrades of a server that its makers do not let anybody undo."""
+
+    images: tuple[str, ...]
+    """The last parts of the names of the images whose tags are the server's releases."""
+    numbers: int
+    """``MINOR`` or ``PATCH``: an upgrade counts if it raises one of so many numbers."""
+    at_first_start: bool
+    """A node converts its volume when it starts. Otherwise the way back is open until the last old
+    node has left."""
+
+    def covers(self, old: Version, new: Version) -> bool:
+        """Whether ``new`` is such an upgrade of ``old``."""
+        before, after = self._release(old), self._release(new)
+        return bool(before and after) and after[: self.numbers] > before[: self.numbers]
+
+    def _release(self, version: Version) -> tuple[int, ...]:
+        for image in version.images:
+            if (found := _NUMBERED.match(image.name)) and found[1] in self.images:
+                return tuple(int(number or 0) for number in found.groups()[1:])
+        return ()

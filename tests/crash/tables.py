@@ -1,0 +1,38 @@
+"""DynamoDB: items under their ids, with the conditions that the guard uses."""
+
+from __future__ import annotations
+
+from tests.adapters.aws.api import refusal
+
+
+class Tables:
+    """``items``: id → item. ``exists``: whether the stack has the table."""
+
+    def __init__(self):
+        self.items, self.exists = {}, True
+
+    def operations(self):
+        return {"get_item": self._get, "put_item": self._put}
+
+    def _get(self, Key, ConsistentRead, **_):
+        assert ConsistentRead
+        self._must_exist()
+        item = self.items.get(Key["id"]["S"])
+        return {"Item": item} if item else {}
+
+    def _put(self, Item, ConditionExpression="", ExpressionAttributeValues=None, **_):
+        self._must_exist()
+        serial = self.items.get(Item["id"]["S"], {}).get("serial")
+        holds = {
+            "": True,
+            "attribute_not_exists(serial)": serial is None,
+            "serial = :over": {":over": serial} == ExpressionAttributeValues,
+        }
+        if not holds[ConditionExpression]:
+            raise refusal("ConditionalCheckFailedException")
+        self.items[Item["id"]["S"]] = Item
+        return {}
+
+    def _must_exist(self):
+        if not self.exists:
+            raise refusal("ResourceNotFoundException")
