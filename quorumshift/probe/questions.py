@@ -252,8 +252,8 @@ KEEPS_TASKS = Question(
     "ECS rolls a rolling deployment back. Do the old tasks that still run stay?",
     "Tasks that ECS replaces in a rollback must give up their votes one at a time, too.",
     (
-        Meaning("false", "A rollback replaces every node, and takes as long as a deployment."),
         Meaning("true", "A rollback replaces only the new nodes."),
+        Meaning("false", "A rollback replaces every node, and takes as long as a deployment."),
     ),
 )
 ROLLING_HOOKS = Question(

@@ -18,8 +18,8 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """→ ``$.deployment``. Raises ``DeploymentActive`` and ``DeploymentRefused``."""
     w, records, state = wiring(), deployments(), DeployState.read(event)
-    record, adopted = begin(records, w.alarms, w.sequence("deploy"), state)
-    at = records.situation(records.fleet.survey())
+    record, services, adopted = begin(records, w.alarms, w.sequence("deploy"), state)
+    at = records.situation(services)
     forbidden = record.foreign and not w.settings.roll_back_others
     return {
         "id": record.id,

@@ -60,6 +60,10 @@ class Calls:
         self._last_stale = max((one.at for one in schedule if one.kind == "stale"), default=-1)
         self._answers: list[tuple[float, tuple[str, str, Any], Any]] = []
 
+    def outage(self, api: str, seconds: float) -> None:
+        """Have it answer nobody from now on."""
+        self._outages.append((api, self._hub.now, self._hub.now + seconds))
+
     def out(self, api: str) -> bool:
         """Whether it is out of order now."""
         now = self._hub.now

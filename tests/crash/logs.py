@@ -29,6 +29,11 @@ class Logs:
             "get_log_events": self._read,
         }
 
+    def age(self, seconds: float) -> None:
+        """Make every line so much older."""
+        for name in self.streams:
+            self._times[name] = [at - int(seconds * 1000) for at in self._times_of(name)]
+
     def _make(self, logStreamName: str, **_: Any) -> dict[str, Any]:
         if logStreamName in self.streams:
             raise refusal("ResourceAlreadyExistsException")

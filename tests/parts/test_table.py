@@ -46,7 +46,7 @@ def test_each_seam_is_in_a_quick_run(cases):
 
 def test_the_gate_has_the_schedules_that_found_bugs_and_both_main_jobs(cases):
     gate = [case for case in cases if case.is_in_gate]
-    bad_days = [case for case in cases if re.search(r"bad_day\[|known_defects", case.id)]
+    bad_days = [case for case in cases if re.search(r"bad_day\[", case.id)]
     assert bad_days
     assert set(bad_days) <= set(gate)
     assert {row_of(case).part for case in gate} == {"unit", "blue-green", "rolling"}

@@ -36,6 +36,7 @@ def rehearse(arguments):
         (f"{OUTSIDE} --fault stop", 3, "1", "stopped"),
         ("--fault late-crash", 3, "1", "after it had got its vote|new tasks stopped"),
         (f"{PER_NODE} --fault hang", 3, "1", "was unhealthy|new tasks stopped"),
+        (f"{OUTSIDE} --fault moved-tag", 3, "1", "after it had got its vote|new tasks stopped"),
         (f"{PER_NODE} --fault twins", 1, "1", "twin"),
         ("--fault alarm", 3, "1", "sample-errors"),
     ],

@@ -16,6 +16,7 @@ from typing import Any, Protocol
 from awsstage.autoscaling.engine import ScalingEngine
 from awsstage.autoscaling.scaling_tags import ScalingTagsEngine
 from awsstage.cloudformation.engine import CloudFormationEngine
+from awsstage.cloudwatch.log_pages import LogPagesEngine
 from awsstage.codebuild.builds import BuildsEngine
 from awsstage.core.calls import (
     Calls,
@@ -96,6 +97,7 @@ class EmbeddedAws:
             ScalingTagsEngine(),
             TagsEngine(),
             LoudEngine(),
+            LogPagesEngine(),
             *engines,
         ]
         self._server: Any = None

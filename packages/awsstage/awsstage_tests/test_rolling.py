@@ -11,11 +11,12 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.core.world import World
+from awsstage.ecr import images
 from awsstage.ecs import task_sets
 from awsstage.ecs.engine import EcsEngine
 from awsstage.ecs.rolling import passes
 from awsstage.ecs.uncertain import Protected, RollingHooks, Uncertain
-from awsstage.testing.service import PORT, Stage, address, engine, service, stage, until
+from awsstage.testing.service import MODULE, PORT, Stage, address, engine, service, stage, until
 from awsstage.testing.service_deployments import ENDED, shifting
 from awsstage.testing.waiting import heard
 from awsstage_tests.programs import launch
@@ -173,6 +174,28 @@ def test_the_circuit_breaker_rolls_back(
     assert details[2]["reason"].endswith(f"breaker: rolling back to deploymentId {first}.")
 
 
+@pytest.mark.parametrize("consistency", ["enabled", "disabled"])
+def test_a_deployment_keeps_the_digest_of_its_first_task(
+    service: Stage, world: World, consistency: str
+) -> None:
+    def push(version: str) -> str:
+        says = {"VERSION": version, "BEHAVIOUR": "normal"}
+        return images.push(world, service.name, "stable", MODULE, says).partition("@")[2]
+
+    def digest() -> str:
+        (task,) = until(lambda: [t for t in service.tasks() if t["lastStatus"] == "RUNNING"])
+        return task["containers"][0]["imageDigest"]
+
+    first, image = push("1"), f"{images.registry()}/{service.name}:stable"
+    definition = service.definition(image=image, versionConsistency=consistency)
+    rolling, second = Rolling(service, taskDefinition=definition), push("2")
+    service.engine.kill(rolling.old[0])
+    until(lambda: set(rolling.arns()) - set(rolling.old))
+    assert digest() == (first if consistency == "enabled" else second)
+    rolling.end(rolling.update(forceNewDeployment=True))
+    assert digest() == second
+
+
 def test_without_rollback_a_failed_deployment_stays_until_the_next(service: Stage) -> None:
     rolling = Rolling(service)
     failed = rolling.deploy("exit", deploymentCircuitBreaker=BREAKER | {"rollback": False})
@@ -189,9 +212,8 @@ def test_without_rollback_a_failed_deployment_stays_until_the_next(service: Stag
     ("rollback", "status"), [(True, "ROLLBACK_SUCCESSFUL"), (False, "STOPPED")]
 )
 def test_an_alarm_counts_after_the_last_old_task(
-    service: Stage, world: World, uncertain: Uncertain, rollback: bool, status: str
+    service: Stage, world: World, rollback: bool, status: str
 ) -> None:
-    uncertain.rollback_keeps_tasks = True
     rolling, cloudwatch = Rolling(service), world.client("cloudwatch")
     cloudwatch.put_metric_alarm(
         AlarmName=service.name,

@@ -170,6 +170,9 @@ class Options:
             changed |= ON_SPOT
         if self.fault and self.fault.action is Action.WITHOUT_FUNCTIONS:
             changed |= SHORT_LOCKS
+        moves_tag = self.fault and self.fault.action is Action.MOVE_TAG
+        if moves_tag and self.configuration == sample_of(plain).file():
+            changed["deployment.roll_back_others"] = True  # as in a file that `init` writes
         if self.way.scenario is not None:
             changed |= self.way.scenario.overrides(plain)
         if self.rolls:

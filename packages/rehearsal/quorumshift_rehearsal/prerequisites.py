@@ -18,7 +18,7 @@ from awsstage.testing.made import make_role
 from quorumshift.config import Configuration
 from quorumshift.files import read_text
 from quorumshift_rehearsal.database.server import Database
-from quorumshift_rehearsal.faults.table import Fault
+from quorumshift_rehearsal.faults.table import Action, Fault
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs import images
 from quorumshift_rehearsal.rolling.shapes import alarm_of
@@ -56,9 +56,10 @@ def provide(aws: EmbeddedAws, configuration: Configuration, options: Options) ->
         )
 
     push(configuration.service.image_tag, "1", fault.blue_behaviour, contract.blue)
-    aws.world.client("ecr").put_image_tag_mutability(
-        repositoryName=repository, imageTagMutability="IMMUTABLE"
-    )
+    if fault.action is not Action.MOVE_TAG:
+        aws.world.client("ecr").put_image_tag_mutability(
+            repositoryName=repository, imageTagMutability="IMMUTABLE"
+        )
     approval = {"approval": [fault.approval]} if fault.approval else {}
     green = program.sample.joins_itself if options.way.self_joining else fault.behaviour
     if not options.build:

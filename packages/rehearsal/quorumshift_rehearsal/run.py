@@ -62,7 +62,7 @@ from quorumshift_rehearsal.result import (
     Writes,
     losses,
 )
-from quorumshift_rehearsal.rolling.deploying import GUARDED, WITH_TWINS
+from quorumshift_rehearsal.rolling.deploying import GUARDED, WAY_OF_FAULT
 from quorumshift_rehearsal.rolling.faults import RollingInjector
 from quorumshift_rehearsal.rolling.instances import add_instances_for, with_launch_type_ec2
 from quorumshift_rehearsal.rolling.services import NodeServices, create_network
@@ -460,8 +460,8 @@ class Rehearsal:
     def _deploy(self) -> Result:
         way = self.options.way
         way = GUARDED if self.options.rolls and way is QUORUMSHIFT else way
-        if self.options.fault and self.options.fault.action is Action.TWINS:
-            way = WITH_TWINS
+        if self.options.fault:
+            way = WAY_OF_FAULT.get(self.options.fault.action, way)
         deploying = way.begin(self.running)
         self.world.events.say("stage", str(way))
         processors, rolls = Processors(), self.options.rolls

@@ -232,38 +232,55 @@ class _Cluster:
 
     def _rule_for(self, node: Node) -> Rule | None:
         """The first rule that holds a due node."""
-        gate, service = self.gate, self._service(node)
-        swapping = self.managed and not self.automatic and (self.surplus or self.learners)
-        if not self.managed and any(len(one.tasks) > one.desired for one in self.services):
-            return Rule.TWINS
-        if not self.known:
-            return Rule.CLUSTER_UNKNOWN
-        if gate and (gate.undoes or not swapping):
-            earlier = gate.rule is Rule.STABILISING and self._awaits_successor()
-            return Rule.ONE_AT_A_TIME if earlier else gate.rule
-        if not service.may_retire:
-            return Rule.BAD_VERSION
-        if is_pinned(node, self.seen.at):
-            return Rule.PROTECTED_BY_OTHERS
-        if node is not self.queue[0] or self._awaits_successor():
-            return Rule.ONE_AT_A_TIME
-        if self._lacks_locks(node):
-            return Rule.LOCKS_MISSING
-        if kept := self._copy_is_kept(node):
-            return kept.rule
-        return Rule.QUORUM_NEEDS_IT if self._is_needed(node) else None
+        rules = (
+            (Rule.TWINS, self._runs_beside_twins),
+            (Rule.CLUSTER_UNKNOWN, self._is_in_unknown_cluster),
+            (Rule.ONE_AT_A_TIME, self._is_gated_by_last_node),
+            (self.gate.rule if self.gate else None, self._is_gated),
+            (Rule.BAD_VERSION, self._has_bad_successor),
+            (Rule.PROTECTED_BY_OTHERS, self._is_protected_by_others),
+            (Rule.ONE_AT_A_TIME, self._is_behind_another),
+            (Rule.LOCKS_MISSING, self._lacks_locks),
+            (Rule.COPY_ALARM, self._why_alarm_keeps),
+            (Rule.NO_ROOM, self._why_no_room),
+            (Rule.QUORUM_NEEDS_IT, self._is_needed),
+        )
+        return next((rule for rule, holds in rules if holds(node)), None)
 
-    def _copy_is_kept(self, node: Node) -> Gate | None:
-        """The server's own warning for which this node's copy must stay."""
-        if node.report is None:
-            return None
-        if why := kept_by_alarm(self.seen, node):
-            return Gate(Rule.COPY_ALARM, why)
-        for other in self.tasks:
+    def _runs_beside_twins(self, _: Node) -> bool:
+        return not self.managed and any(len(one.tasks) > one.desired for one in self.services)
+
+    def _is_in_unknown_cluster(self, _: Node) -> bool:
+        return not self.known
+
+    def _is_gated(self, _: Node) -> bool:
+        """A swap that has begun is finished, unless the gate undoes it."""
+        swapping = self.managed and not self.automatic and (self.surplus or self.learners)
+        return bool(self.gate and (self.gate.undoes or not swapping))
+
+    def _is_gated_by_last_node(self, node: Node) -> bool:
+        """Whether the cluster is not stable yet because an earlier node is being replaced."""
+        stabilising = self.gate is not None and self.gate.rule is Rule.STABILISING
+        return stabilising and self._is_gated(node) and self._awaits_successor()
+
+    def _has_bad_successor(self, node: Node) -> bool:
+        return not self._service(node).may_retire
+
+    def _is_protected_by_others(self, node: Node) -> bool:
+        return is_pinned(node, self.seen.at)
+
+    def _is_behind_another(self, node: Node) -> bool:
+        return node is not self.queue[0] or self._awaits_successor()
+
+    def _why_alarm_keeps(self, node: Node) -> str:
+        """A node that does not answer has no copy to keep."""
+        return kept_by_alarm(self.seen, node) if node.report else ""
+
+    def _why_no_room(self, node: Node) -> str:
+        for other in self.tasks if node.report else ():
             if other.report and other.report.no_room and other.address not in self.due:
-                why = f"{other.address} {other.report.no_room}, so {node.address} stays."
-                return Gate(Rule.NO_ROOM, why)
-        return None
+                return f"{other.address} {other.report.no_room}, so {node.address} stays."
+        return ""
 
     def due_nodes(self) -> tuple[DueNode, ...]:
         def rule(node: Node) -> Rule | None:
@@ -542,8 +559,9 @@ class _Cluster:
     def _awaited(self) -> str:
         if self.victim:
             return f"{self._service(self.victim).name} has no new task that is ready."
-        if self.queue and (kept := self._copy_is_kept(self.queue[0])):
-            return kept.why
+        for first in self.queue[:1]:
+            if kept := self._why_alarm_keeps(first) or self._why_no_room(first):
+                return kept
         if complaints := self.facts.health.complaints:
             return " ".join(f"{address} {why}." for address, why in sorted(complaints.items()))
         if not self.whole:

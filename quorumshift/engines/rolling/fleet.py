@@ -99,16 +99,14 @@ class Fleet:
     def survey(self) -> tuple[ServiceState, ...]:
         """All of them with their tasks. The policy for an earlier release's `stop` allows no task
         to be read; then the revisions alone must do."""
-        services = self.services()
+        services, names = self.services(), list(self._each)
         try:
-            read = {
-                one.name: TaskListing(self._each[one.name].every_task(), {}) for one in services
-            }
+            read = list_tasks(self._ecs, self._cluster, names, with_locks=False)
         except ClientError as error:
             if not missing_action(error):
                 raise
             return services
-        return self.with_tasks(services, read)
+        return self.with_tasks(services, dict(zip(names, read, strict=True)))
 
     def with_tasks(
         self, services: Sequence[ServiceState], read: Listings

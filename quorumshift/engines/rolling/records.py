@@ -52,6 +52,8 @@ class Applied(NamedTuple):
     state: State
     refusal: str = ""
     unsaved: bool = False
+    services: Services = ()
+    """What the event has met."""
 
     def kept_in(self, cache: Cache) -> Cache:
         """Return an execution's cache with it, unless a later deployment has the state now."""
@@ -195,7 +197,7 @@ class RollingDeployments:
             raise Transient("others keep writing the guard's state; try again")
         if outcome.rolls_back and (record := applied.state.record):
             return self._roll_back(applied, record, services)
-        return applied._replace(refusal=outcome.refusal)
+        return applied._replace(refusal=outcome.refusal, services=services)
 
     def outcome(self, state: State, event: Event, services: Services) -> Outcome:
         """Return what would follow from an event. The registry is asked only for a rollback."""

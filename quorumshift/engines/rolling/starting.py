@@ -118,9 +118,10 @@ def begin(
     alarms: AlarmReader,
     executions: ExecutionSequence,
     state: DeployState,
-) -> tuple[Record, bool]:
-    """Record the deployment, and update every service that an earlier try has not updated. Returns
-    whether there was such a try, too. Raises ``DeploymentActive`` and ``DeploymentRefused``."""
+) -> tuple[Record, Services, bool]:
+    """Record the deployment, and update every service that an earlier try has not updated. Also
+    returns the services after that, and whether there was such a try.
+    Raises ``DeploymentActive`` and ``DeploymentRefused``."""
     own, last = id_for(state.execution.id), deployments.newest()
     adopted = last is not None and last.id == own
     if last and last.is_open and not (adopted or state.request.restart):
@@ -142,7 +143,7 @@ def begin(
         applied = deployments.apply(Updated(own, targets))
     if not (record := applied.state.record) or record.id != own:
         raise DeploymentActive("a later deployment has taken the place of this one")
-    return record, adopted
+    return record, applied.services, adopted
 
 
 def _revisions(

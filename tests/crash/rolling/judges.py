@@ -307,12 +307,13 @@ class RollingWatcher(Watcher):
         return (self.world.service.shape.joins and self.is_held()) or self._cannot_be_whole()
 
     def _cannot_be_whole(self) -> bool:
-        """Whether a version has turned bad after it was deployed, and the operator was told that a
-        voter is missing."""
+        """Whether a version has turned bad after it was deployed, or the team has put the old one on
+        a converted volume, and the operator was told that a voter is missing."""
         service = self.world.service
         flawed = (one for one in service.completed.values() if one in service.primaries.values())
         fails = any(service.flaw_of(one) in (CRASHES, NEVER_JOINS) for one in flawed)
-        last = self.world.aws.messages[-1:] if fails else ()
+        reverted = service.unread and self.world.deeds.reverted
+        last = self.world.aws.messages[-1:] if fails or reverted else ()
         return any("voters are healthy" in " ".join(text.split()) for _, _, text in last)
 
     def _executes(self) -> bool:

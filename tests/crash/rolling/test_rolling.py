@@ -262,6 +262,48 @@ BAD_DAYS = {
         3,
         "bad:alarm@412.9 revert@542.1 task@424.3#3",
     ),
+    # The guard came late, and ECS had finished some services with a version that was not proven.
+    "a second version follows an unproven one": (
+        "each-joining,outside,deaf",
+        5,
+        "bad:hangs@0+60 breaker@0 update@1009.7 outage:raft@1062.4+40#5 reused@1070.4#3",
+    ),
+    "a second version follows an unproven one, whose execution was stopped": (
+        "static,outside,deaf",
+        5,
+        "bad:hangs@0+25 breaker@0 update@1137 stop:deploy@1071.8 task@1072.8#3",
+    ),
+    "a second version follows an unproven one, and a task is lost": (
+        "each-joining,outside,deaf",
+        4,
+        "bad:hangs@0+60 update@951.1 checks@0 task@984.8#3 scaleOut@987.8#1",
+    ),
+    "a second version and a retirement come together": (
+        "each,outside,deaf",
+        5,
+        "update@947.5 retire@363.7+10800 reused@948.8#4",
+    ),
+    "a voter crashes before a poll has seen its vote": (
+        "each,outside",
+        4,
+        "bad:voter@0+8 refused@311 outage:sns@105.9+86.3",
+    ),
+    "ECS returns to a bad revision": (
+        "each-stop-first,outside,deaf",
+        3,
+        "bad:hangs@0+280 update@769.1 misled@989.3+400#1 stop:deployment@997.3",
+    ),
+    "ECS returns to a bad revision, and the execution was stopped": (
+        "each-stop-first,outside",
+        3,
+        "bad:hangs@0+280 misled@391.4+400#1 stop:deploy@394.4#5 stop:deployment@395.4#2",
+    ),
+    "ECS rolls back a deployment that came after a held one": (
+        "static,outside,older,stingy",
+        4,
+        "bad:voter@0+8 update@428.9 outage:application-autoscaling@361.3+211.3"
+        " scaleIn@295#2 stop:deployment@443.4#1",
+    ),
 }
 
 

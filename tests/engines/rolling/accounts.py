@@ -114,6 +114,7 @@ class RollingAccount(Account):
         return super()._answers() | {
             "list_services": {"serviceArns": [one["serviceArn"] for one in self.services.values()]},
             "describe_services": services,
+            "get_item": {},
             "describe_task_definition": definition,
             "describe_subnets": {"Subnets": subnets},
             "describe_security_groups": {"SecurityGroups": groups},

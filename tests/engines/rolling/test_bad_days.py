@@ -16,7 +16,6 @@ from tests.crash.rolling.scheduler import JOINING, SHAPES
 from tests.crash.service import LOST
 from tests.engines.rolling.terminal import terminal
 from tests.pages.blocks import ROOT
-from tests.sample import SETTINGS
 
 DEPLOY = f"deploy --image sha256:{'a' * 64} --yes"
 OLD, NEW = ["11"] * 3, ["12"] * 3
@@ -419,13 +418,11 @@ def test_no_task_is_released_for_another_cluster(cluster):
 
 def test_a_record_that_cannot_be_read_is_reported(cluster):
     at = cluster("double")
-    logs = at.world.aws.operations["logs"]
-    where = {"logGroupName": SETTINGS.evidence_group, "logStreamName": "deployments"}
-    logs["create_log_stream"](**where)
-    logs["put_log_events"](**where, logEvents=[{"timestamp": 0, "message": '{"id": 7}'}])
-    at.wait(640)
+    at.world.aws.tables.items["state"]["value"] = {"S": '{"record": {"id": 7}}'}
+    at.wait(1000)
     for said in (at.message("not guarded"), at.run(0, "status")):
-        assert "evidence/deployments cannot be read (Record.id: expected str" in said
+        assert "the item state of the guard's table cannot be read (" in said
+        assert "id: expected str" in said
 
 
 # Zones, and the truth

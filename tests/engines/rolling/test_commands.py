@@ -59,8 +59,7 @@ def test_plan_shows_what_a_loss_would_cost_and_status_why_a_voter_has_no_lock(cl
     at = cluster("static")
     assert re.search(r"release node-2 +LOST~ +0 wait +LOST", at.run(0, "plan"))
     at.run(0, f"{DEPLOY} --approval-at before-handover --wait-until handover-approval")
-    task = at.world.service.tasks[0]
-    task.locked_until = None
+    at.world.service.tasks[0].locked_until, at.world.service.renews = None, False
     assert "was released to be replaced" in " ".join(at.run(0, "status").split())
 
 
@@ -259,7 +258,7 @@ def test_a_request_cannot_restart_a_service_beside_a_held_deployment(held):
 
 
 def test_an_irreversible_deployment_is_not_stopped_after_its_last_old_voter(cluster):
-    at = cluster("static")
+    at = cluster("each-stop-first")
     at.run(0, f"{DEPLOY} --irreversible --no-wait")
     at.until(lambda: "11" not in at.revisions())
     assert "cannot be undone any more" in at.run(0, "stop")

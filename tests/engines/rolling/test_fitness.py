@@ -112,7 +112,7 @@ def test_a_static_member_needs_its_disk_if_its_kind_says_so(
 def test_our_deployment_is_refused_for_a_service_and_for_the_new_revision(monkeypatch):
     account, registered = RollingAccount(*NODES), []
     account.add("new")
-    w = Wiring(STATIC, lambda name: Client(lambda: account.api(name)))
+    w = Wiring(STATIC, lambda name, *_: Client(lambda: account.api(name)))
 
     def register(name):
         found = {"to": account.definitions[name]["taskDefinitionArn"]}

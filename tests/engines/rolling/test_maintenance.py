@@ -29,7 +29,7 @@ from tests.engines.rolling.test_bad_days import (
     until_it_bakes,
     voters,
 )
-from tests.sample import ACCOUNT, SETTINGS
+from tests.sample import ACCOUNT, DIGEST, SETTINGS
 
 __all__ = ["cluster"]
 
@@ -232,18 +232,14 @@ def test_a_replacement_that_fails_is_rolled_back_and_tried_again_after_an_hour(c
     until_replaced(at, first)
 
 
-def test_an_image_that_is_named_by_a_tag_bakes(cluster):
-    at = cluster("static")
-    describe = at.world.aws.operations["ecs"]["describe_task_definition"]
-
-    def by_tag(**given):
-        found = describe(**given)
-        found["taskDefinition"]["containerDefinitions"][0]["image"] = "etcd:latest"
-        return found
-
-    at.world.aws.operations["ecs"]["describe_task_definition"] = by_tag
+@BOTH
+def test_a_retirement_changes_no_version_although_the_tag_has_moved(cluster, shape):
+    at = cluster(f"{shape},tagged")
+    first, service = voters(at), at.world.service
+    at.world.register("pushed, and not deployed")
     announce(at, WEEK)
-    at.until(lambda: at.world.first.status == "RUNNING" and at.world.first.state == "Baking")
+    until_replaced(at, first)
+    assert {service.digest(task.set) for task in service.tasks} == {DIGEST}
 
 
 def test_a_new_version_of_another_service_is_not_taken_in_without_its_bake(cluster):

@@ -4,20 +4,18 @@ from collections import Counter
 
 import pytest
 
-from tests.adapters.aws.api import refusal
 from tests.crash.faults import read
 from tests.crash.rolling.world import KINDS, RollingWorld
 
 CLUSTERS = 30
 QUOTAS = {
-    ("get_log_events",): 10,
     ("describe_services",): 20,
     ("list_tasks", "describe_tasks"): 20,
     ("get_task_protection", "update_task_protection"): 80,
     ("describe_alarms",): 9,
 }
-"""Calls that share a quota → how many a second (the "Quotas" of CloudWatch and of its Logs; ECS API
-Reference, "Request throttling")."""
+"""Calls that share a quota → how many a second (CloudWatch's "Quotas"; ECS API Reference, "Request
+throttling")."""
 
 
 def ends(world):
@@ -37,19 +35,11 @@ def test_thirty_deployments_stay_within_each_quota(shape):
 
 
 @pytest.mark.parametrize(("faults", "end"), [("", "Deployed"), ("bad:voter@0+60", "RolledBack")])
-def test_no_poll_needs_to_read_the_log(faults, end, monkeypatch):
-    call, refused = RollingWorld._call, []
-
-    def throttled(world, api, operation, given):
-        by = next(one.by for one in reversed(world.calls.made) if one.operation == operation)
-        if operation == "get_log_events" and by.startswith("Poll"):
-            refused.append(by)
-            raise refusal("ThrottlingException")
-        return call(world, api, operation, given)
-
-    monkeypatch.setattr(RollingWorld, "_call", throttled)
-    assert ends(RollingWorld(read(faults, KINDS), engine="rolling:static,outside")) == [end]
-    assert refused
+def test_no_decision_reads_the_log(faults, end):
+    world = RollingWorld(read(faults, KINDS), engine="rolling:static,outside")
+    assert ends(world) == [end]
+    read_by = {one.by for one in world.calls.made if one.operation == "get_log_events"}
+    assert read_by <= {"VerifyOutcome", "VerifyRollback"}  # an older command's approval, to quote
 
 
 @pytest.mark.parametrize("shape", ["double", "stop-first"])

@@ -111,8 +111,8 @@ def pull(world: World, reference: str) -> Image:
 
     Raises :class:`CannotPull`.
     """
-    if reference.partition(":")[0] == BUSYBOX:
-        digest = hashlib.sha256(reference.encode()).hexdigest()
+    if re.split("[:@]", reference)[0] == BUSYBOX:
+        digest = hashlib.sha256(reference.partition("@")[0].encode()).hexdigest()
         return Image("awsstage.ecr.busybox", {}, f"sha256:{digest}")
     found = _REFERENCE.fullmatch(reference)
     if found is None or found["registry"] not in (None, registry()):

@@ -390,6 +390,7 @@ class Service:
             provider=provider,
             place=place,
             initial_count=self.initial_count,
+            digests={} if self.has_task_sets else task_set.digests,
         )
 
     def _changed(self, task: TaskRecord) -> None:

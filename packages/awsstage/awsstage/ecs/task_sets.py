@@ -87,7 +87,9 @@ class TaskSet:
 
     Under the rolling scheduler, which sets ``rolls``: ``rollout`` is its ``rolloutState`` and the
     reason. ``cap``: the desired count of one that is being replaced. ``launches``: it may start
-    tasks. ``superseded``: another deployment began before it had completed."""
+    tasks. ``superseded``: another deployment began before it had completed.
+
+    ``digests``: container → what its first task has pulled, under ECS's own controller."""
 
     world: World
     arn: str
@@ -116,6 +118,7 @@ class TaskSet:
     stability: str = STABILIZING
     stability_at: datetime = field(default_factory=now)
     lives: list[TaskLife] = field(default_factory=list)
+    digests: dict[str, str] = field(default_factory=dict)
     _failures: int = 0
     _attempt: int = 0
     _attempts: dict[str, int] = field(default_factory=dict)

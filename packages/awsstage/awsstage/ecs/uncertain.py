@@ -100,8 +100,9 @@ class Uncertain:
     The second succeeds and leaves them until their protection ends, or waits for them, or (against
     the guide) stops them like any other. While they run they count towards ``maximumPercent``.
 
-    ``rollback_keeps_tasks``: a rollback is a new deployment, which replaces the old revision's
-    tasks too. Or the old deployment is PRIMARY again, and keeps its tasks.
+    ``rollback_keeps_tasks``: the old deployment is PRIMARY again, and keeps its tasks and digests
+    (AWS's account in aws/copilot-cli issue 4838). Or a rollback is a new deployment, which resolves
+    the tags anew, and replaces the old revision's tasks too.
     """
 
     protected: Protected = "wait"
@@ -129,6 +130,6 @@ class Uncertain:
     counts_stopping: bool = True
     rolling_hooks: RollingHooks = "none"
     superseded: Protected = "leave"
-    rollback_keeps_tasks: bool = False
+    rollback_keeps_tasks: bool = True
     protects_outdated: bool = True
     protects_draining: bool = True

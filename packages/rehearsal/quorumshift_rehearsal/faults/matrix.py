@@ -118,6 +118,7 @@ _ENDS = {
     "bad-image": Outcome.ROLLED_BACK,
     "late-crash": Outcome.ROLLED_BACK,
     "hang": Outcome.ROLLED_BACK,
+    "moved-tag": Outcome.ROLLED_BACK,
     "twins": Outcome.ROLLED_BACK,
     "unhealthy-green": Outcome.ROLLED_BACK,
     "slow-green": Outcome.ROLLED_BACK,

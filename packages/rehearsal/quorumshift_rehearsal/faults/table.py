@@ -73,6 +73,7 @@ class Action(StrEnum):
     LOSE_REPLY = "do the step and lose the answer"
     CRASH_LATE = "kill each new server a minute after it has begun to vote"
     HANG = "freeze each new server a minute after it has begun to vote"
+    MOVE_TAG = "push a version that crashes late to the tag that runs, and force a deployment"
     TWINS = "deploy from outside, and set ECS's default percentages in the same calls"
 
 
@@ -126,6 +127,12 @@ FAULTS = {
             engine=ROLLING,
         ),
         Fault("hang", "rolling: new voters hang after a minute", Action.HANG, engine=ROLLING),
+        Fault(
+            "moved-tag",
+            "rolling: the tag gets an image that crashes",
+            Action.MOVE_TAG,
+            engine=ROLLING,
+        ),
         Fault("twins", "rolling: ECS starts each node twice", Action.TWINS, engine=ROLLING),
         Fault("unhealthy-green", "green's health check answers 500", behaviour="unhealthy"),
         Fault("slow-green", "green answers slower than the alarm allows", behaviour="slow"),

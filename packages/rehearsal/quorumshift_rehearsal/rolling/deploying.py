@@ -13,6 +13,7 @@ from quorumshift.config import Configuration
 from quorumshift.domain.errors import DeploymentHeld
 from quorumshift_rehearsal.deploying.execution import Execution, machine_arn, running
 from quorumshift_rehearsal.deploying.ways import Way
+from quorumshift_rehearsal.faults.table import Action
 from quorumshift_rehearsal.programs.images import NEW_TAG
 from quorumshift_rehearsal.result import Hook, Outcome
 from quorumshift_rehearsal.running import RunningService
@@ -96,6 +97,27 @@ class Outside(Guarded):
         return str(found[0]["executionArn"]) if found else ""
 
 
+class ByTag(Outside):
+    """Gives an image the tag that runs, and forces a deployment of each service's revision."""
+
+    def update(self) -> None:
+        """Move the tag, and update all services at once."""
+        world, configuration = self._now.world, self._now.configuration
+        names, ecr = configuration.names, world.client("ecr")
+        (image,) = ecr.batch_get_image(
+            repositoryName=names.repository, imageIds=[{"imageTag": self._tag}]
+        )["images"]
+        ecr.put_image(
+            repositoryName=names.repository,
+            imageManifest=image["imageManifest"],
+            imageTag=configuration.service.image_tag,
+        )
+        for service in configuration.ecs_services:
+            world.client("ecs").update_service(
+                cluster=names.cluster, service=service, forceNewDeployment=True
+            )
+
+
 class Unguarded:
     """The same deployment while nothing is locked. One service gets ECS's default percentages."""
 
@@ -150,6 +172,11 @@ WITH_TWINS = replace(
     about="its owner updates every service at once, with ECS's default percentages",
     begin=functools.partial(Outside, deploymentConfiguration=_ECS_DEFAULTS),
 )
+BY_TAG = replace(
+    OUTSIDE, about="its owner moves the tag, and forces a deployment of every service", begin=ByTag
+)
+WAY_OF_FAULT = {Action.TWINS: WITH_TWINS, Action.MOVE_TAG: BY_TAG}
+"""The faults that say who deploys, and how."""
 
 
 def baseline(*, per_node: bool) -> Way:

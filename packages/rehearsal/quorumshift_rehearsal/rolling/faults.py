@@ -21,10 +21,11 @@ from quorumshift_rehearsal.waiting import wait_for
 IN_BOTH_SHAPES = (
     *("bad-image", "alarm", "stop", "second", "preempt", "no-events", "lost-task", "api-outage"),
     *("move-leader", "kill-blue-leader", "kill-blue-follower", "kill-green", "late-crash", "hang"),
+    "moved-tag",
 )
 IN_ONE_SERVICE = (*IN_BOTH_SHAPES, "scale-in", "scale-out", "damaged-copy")
 IN_SERVICE_PER_NODE = (*IN_BOTH_SHAPES, "twins")
-_SIGNALS = {Action.CRASH_LATE: CRASH, Action.HANG: HANG}
+_SIGNALS = {Action.CRASH_LATE: CRASH, Action.MOVE_TAG: CRASH, Action.HANG: HANG}
 _KILLS = (Action.KILL_BLUE_LEADER, Action.KILL_BLUE_FOLLOWER)
 _VOTE_SECONDS = 180.0
 _BEFORE, _DURING = Moment(Phase.BEFORE), Moment(Phase.DURING)

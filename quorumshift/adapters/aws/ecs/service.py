@@ -205,12 +205,14 @@ def list_tasks(
     cluster: str,
     services: Sequence[str],
     known: Mapping[str, Sequence[str]] | None = None,
+    *,
+    with_locks: bool = True,
 ) -> list[TaskListing]:
     """Read the tasks of each service. All share the calls that describe them: ECS throttles the
     reads of an account. ``known``: service → all its tasks, if none has stopped since."""
     reader, known = TaskLocks(ecs, cluster), known or {}
     running = [_listed(ecs, cluster, one, "RUNNING") for one in services]
-    locks = reader.protected_until([*chain(*running)])
+    locks = reader.protected_until([*chain(*running)]) if with_locks else {}
     # Listed last, so that a task that begins to stop meanwhile is in at least one list.
     each = [
         dict.fromkeys([*arns, *(known.get(one) or _listed(ecs, cluster, one, _STOPPED))])
@@ -360,13 +362,6 @@ class EcsService:
         """Why a task has stopped, if it has and nobody wanted that."""
         failed = task.get("desiredStatus") == _STOPPED and not _was_wanted(task)
         return self._failure(task) if failed else None
-
-    def every_task(self) -> list[dict[str, Any]]:
-        """The running and the stopped tasks, without their locks."""
-        listed = (
-            _listed(self._ecs, self._cluster, self._service, s) for s in ("RUNNING", _STOPPED)
-        )
-        return list(self._locks.described(list(dict.fromkeys(chain(*listed)))))
 
     def revisions(self) -> dict[str, str]:
         """Address of a running task → ARN of its task definition."""

@@ -87,7 +87,8 @@ class Revision:
             "serviceRegistries": record.service_registries,
             "networkConfiguration": task_set.network,
             "containerImages": [
-                _image(container) for container in task_set.task_definition["containerDefinitions"]
+                _image(container, task_set.digests)
+                for container in task_set.task_definition["containerDefinitions"]
             ],
             "guardDutyEnabled": False,
             "createdAt": task_set.created,
@@ -99,8 +100,8 @@ class Revision:
         return told
 
 
-def _image(container: dict[str, Any]) -> dict[str, str]:
-    digest = container["image"].partition("@")[2]
+def _image(container: dict[str, Any], pinned: dict[str, str]) -> dict[str, str]:
+    digest = container["image"].partition("@")[2] or pinned.get(container["name"])
     return {
         "containerName": container["name"],
         "image": container["image"],

@@ -196,7 +196,7 @@ class TaskLife:
         world, task = self._world, self.task
         self._disk.mkdir(parents=True)
         try:
-            image = images.pull(world, task.container["image"])
+            image = task.pull(world, task.container)
             variables = environment.environment(
                 world, self._host, task, image, self._disk, self._instances
             )

@@ -5,10 +5,13 @@ from __future__ import annotations
 import math
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Any
+
+from awsstage.core.world import World
+from awsstage.ecr import images
 
 RUNNING = "RUNNING"
 STOPPED = "STOPPED"
@@ -62,6 +65,7 @@ class TaskRecord:
     ``bridged``: the address of its container behind a bridge.
     ``ports``: port of the container → that of the instance.
     ``initial_count``: how many tasks the service was made with.
+    ``digests``: container → the digest that its deployment has pinned.
     ``pid``: of the container's process, while it runs.
     ``proved``: it has been healthy or, without a health check, has run for a while.
     ``rejected``: a rolling scheduler stopped it as unhealthy before it ever passed all checks.
@@ -93,6 +97,7 @@ class TaskRecord:
     exit_code: int | None = None
     container_reason: str = ""
     image_digest: str = ""
+    digests: dict[str, str] = field(default_factory=dict)
     pid: int | None = None
     proved: bool = False
     rejected: bool = False
@@ -115,6 +120,16 @@ class TaskRecord:
     def container(self) -> dict[str, Any]:
         """The definition of its first container. The others are sidecars."""
         return dict(self.task_definition["containerDefinitions"][0])
+
+    def pull(self, world: World, container: Mapping[str, Any]) -> images.Image:
+        """Pull a container's image. The first task of a deployment resolves a tag for all later
+        ones (ECS Developer Guide, "Container image resolution"). Raises ``CannotPull``."""
+        name, reference = container["name"], container["image"]
+        if container.get("versionConsistency") == "disabled" or "@" in reference:
+            return images.pull(world, reference)
+        if name not in self.digests:
+            self.digests.setdefault(name, images.pull(world, reference).digest)
+        return images.pull(world, f"{reference}@{self.digests[name]}")
 
     @property
     def own_address(self) -> str:

@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import Any
 
 from awsstage.core.world import World
-from awsstage.ecr import images
 from awsstage.ecs.tasks import environment, health
 from awsstage.ecs.tasks.container import CannotRun, Container
 from awsstage.ecs.tasks.record import HEALTHY, RUNNING, STOPPED, UNHEALTHY, UNKNOWN, TaskRecord
@@ -31,7 +30,8 @@ class Sidecar:
         log: Path,
     ) -> None:
         self._definition, self._health = definition, UNKNOWN
-        image = images.pull(world, definition["image"])
+        image = task.pull(world, definition)
+        self._digest = image.digest
         variables = environment.environment(world, host, task, image, disk, disk, definition)
         check = definition.get("healthCheck")
         self._check = health.health_check(world, check, task.own_address) if check else None
@@ -77,6 +77,7 @@ class Sidecar:
         return {
             "name": self._definition["name"],
             "image": self._definition["image"],
+            "imageDigest": self._digest,
             "lastStatus": RUNNING if self._process.poll() is None else STOPPED,
             "healthStatus": self._health,
         }

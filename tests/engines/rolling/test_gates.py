@@ -1,0 +1,60 @@
+"""Each rule that holds back all nodes is reported under its name, and no node goes meanwhile."""
+
+import pytest
+
+from quorumshift.domain.rolling.decision import decide
+from quorumshift.domain.rolling.rules import Rule
+from tests.crash.faults import read
+from tests.crash.rolling.world import KINDS, RollingWorld
+from tests.engines.rolling.test_bad_days import cluster
+
+__all__ = ["cluster"]
+
+
+@pytest.fixture
+def steps(monkeypatch):
+    """Rule → the kinds of the steps that were decided while it held the first due node."""
+    found = {}
+
+    def deciding(*given):
+        decision = decide(*given)
+        step, due = decision.move.step, decision.poll.due
+        kinds = found.setdefault(due[0].rule if due else None, set())
+        kinds.update([str(step.kind)] if step else [])
+        return decision
+
+    for user in ("guard", "reconciler"):
+        monkeypatch.setattr(f"quorumshift.engines.rolling.{user}.decide", deciding)
+    return found
+
+
+@pytest.mark.parametrize(
+    ("rule", "how", "faults"),
+    [
+        (Rule.NOT_FOLLOWED, "unbaked", ""),
+        (Rule.STABILISING, "unbaked", ""),
+        (Rule.CHECKS, "unbaked", "checks@0"),
+        (Rule.BAKING, "", ""),
+        (Rule.APPROVAL, "unbaked,asks", "approve@90"),
+        (Rule.FREEZE, "unbaked", "closed@0+120"),
+        (Rule.BAD_VERSION, "unbaked", "bad:alarm@0"),
+        (Rule.HELD, "unbaked,hold", "bad:alarm@0"),
+    ],
+)
+def test_a_gate(steps, rule, how, faults):
+    assert (
+        RollingWorld(read(faults, KINDS), engine=f"rolling:static,outside,{how}").run().wrong == ()
+    )
+    assert steps[rule] <= {"lock", "transfer"}
+    assert "release" in steps[None]
+
+
+def test_service_missing(steps, cluster):
+    at = cluster("static,outside,deaf")
+    at.world.service.update("node-1", at.world.register("new"))
+    describe = at.world.aws._described
+    at.world.aws._described = lambda name: (
+        describe(name) | {"status": "INACTIVE"} if name == "node-3" else describe(name)
+    )
+    at.wait(700)
+    assert steps[Rule.SERVICE_MISSING] == set()

@@ -1,0 +1,272 @@
+"""Every way back leads to what has worked, wherever the tags point, and costs no sound node."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.crash.faults import Fault
+from tests.crash.rolling.world import TAG_OF_IMAGE
+from tests.engines.rolling.test_bad_days import (
+    BOTH,
+    DEPLOY,
+    HOUR,
+    NEW,
+    OLD,
+    cluster,
+    hang,
+    subjects,
+    until_it_bakes,
+    voters,
+)
+from tests.sample import DIGEST
+
+__all__ = ["cluster"]
+CRASHES = "bad:voter@0+60"
+
+
+def digests(at):
+    return [at.world.service.digest(task.set) for task in voters(at)]
+
+
+def nodes_that_ran(at, digest):
+    """How many voters had this image at once, at most. Call it before the deployment."""
+    most, look = [0], at.world.hub.looks
+
+    def looks():
+        most[0] = max(most[0], digests(at).count(digest()))
+        look()
+
+    at.world.hub.looks = looks
+    return lambda: most[0]
+
+
+def deploys(at, name):
+    """A pipeline pushes an image, and deploys it. Returns when the guard has sent its last word."""
+    told = len(subjects(at))
+    at.world.update_all(at.world.register(name))
+    ends = ("deployed", "rolled back", "held")
+    at.until(lambda: any(one.startswith(ends) for one in subjects(at)[told:]))
+    at.until_ended()
+    return at.world.aws.source.tags[TAG_OF_IMAGE]
+
+
+def fails_after_deployment(at, deed):
+    at.run(0, DEPLOY)
+    at.wait(300)
+    deed(first := voters(at)[0])
+    return first, at.world.hub.now
+
+
+# Tags
+
+
+@pytest.mark.parametrize("how", ["tagged", "forced", "forced,anew"])
+@pytest.mark.parametrize("shape", ["double", "static", "each-joining"])
+def test_a_bad_image_under_the_same_tag_gets_one_node_and_its_fix_gets_all(cluster, shape, how):
+    at = cluster(f"{shape},outside,{how}", CRASHES)
+    most = nodes_that_ran(at, lambda: at.world.bad_versions[0])
+    deploys(at, "one")
+    assert (most(), digests(at)) == (1, [DIGEST] * 3)
+    assert "(3 tasks)" in (said := at.message("rolled back")) or DIGEST[:19] in said
+    fix = deploys(at, "fix")
+    assert (digests(at), subjects(at)[-1]) == ([fix] * 3, "deployed")
+
+
+def test_a_fix_under_the_tag_bakes_like_any_new_version(cluster):
+    at = cluster("static,outside,forced", CRASHES)
+    deploys(at, "one")
+    began = at.world.hub.now
+    deploys(at, "fix")
+    assert at.world.hub.now - began > 300
+
+
+@BOTH
+def test_the_operators_rollback_gets_the_image_that_ran_before(cluster, shape):
+    at = cluster(f"{shape},outside,forced")
+    at.wait(700)
+    pushed = deploys(at, "one")
+    assert digests(at) == [pushed] * 3
+    at.run(0, "rollback --yes")
+    assert digests(at) == [DIGEST] * 3
+
+
+def test_replace_changes_no_version(cluster):
+    at = cluster("static,outside,tagged")
+    at.world.register("pushed, and not deployed")
+    at.run(0, "replace node-2 --yes")
+    assert digests(at) == [DIGEST] * 3
+
+
+@BOTH
+def test_no_node_is_given_up_for_an_image_that_the_registry_has_lost(cluster, shape):
+    at = cluster(f"{shape},outside,tagged", "bad:alarm@0")
+    at.world.aws.source.deleted.add(DIGEST)
+    deploys(at, "one")
+    assert "the registry no longer has the image" in at.message("held")
+    assert len(voters(at)) == 3
+    assert "was not stopped, because the registry no longer has" in at.run(0, "stop")
+    at.world.aws.source.deleted.clear()
+    at.run(0, "stop")
+    at.until(lambda: digests(at) == [DIGEST] * 3)
+
+
+# The rollback itself
+
+
+@BOTH
+def test_a_rollback_restarts_only_the_node_that_changed(cluster, shape):
+    at = cluster(f"{shape},outside", CRASHES)
+    first = set(voters(at))
+    deploys(at, "one")
+    assert (at.revisions(), len(first & set(voters(at)))) == (OLD, 2)
+
+
+def test_a_rollback_whose_first_node_does_not_come_back_takes_no_second(cluster):
+    at = cluster("static,outside,anew")
+    until_it_bakes(at)
+    kept = set(voters(at, ":11"))
+    at.world.service.bad[DIGEST] = "bad:joins"
+    at.run(0, "stop")
+    at.until_ended()
+    assert set(voters(at)) == kept
+    assert not any(one.startswith("rolled back") for one in subjects(at))
+
+
+def test_a_hold_names_the_version_that_most_healthy_nodes_serve(cluster):
+    at = cluster("static,outside,hold", "bad:joins@0")
+    deploys(at, "one")
+    assert at.json(0, "status")["serving"]["taskDefinition"].endswith(":11")
+    assert "Now running: sample:11 (2 tasks)" in at.message("held")
+
+
+# One way
+
+
+def test_a_converted_volume_is_not_given_to_the_old_version(cluster):
+    at = cluster("static,outside,one-way", "bad:alarm@0")
+    deploys(at, "one")
+    said = at.message("held")
+    assert "It is not rolled back, because the new version has opened the volume of" in said
+    assert "was not stopped" in at.run(0, "stop")
+    assert sorted(at.revisions()) == ["11", "11", "12"]
+    assert len(voters(at)) == 3
+    fix = deploys(at, "fix")  # as the message advises
+    assert digests(at) == [fix] * 3
+
+
+def test_a_one_way_version_that_never_started_is_rolled_back(cluster):
+    at = cluster("static,outside,one-way")
+    at.world.aws.source.deleted.add(at.world.image_of(new := at.world.register("x")).split("@")[1])
+    at.world.update_all(new)
+    at.until(lambda: any(one.startswith("rolled back") for one in subjects(at)))
+    assert at.revisions() == OLD
+
+
+# After "deployed"
+
+
+@BOTH
+@pytest.mark.parametrize("how", ["crashes", "hangs"])
+def test_a_voter_that_fails_soon_is_reported_and_goes_back_first(cluster, shape, how):
+    at = cluster(shape)
+    deeds = {"crashes": at.world.service._crash, "hangs": lambda task: hang(at, task)}
+    failed, since = fails_after_deployment(at, deeds[how])
+    at.until(lambda: "a voter of the new version has failed" in subjects(at))
+    assert at.world.hub.now - since < 120
+    assert "`quorumshift rollback`" in at.message("has failed")
+    sound = set(voters(at))
+    at.run(0, "rollback --yes --no-wait")
+    at.until(lambda: failed not in at.world.service.staying)
+    assert sound <= set(voters(at))
+    at.until_ended()
+    assert at.revisions() == OLD
+
+
+def test_the_watch_ends_after_half_an_hour(cluster):
+    at = cluster("double")
+    at.run(0, DEPLOY)
+    at.wait(HOUR / 2 + 120)
+    assert all(one.status != "RUNNING" for one in at.world.machines.all.values())
+    at.world.service._crash(voters(at)[0])
+    at.wait(300)
+    assert "a voter of the new version has failed" not in subjects(at)
+
+
+@BOTH
+def test_a_teams_revert_is_never_undone(cluster, shape):
+    at = cluster(f"{shape},outside")
+    deploys(at, "one")
+    at.world.deeds.do(Fault("revert", 0))
+    at.until(lambda: voters(at, ":11"))
+    at.world.deeds.do(Fault("alarm", 0, 600))
+    at.wait(60)
+    at.until_ended()
+    assert {one.revision[-2:] for one in at.world.service.primaries.values()} == {"11"}
+
+
+@BOTH
+def test_a_fix_is_not_blamed_for_the_crashes_of_its_predecessor(cluster, shape):
+    at = cluster(shape)
+    fails_after_deployment(at, at.world.service._crash)
+    at.wait(120)
+    at.world.deeds.do(Fault("alarm", 0, 200))
+    at.wait(5)
+    fix = deploys(at, "fix")
+    assert digests(at) == [fix] * 3
+
+
+# Without the table
+
+
+@BOTH
+def test_a_rollback_needs_neither_the_table_nor_the_log(cluster, shape):
+    at = cluster(f"{shape},outside", CRASHES)
+    until_it_bakes(at)
+    for api in ("dynamodb", "logs"):
+        at.world.calls.outage(api, HOUR)
+    began = at.world.hub.now
+    at.until(lambda: at.revisions() == OLD and len(at.world.watcher.locked()) == 3)
+    assert at.world.hub.now - began < 600
+
+
+@BOTH
+def test_nor_does_stop(cluster, shape):
+    at = cluster(f"{shape},outside")
+    until_it_bakes(at)
+    for api in ("dynamodb", "logs"):
+        at.world.calls.outage(api, HOUR)
+    began = at.world.hub.now
+    at.run(0, "stop --no-wait")
+    at.until(lambda: at.revisions() == OLD and len(at.world.watcher.locked()) == 3)
+    assert at.world.hub.now - began < 900
+
+
+def test_nor_do_the_locks(cluster):
+    at = cluster("double")
+    for api in ("dynamodb", "logs"):
+        at.world.calls.outage(api, 4 * HOUR)
+    for task in at.world.service.tasks:
+        task.locked_until = None
+    at.wait(700)
+    assert len(at.world.watcher.locked()) == 3
+
+
+def test_a_quiet_year_hides_nothing(cluster):
+    at = cluster("static,outside,tagged")
+    deploys(at, "one")
+    at.wait(HOUR)
+    at.world.aws.logs.age(365 * 24 * HOUR)
+    before = len(at.world.calls.made)
+    at.run(0, "rollback --yes")
+    assert digests(at) == [DIGEST] * 3
+    assert [one.operation for one in at.world.calls.made[before:]].count("get_log_events") < 50
+
+
+def test_a_deployment_that_begins_without_the_table_waits_for_it(cluster):
+    at = cluster("double,outside")
+    at.world.calls.outage("dynamodb", HOUR)
+    at.world.update_all(at.world.register("one"))
+    at.wait(HOUR - 60)
+    assert len(voters(at, ":11")) == 3
+    assert "DynamoDB table" in at.message("not guarded")
+    at.until(lambda: at.revisions() == NEW)
