@@ -81,7 +81,7 @@ class Outcome:
 
 
 def advance(state: State, event: Event, at: Situation) -> Outcome:
-    """Return what follows from an event. The same event twice does no more than once."""
+    """Return what follows from an event. A function that is retried may send it again."""
     state = state.knowing(at.services)
     if (record := state.record) and not record.is_finished:
         state = replace(state, record=(record := _noting_versions(record, at)))
@@ -274,7 +274,7 @@ def _noting_versions(record: Record, at: Situation) -> Record:
             record = replace(record, tried={**record.tried, name: version})
         if _is_irreversible(record, service, at):
             record = replace(record, mark=replace(record.mark, irreversible=True))
-        if converts(record, service, at) and _may_have_started(service):
+        if converts(record, service, at) and any(one.started for one in service.current):
             record = replace(record, converted=record.converted or name)
     return record
 
@@ -294,14 +294,16 @@ def converts(record: Record, service: ServiceState, at: Situation) -> bool:
     )
 
 
-def _may_have_started(service: ServiceState) -> bool:
-    """Whether a task of the primary deployment has run, or may before ECS heeds a rollback."""
-    new = service.current
-    if any(one.started for one in new):
-        return True
-    if any(one.failure for one in new):  # as when the image cannot be pulled
-        return False
-    return bool(new) or not any(one.wanted for one in service.tasks)
+def _converted(record: Record, at: Situation) -> str:
+    """The service whose volume the new version has opened, or may before ECS heeds a rollback."""
+
+    def is_starting(service: ServiceState) -> bool:
+        if any(one.failure for one in service.current):  # as when the image cannot be pulled
+            return False
+        return bool(service.current) or not any(one.wanted for one in service.tasks)
+
+    starting = (one.name for one in at.services if converts(record, one, at) and is_starting(one))
+    return record.converted or next(starting, "")
 
 
 def _following(state: State, record: Record, event: Observed, at: Situation) -> Record:
@@ -410,10 +412,10 @@ def _orphaned(state: State, record: Record, event: Orphaned, at: Situation) -> O
 
 def why_no_way_back(record: Record, at: Situation) -> str:
     """Say why a rollback would give up a node for one that cannot start; empty: it would not."""
-    if record.converted:
+    if converted := _converted(record, at):
         return (
-            f"the new version has opened the volume of {record.converted}, and the old one must "
-            "not run on it again"
+            f"the new version has opened the volume of {converted}, and the old one must not run "
+            "on it again"
         )
     if record.is_final(at.services):
         return "it is irreversible, and the last old node has left"
@@ -423,7 +425,8 @@ def why_no_way_back(record: Record, at: Situation) -> str:
 def _roll_back_or_hold(state: State, record: Record, at: Situation) -> Outcome:
     if why := why_no_way_back(record, at):
         said = f"{record.message.rstrip('. ')}. It is not rolled back, because {why}"
-        return _with(state, replace(_held(record, at, said), image_gone=bool(at.image_gone)))
+        record = replace(record, converted=_converted(record, at), image_gone=bool(at.image_gone))
+        return _with(state, _held(record, at, said))
     astray = [one for one in at.services if not record.is_back(one)]
     back = {name: one for name, one in record.back.items() if name not in {s.name for s in astray}}
     bad = (*record.bad, *(one.primary.id for one in astray))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import Any
 
 from quorumshift.domain.deployment.progress import TaskFailure
@@ -51,7 +52,7 @@ class RanTask:
     """Why it has stopped, if nobody wanted that."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class ServiceState:
     """One service, as DescribeServices returns it. The other fields are empty until its tasks
     were read."""
@@ -67,7 +68,7 @@ class ServiceState:
         """The service's."""
         return str(self.described["serviceName"])
 
-    @property
+    @cached_property
     def primary(self) -> Target:
         """The deployment that ECS heads for. Raises ``MissingResource``."""
         for one in self._deployments:
@@ -78,13 +79,13 @@ class ServiceState:
             "deployment controller is not ECS"
         )
 
-    @property
+    @cached_property
     def current(self) -> tuple[RanTask, ...]:
         """The tasks of the primary deployment, also those that have stopped."""
         primary = self.primary.id
         return tuple(one for one in self.tasks if one.version.deployment == primary)
 
-    @property
+    @cached_property
     def version(self) -> Version:
         """What ECS heads for: the version of the primary deployment's newest task."""
         if started := [one for one in self.current if one.started]:
@@ -107,7 +108,7 @@ class ServiceState:
         its = (one for one in self.tasks if one.wanted and one.version.deployment == last.id)
         return next((one.version for one in its if one.started), None)
 
-    @property
+    @cached_property
     def replaced(self) -> tuple[Target, ...]:
         """The other deployments that still have tasks, oldest first."""
         found = (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
-from quorumshift.domain.rolling.record import LAG_SECONDS, Record
+from quorumshift.domain.rolling.record import LAG_SECONDS, Record, Status
 from quorumshift.domain.rolling.services import Services, ServiceState, Target, unsettled
 from quorumshift.domain.rolling.versions import Version, Versions, differ
 from quorumshift.domain.rolling.watch import Watch
@@ -76,7 +76,8 @@ class State:
         pin, primary, version = self.pins.get(service.name), service.primary, service.version
         if not (pin and version.is_pinned and primary.at > pin.at):
             return False
-        if not (self.record and self.record.is_finished) and primary.at - pin.at < LAG_SECONDS / 2:
+        rolls_back = self.record and self.record.status is Status.ROLLING_BACK
+        if rolls_back and primary.at - pin.at < LAG_SECONDS / 2:
             return False  # a command and an execution may both have sent our own
         good = {one.digest for one in self.good.get(service.name, version).images}
         pinned = {one.digest for one in version.images if one.pinned}

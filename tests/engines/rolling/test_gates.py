@@ -19,7 +19,8 @@ def steps(monkeypatch):
     def deciding(*given):
         decision = decide(*given)
         step, due = decision.move.step, decision.poll.due
-        kinds = found.setdefault(due[0].rule if due else None, set())
+        gate = decision.poll.rule if decision.poll.rule is Rule.SERVICE_MISSING else None
+        kinds = found.setdefault(gate or (due[0].rule if due else None), set())
         kinds.update([str(step.kind)] if step else [])
         return decision
 
@@ -51,10 +52,11 @@ def test_a_gate(steps, rule, how, faults):
 
 def test_service_missing(steps, cluster):
     at = cluster("static,outside,deaf")
-    at.world.service.update("node-1", at.world.register("new"))
+    at.wait(700)
     describe = at.world.aws._described
     at.world.aws._described = lambda name: (
-        describe(name) | {"status": "INACTIVE"} if name == "node-3" else describe(name)
+        describe(name) | ({"status": "INACTIVE"} if name == "node-3" else {})
     )
+    at.world.service.update("node-1", at.world.register("new"))
     at.wait(700)
     assert steps[Rule.SERVICE_MISSING] == set()

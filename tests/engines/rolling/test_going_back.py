@@ -106,7 +106,7 @@ def test_no_node_is_given_up_for_an_image_that_the_registry_has_lost(cluster, sh
     assert len(voters(at)) == 3
     assert "was not stopped, because the registry no longer has" in at.run(0, "stop")
     at.world.aws.source.deleted.clear()
-    at.run(0, "stop")
+    at.run(0, "stop --no-wait")
     at.until(lambda: digests(at) == [DIGEST] * 3)
 
 
@@ -126,7 +126,7 @@ def test_a_rollback_whose_first_node_does_not_come_back_takes_no_second(cluster)
     until_it_bakes(at)
     kept = set(voters(at, ":11"))
     at.world.service.bad[DIGEST] = "bad:joins"
-    at.run(0, "stop")
+    at.run(0, "stop --no-wait")
     at.until_ended()
     assert set(voters(at)) == kept
     assert not any(one.startswith("rolled back") for one in subjects(at))
@@ -158,7 +158,8 @@ def test_a_one_way_version_that_never_started_is_rolled_back(cluster):
     at = cluster("static,outside,one-way")
     at.world.aws.source.deleted.add(at.world.image_of(new := at.world.register("x")).split("@")[1])
     at.world.update_all(new)
-    at.until(lambda: any(one.startswith("rolled back") for one in subjects(at)))
+    at.wait(300)
+    assert subjects(at)[-1].startswith("rolled back")
     assert at.revisions() == OLD
 
 

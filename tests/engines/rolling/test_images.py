@@ -1,0 +1,90 @@
+"""Versions, as read from revisions and tasks, and the copies that pin them."""
+
+import copy
+
+import pytest
+
+from quorumshift import registry
+from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
+from quorumshift.domain.rolling.versions import Image, Version
+from quorumshift.engines.rolling.images import Pinner, planned, pulled
+from tests.adapters.aws.conftest import client
+from tests.sample import SETTINGS
+
+__all__ = ["client"]
+A, B = (f"sha256:{letter * 64}" for letter in "ab")
+DEFINITION = {
+    "family": "etcd",
+    "containerDefinitions": [
+        {"name": "agent", "image": "datadog/agent:7", "memory": 64},
+        {"name": "app", "image": "quay.io/coreos/etcd:stable", "memory": 64},
+    ],
+}
+
+
+def task(app, agent):
+    digests = {"app": app, "agent": agent}
+    return {"containers": [{"name": name, "imageDigest": one} for name, one in digests.items()]}
+
+
+def ran(app=A, agent=A, definition=DEFINITION, revision="etcd:1", deployment="1"):
+    return pulled(
+        planned(revision, definition, ["app"]), task(app, agent) | {"startedBy": deployment}
+    )
+
+
+def test_a_sidecars_digest_belongs_to_the_version():
+    assert ran().is_same(ran(deployment="2"))
+    assert ran().differs(ran(agent=B))
+
+
+def test_a_copy_of_a_revision_is_the_same_version_and_another_setting_is_not():
+    assert ran().is_same(
+        ran(revision="etcd:2", definition=DEFINITION | {"volumes": []}, deployment="2")
+    )
+    assert ran().differs(ran(definition=DEFINITION | {"cpu": "512"}))
+
+
+def test_before_a_pull_a_tag_is_neither_the_same_nor_another():
+    unknown = planned("etcd:1", DEFINITION, ["app"])
+    assert (ran().is_same(unknown), ran().differs(unknown)) == (False, False)
+
+
+def test_a_pinned_copy_runs_the_same_version_and_can_be_undone(client):
+    ecs = client("ecs")
+    made = ecs.register_task_definition(**copy.deepcopy(DEFINITION))["taskDefinition"]
+    arn = made["taskDefinitionArn"]
+    pinner = Pinner(client("ecr"), lambda one: EcsTaskDefinitions(ecs, "etcd", "app", lambda: one))
+
+    def described(revision):
+        return ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"]
+
+    good = ran(A, B, described(arn), arn)
+    ecs.deregister_task_definition(taskDefinition=arn)  # as Terraform does
+    pinned = pinner.revision_for(good)
+    images = [one["image"] for one in described(pinned)["containerDefinitions"]]
+    assert images == [f"datadog/agent@{B}", f"quay.io/coreos/etcd@{A}"]
+    assert good.is_same(planned(pinned, described(pinned), ["app"]))
+    assert pinner.revision_for(good) == pinned
+    undone = described(pinner.unpinned(pinned))
+    assert (undone["status"], undone["containerDefinitions"]) == (
+        "ACTIVE",
+        made["containerDefinitions"],
+    )
+
+
+@pytest.mark.parametrize(
+    ("kind", "old", "new", "one_way"),
+    [
+        ("etcd", "quay.io/coreos/etcd:v3.5.21", "quay.io/coreos/etcd:v3.6.0", True),
+        ("etcd", "quay.io/coreos/etcd:v3.5.20", "quay.io/coreos/etcd:v3.5.21", False),
+        ("etcd", "quay.io/coreos/etcd:v3.6.0", "quay.io/coreos/etcd:v3.5.21", False),
+        ("etcd", "team/app:v3.5.0", "team/app:v3.6.0", False),  # its tags are the team's own
+        ("etcd", "etcd:stable", "etcd:v3.6.0", False),
+        ("vault", "hashicorp/vault:1.20.1", "hashicorp/vault:1.20.2", True),
+        ("nomad", "hashicorp/nomad:1.9.7", "hashicorp/nomad:1.10.0", True),
+    ],
+)
+def test_a_server_kind_says_which_upgrades_go_one_way(kind, old, new, one_way):
+    before, after = (Version("", (Image("app", name),)) for name in (old, new))
+    assert registry.server_kind(kind).one_way(SETTINGS).covers(before, after) is one_way

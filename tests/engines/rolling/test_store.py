@@ -1,0 +1,101 @@
+"""The guard's store, on moto's DynamoDB and CloudWatch Logs."""
+
+import time
+import uuid
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.adapters.aws.table import DynamoTable, NoTable
+from quorumshift.adapters.clock import SystemClock
+from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.maintenance.notices import NOTICES, Retirement
+from quorumshift.domain.rolling import older
+from quorumshift.domain.rolling.identity import Identity
+from quorumshift.domain.rolling.record import Record, Status
+from quorumshift.domain.rolling.state import State
+from quorumshift.engines.rolling.store import Store
+from tests.adapters.aws.conftest import client
+from tests.domain.rolling.test_life import play
+
+__all__ = ["client"]
+
+
+@pytest.fixture
+def store(client):
+    """Returns a store of a function, or with ``command`` of a command. All share one guard."""
+    name, dynamodb, logs = uuid.uuid4().hex, client("dynamodb"), client("logs")
+    logs.create_log_group(logGroupName=name)
+
+    def open_(*, command=False):
+        return Store(DynamoTable(dynamodb, name), logs, name, SystemClock(), may_lack_table=command)
+
+    def create_table():
+        dynamodb.create_table(
+            TableName=name,
+            KeySchema=[{"AttributeName": "id", "KeyType": "HASH"}],
+            AttributeDefinitions=[{"AttributeName": "id", "AttributeType": "S"}],
+            BillingMode="PAY_PER_REQUEST",
+        )
+
+    open_.create_table = create_table
+    return open_
+
+
+RUNNING = play().state
+HELD = play("stick mixed").state
+
+
+def test_of_two_writers_of_the_same_state_one_wins(store):
+    store.create_table()
+    assert store().save(State(), RUNNING)
+    assert not store().save(State(), HELD)
+    read = store().load()
+    assert store().save(read, HELD)
+    assert not store().save(read, replace(RUNNING, good={}))
+    assert store().load() == replace(HELD, serial=2)
+
+
+def test_a_record_that_a_later_one_follows_is_kept(store):
+    store.create_table()
+    later = replace(RUNNING.record, id="r-later", after=RUNNING.record.id)
+    store().save(State(), RUNNING)
+    store().save(store().load(), replace(RUNNING, record=later))
+    found = [(one.id, one.status) for one in store().records(store().load())]
+    assert found == [("r-later", Status.RUNNING), (RUNNING.record.id, Status.SUPERSEDED)]
+
+
+def test_without_a_table_a_function_fails_and_a_command_uses_the_log(store):
+    with pytest.raises(NoTable):
+        store().load()
+    assert store(command=True).save(State(), HELD)
+    assert store(command=True).load().record.status is Status.HELD
+
+
+def test_the_migration_keeps_the_hold_the_identity_and_the_notices(store):
+    old, identity = store(command=True), Identity(cluster="c-1")
+    notice = Retirement(time.time(), time.time() + 86_400, ("s0",))
+    old.save(State(), HELD)
+    old.identity.write(identity)
+    old.stream(Retirement, NOTICES).write(notice)
+    store.create_table()
+    record = store().load(migrates=True).record
+    assert (record.status, record.held_at) == (Status.HELD, HELD.record.held_at)
+    assert record.good("s0").revision == "arn/app:1"
+    assert (store().identity.read(), store().notices.read()) == (identity, notice)
+
+
+def test_what_an_old_function_writes_during_the_update_is_taken_in(store):
+    old = store(command=True)
+    old.save(State(), RUNNING)
+    store.create_table()
+    store().load(migrates=True)
+    old.stream(Record, "deployments").write(older.as_logged(HELD.record))
+    assert store().load(migrates=True).record.status is Status.HELD
+
+
+def test_an_old_commands_approval_is_read_from_the_log(store):
+    old, approval = store(command=True), HookResult("Approval", True, "approved")
+    old.evidence.write("r-1", approval)
+    store.create_table()
+    assert store().evidence.read("r-1") == (approval,)
