@@ -307,8 +307,8 @@ class RollingWatcher(Watcher):
         return (self.world.service.shape.joins and self.is_held()) or self._cannot_be_whole()
 
     def _cannot_be_whole(self) -> bool:
-        """Whether a version has turned bad after it was deployed, or the team has put the old one on
-        a converted volume, and the operator was told that a voter is missing."""
+        """Whether a version has turned bad after it was deployed, or the team has put the old one
+        on a converted volume, and the operator was told that a voter is missing."""
         service = self.world.service
         flawed = (one for one in service.completed.values() if one in service.primaries.values())
         fails = any(service.flaw_of(one) in (CRASHES, NEVER_JOINS) for one in flawed)
