@@ -6,9 +6,13 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.cluster.state import parse_cluster_state
+from quorumshift.domain.cluster.state import COMPARE, ClusterState, parse_cluster_state
 from quorumshift.domain.data import to_json
+from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.facts import derive_facts
+from quorumshift.domain.handover.steps import HandoverInput
+from quorumshift.domain.releases import VERSION, StackRelease
+from quorumshift.domain.request.request import KEYS
 from quorumshift.domain.rolling.identity import Identity, recognised
 from tasks.observe import handler as observe
 from tasks.rolling.wiring import deployments
@@ -19,8 +23,15 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """Takes and returns the same data as ``tasks/observe.py``."""
     w, fleet = wiring(), deployments().fleet
-    known = deployments().store.identity.read() or Identity()
-    look = parse_cluster_state(observe(event, context))
+    try:
+        known = deployments().store.identity.read() or Identity()
+        look = parse_cluster_state(observe(event, context))
+    except Transient:
+        if HandoverInput.read(event).goal or event.get(COMPARE):
+            raise
+        # `status` must show the nodes without the table, and says itself that it lacks that.
+        known, seen = Identity(), w.observer.of_roster(fleet.roster(None))
+        look = ClusterState(seen, stopped=False, release=StackRelease(VERSION, KEYS))
     static = () if w.settings.manages_members else fleet.tasks(fleet.services(), deploying=False)[1]
     cluster = recognised(derive_facts(look.cluster, w.dialect, w.policy), known, static)
     return dict(to_json(replace(look, cluster=cluster, lock_minutes=w.policy.lock_minutes)))

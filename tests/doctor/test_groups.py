@@ -140,9 +140,10 @@ def test_there_must_be_an_endpoint_for_just_what_the_functions_in_the_vpc_may_ca
     statements = [s for its in policies for one in its for s in one["PolicyDocument"]["Statement"]]
     allowed = set(re.findall(r"'([a-z0-9-]+):", str([one["Action"] for one in statements])))
     by_lambda = {"ec2", "iam", "lambda", "sqs", "xray"}  # also for its destinations
+    optional = {"ecr"} if file == ROLLING else set()  # without it a rollback pins every tag
     names = {"cloudwatch": "monitoring", "ecr": "ecr.api"}
     assert endpoints_of_functions(load(file)) == {
-        names.get(one, one) for one in allowed - by_lambda
+        names.get(one, one) for one in allowed - by_lambda - optional
     }
 
 

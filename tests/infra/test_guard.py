@@ -155,13 +155,13 @@ def test_the_events_of_every_service_reach_the_reconciler():
         (
             "ecs:UpdateService",
             "make-room create-deployment stop-deployment notify-failed reconcile keep repair "
-            "poll-rollback",
+            "poll-deployment poll-rollback",
         ),
         (
             "ecs:UpdateTaskProtection",
             "poll-deployment poll-rollback reconcile keep repair release-locks",
         ),
-        ("states:StartExecution", "reconcile keep repair poll-rollback"),
+        ("states:StartExecution", "reconcile keep repair poll-deployment poll-rollback"),
         ("ecs:StopTask", ""),
         ("application-autoscaling:RegisterScalableTarget", ""),
     ],

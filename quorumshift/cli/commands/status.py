@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 import sys
 import time
 from collections.abc import Sequence
@@ -19,7 +20,7 @@ from quorumshift.cli.service import (
     with_service,
 )
 from quorumshift.domain.data import table
-from quorumshift.domain.errors import ObservationFailed, QuorumshiftError
+from quorumshift.domain.errors import ObservationFailed, QuorumshiftError, Transient
 from quorumshift.report.wrapping import width
 
 if TYPE_CHECKING:
@@ -107,15 +108,17 @@ def _with_rules(
 
 
 def _due(service: Service, nodes: Sequence[NodeRow]) -> DuePlan | None:
-    """Return the reconciler's last plan, without the nodes that are gone."""
+    """Return the reconciler's last plan, without the nodes that are gone. The rest of the status
+    must show while the guard's table is down."""
     from dataclasses import replace
 
     from quorumshift.adapters.aws.account import readable_errors
     from quorumshift.adapters.aws.functions import error_code
     from quorumshift.domain.maintenance.plan import RECENT_SECONDS
 
+    plan = None
     try:
-        with readable_errors(service.names):
+        with readable_errors(service.names), contextlib.suppress(Transient):
             plan = next(service.due_plans.newest_first(time.time() - RECENT_SECONDS), None)
     except ObservationFailed as failure:
         # The policy of an earlier release's blue/green does not allow this.

@@ -285,7 +285,7 @@ class _Decider:
         each = seen.tasks
         if record:
             condemned = poll.memory.fault and not poll.is_rollback
-            known = life.rolling_back(record) if condemned else record
+            known = life.rolling_back(record, seen.services) if condemned else record
             each = known.marking(each, seen.services)
         compared = poll.memory.copies
         odd = compared.odd if compared else ()

@@ -58,7 +58,7 @@ class Situation:
     services: Services
     now: float
     static: bool = False
-    roll_back_others: bool | None = True
+    roll_back_others: bool | None = None
     one_way: OneWay | None = None
     image_gone: str = ""
     """Why an image of the good version cannot be pulled."""
@@ -326,11 +326,11 @@ def _following(state: State, record: Record, event: Observed, at: Situation) -> 
             continue
         is_old = at.now - max(record.began, target.at) >= LAG_SECONDS
         if service.name in event.shown or service.has_known(target) or is_old:
-            return _overtaken(record, service, target)
+            return _overtaken(record, service, target, at)
     return _noting_versions(record, at)
 
 
-def _overtaken(record: Record, service: ServiceState, target: Target) -> Record:
+def _overtaken(record: Record, service: ServiceState, target: Target, at: Situation) -> Record:
     """Return the record after a service has got another primary deployment than ``target``."""
     primary, good = service.primary, record.good(service.name)
     failed, tried = service.why_failed(target.id), record.tried.get(service.name)
@@ -339,7 +339,7 @@ def _overtaken(record: Record, service: ServiceState, target: Target) -> Record:
     if not (by_ecs or (was_new and record.is_back(service))):
         return _superseded(record, primary.name)
     why = f"the service {service.name} was rolled back: {failed or 'by ECS or its owner'}"
-    return rolling_back(replace(record, ended_by=EndedBy.ENGINE, message=why))
+    return rolling_back(replace(record, ended_by=EndedBy.ENGINE, message=why), at.services)
 
 
 def _following_back(state: State, record: Record, at: Situation) -> Record:
@@ -430,14 +430,17 @@ def _roll_back_or_hold(state: State, record: Record, at: Situation) -> Outcome:
     astray = [one for one in at.services if not record.is_back(one)]
     back = {name: one for name, one in record.back.items() if name not in {s.name for s in astray}}
     bad = (*record.bad, *(one.primary.id for one in astray))
-    record = rolling_back(replace(record, bad=bad, back=back, image_gone=False))
+    record = rolling_back(replace(record, bad=bad, back=back, image_gone=False), at.services)
     return Outcome(replace(state, record=record, pins={}), rolls_back=True)
 
 
-def rolling_back(record: Record) -> Record:
-    """Return the record by which only the good version gets another node."""
+def rolling_back(record: Record, services: Services) -> Record:
+    """Return the record by which only the good version gets another node. Its targets are bad,
+    except those that their owner has sent back already while others had a new version."""
+    changes = any(record.good(name).differs(one) for name, one in record.tried.items())
+    back = {one.primary.id for one in services if changes and record.is_back(one)}
     bad = dict.fromkeys((*record.bad, *(one.id for one in record.targets.values())))
-    return replace(record, status=Status.ROLLING_BACK, bad=tuple(bad))
+    return replace(record, status=Status.ROLLING_BACK, bad=tuple(o for o in bad if o not in back))
 
 
 def _held(record: Record, at: Situation, why: str, *, frozen: bool = False) -> Record:

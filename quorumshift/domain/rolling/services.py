@@ -42,11 +42,11 @@ class RanTask:
     version: Version
     """It names the task's deployment."""
     address: str = ""
-    wanted: bool = True
+    wanted: bool = False
     """It was not told to stop."""
-    started: bool = True
+    started: bool = False
     """A container of it has run."""
-    healthy: bool = True
+    healthy: bool = False
     """It runs, and no health check of ECS fails."""
     failure: TaskFailure | None = None
     """Why it has stopped, if nobody wanted that."""

@@ -11,7 +11,6 @@ from quorumshift.engines.base import Context, Engine
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
-    from quorumshift.domain.rolling.record import Record
     from quorumshift.engines.rolling.commands import FleetReader
     from quorumshift.engines.rolling.fleet import Fleet
     from quorumshift.engines.rolling.records import RollingDeployments
@@ -94,17 +93,15 @@ class Rolling(Engine):
                 aliases=settings.other_containers,
             )
 
-        def last_resort() -> Record | None:
-            if not context.executions:
-                return None
-            from quorumshift.engines.rolling.commands import record_in_executions
+        last_resort = None
+        if executions := context.executions:
+            from quorumshift.engines.rolling.commands import state_in_executions
 
-            return record_in_executions(context.executions())
-
+            last_resort = cache(lambda why: state_in_executions(executions(), why))
         settings, fleet = context.settings, cast("Fleet", tasks)
         pinner = Pinner(context.client("ecr", _WAIT_SECONDS), definitions)
         store = self.storage(context)
-        return RollingDeployments(settings, fleet, store, pinner, context.clock, cache(last_resort))
+        return RollingDeployments(settings, fleet, store, pinner, context.clock, last_resort)
 
     def storage(self, context: Context) -> Store:
         from quorumshift.adapters.aws.table import DynamoTable

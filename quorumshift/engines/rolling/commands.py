@@ -27,7 +27,8 @@ from quorumshift.domain.rolling.services import (
     unsettled,
     why_twins,
 )
-from quorumshift.domain.text import and_list
+from quorumshift.domain.rolling.state import State
+from quorumshift.domain.text import and_list, one_line
 from quorumshift.engines.rolling.fitness import judge, without_guard
 from quorumshift.engines.rolling.records import RollingDeployments
 from quorumshift.engines.rolling.starting import (
@@ -55,13 +56,11 @@ _LOOKS_BACK = 100
 """How many executions are searched for that of a deployment."""
 
 
-def record_in_executions(executions: StepFunctionsExecutions) -> Record | None:
-    """Return the newest record that an execution has in its data."""
-    print(
-        "quorumshift: the guard's table does not answer; going by its executions", file=sys.stderr
-    )
+def state_in_executions(executions: StepFunctionsExecutions, why: str) -> State:
+    """Return what the newest execution with a record knows. ``why`` the table is of no use."""
+    print(one_line(f"quorumshift goes by ECS and the executions, because {why}"), file=sys.stderr)
     caches = (last_cache(executions.place(one.id).document) for one in executions.newest(5))
-    return next((one.record for one in caches if one), None)
+    return next((State.of(one.record) for one in caches if one), State())
 
 
 class FleetReader:

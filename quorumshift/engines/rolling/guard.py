@@ -136,7 +136,7 @@ class Guard:
         self._identity, state = cache.identity, self.deployments.resolved(cache.over(stored))
         gates: dict[str, Any] = {}
         if state.record and state.record.id != cache.record.id:
-            gates, stored, state = {"later": state.record.id}, None, State.of(cache.record)
+            gates["later"], stored, state = state.record.id, None, State.of(cache.record)
         if not last.is_rollback:
             alarms = () if cache.record.ungated else self._alarms(last, thorough=thorough)
             gates.update(alarms=alarms, checks=checks)

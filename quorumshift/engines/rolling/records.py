@@ -72,8 +72,8 @@ class RollingDeployments:
     store: Store
     pinner: Pinner
     clock: Clock
-    last_resort: Callable[[], Record | None] = lambda: None
-    """Returns the newest record while the table does not answer. A command has one."""
+    last_resort: Callable[[str], State] | None = None
+    """Is told why the table does not answer, and returns what else is known. A command has one."""
 
     def definitions(self, revision: str) -> EcsTaskDefinitions:
         """Return the revisions of the family of this one (ARN)."""
@@ -85,10 +85,10 @@ class RollingDeployments:
         """Read the state, for a caller that will not change it. Raises ``Transient``."""
         try:
             return self.store.load()
-        except Transient:
-            if record := self.last_resort():
-                return State.of(record)
-            raise
+        except Transient as error:
+            if self.last_resort is None:
+                raise
+            return self.last_resort(str(error))
 
     def known(self, services: Services) -> State:
         """The same, with the images of every version. ``services``: with their tasks."""

@@ -57,7 +57,7 @@ def test_an_odd_leader_that_cannot_hand_over_is_copied_by_nobody():
     world = Rolling("one-more")
     world.without_transfer()
     world.held[odd := world.leader] = DAMAGED
-    assert (world.ends(), world.given_up, list(world.held)) == ("Held", [], [odd])
+    assert (world.ends(), world.given_up, list(world.held)) == ("RolledBack", [], [odd])
     assert "Leadership cannot be moved, so stop its task" in world.told
 
 
@@ -112,7 +112,7 @@ def test_the_last_new_copy_is_compared_too():
 def test_no_copy_goes_while_the_copies_cannot_be_compared():
     world = Rolling("static")
     world.blind = True
-    assert (world.ends(), world.given_up) == ("Held", [])
+    assert (world.ends(), world.given_up) == ("RolledBack", [])
     assert "cannot be compared now. A member is busy" in world.told
 
 

@@ -112,7 +112,7 @@ def test_a_hold_also_outlasts_its_locks_while_no_node_lists_the_members(shape, m
         (
             "each-stop-first,outside,older",
             "bad:crashes@52.9 breaker@0 revert@152",
-            "Held Superseded Deployed",
+            "Held RolledBack",
         ),
         # A superseded deployment excused the alarm that its successor had caused.
         ("double,deaf", "update@29 alarm@100+900", "Superseded RolledBack"),
@@ -121,7 +121,7 @@ def test_a_hold_also_outlasts_its_locks_while_no_node_lists_the_members(shape, m
         # Outdated tasks that were still starting were later followed as another deployment.
         ("double,outside", "bad:alarm@0 stop:deployment@27.2", "RolledBack"),
         # A service that ECS had updated before the execution began was not checked.
-        ("static,outside", "update@72.2 checks@0", "Superseded Deployed"),
+        ("static,outside", "update@72.2 checks@0", "Superseded Superseded Deployed"),
         # A new deployment during a rollback was held as the bad one.
         ("stop-first", "bad:alarm@0 update@70", "Superseded Deployed"),
         # After a scale-out a rollback added a member before it removed the one that hung.
@@ -205,7 +205,7 @@ def test_a_schedule_ends_as_it_should(engine, faults, expected):
             "each-stop-first,outside",
             "bad:check@185.8 update@174.2 checks@0 throttled@1211",
             5,
-            "Superseded Superseded Superseded Deployed",
+            "Superseded Superseded Deployed",
         ),
         # A voter crashed later than the stabilisation, and the next node was released.
         (
@@ -336,7 +336,7 @@ def test_a_task_that_dies_with_the_only_copy_fails_the_deployment(faults, expect
     ("faults", "cause"),
     [
         ("stop:deployment@12", "the service sample was rolled back"),
-        ("bad:crashes@0 breaker@0 outage:lambda@11.1+200", "stopped; the last one: Essential"),
+        ("bad:crashes@0 breaker@0 outage:lambda@11.5+200", "stopped; the last one: Essential"),
     ],
 )
 def test_a_rollback_by_ecs_before_the_first_poll_is_reported_at_once_with_its_cause(faults, cause):

@@ -37,7 +37,10 @@ def service(name, text):
         for one in {*running, primary}
     ]
     described = {"serviceName": name, "desiredCount": len(running), "deployments": deployments}
-    tasks = tuple(RanTask(f"{name}/{one}/{n}", version(one)) for n, one in enumerate(running))
+    tasks = tuple(
+        RanTask(f"{name}/{one}/{n}", version(one), wanted=True, started=True, healthy=True)
+        for n, one in enumerate(running)
+    )
     return ServiceState(described, tasks, version(primary, pulled=False))
 
 

@@ -56,7 +56,7 @@ KEYS = {
 
 def play(steps="", keys="", first="begun"):
     """Follow the deployment ``first``, which has come after ``good0``, through the steps."""
-    shown, keys = SHOWN[first], KEYS[keys]
+    shown, keys = SHOWN[first], {"roll_back_others": True, **KEYS[keys]}
     state = State().knowing(situation("|".join(["good0"] * len(shown.split("|")))).services)
     found = advance(state, follow("first", shown.split()[-1][:-1]), situation(shown, **keys))
     for name, shown in map(str.split, filter(None, steps.split(","))):
@@ -129,7 +129,7 @@ def test_a_service_that_ecs_has_finished_is_not_good_before_all_are():
 
 def test_the_same_revision_with_another_digest_is_no_way_back():
     found = play("condemn moved", first="moved")
-    assert summary(found) == "rollingBack, good, sends back"
+    assert summary(found) == "rollingBack, good, sends"
     again = situation("good0 moved1 > moved2").services[0]
     assert not found.state.record.is_back(again)
 

@@ -418,11 +418,15 @@ def test_no_task_is_released_for_another_cluster(cluster):
 
 def test_a_record_that_cannot_be_read_is_reported(cluster):
     at = cluster("double")
+    at.run(0, DEPLOY)
     at.world.aws.tables.items["state"]["value"] = {"S": '{"record": {"id": 7}}'}
     at.wait(1000)
     for said in (at.message("not guarded"), at.run(0, "status")):
         assert "the item state of the guard's table cannot be read (" in said
         assert "id: expected str" in said
+    del at.world.aws.tables.items["state"]  # as they advise
+    at.run(0, "rollback --yes")
+    assert at.revisions() == OLD
 
 
 # Zones, and the truth

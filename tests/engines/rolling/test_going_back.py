@@ -237,6 +237,9 @@ def test_nor_does_stop(cluster, shape):
     for api in ("dynamodb", "logs"):
         at.world.calls.outage(api, HOUR)
     began = at.world.hub.now
+    said = at.run(0, "status")
+    assert "3 of 3 voters are healthy" in said or "4 of 4 voters are healthy" in said
+    assert "goes by ECS and the executions, because the DynamoDB table" in said
     at.run(0, "stop --no-wait")
     at.until(lambda: at.revisions() == OLD and len(at.world.watcher.locked()) == 3)
     assert at.world.hub.now - began < 900

@@ -193,7 +193,7 @@ def called_by_adapters() -> set[str]:
             *("secretsmanager", "sns", "sqs"),
         )
     }
-    unbound = r"(?=cloudwatch\.|logs\.put_)"  # a function's parameter is the client
+    unbound = r"(?=cloudwatch\.|logs\.(?:put|get)_)"  # a function's parameter is the client
     calls = re.compile(rf"\b(?:self\._|{unbound})({'|'.join(services)})\.([a-z_]+)\b(?!\.)")
     found = set()
     folders = (ROOT / "quorumshift" / name for name in ("adapters", "engines", "servers"))
