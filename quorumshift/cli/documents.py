@@ -289,7 +289,7 @@ class _Named(TypedDict):
 class Serving(TypedDict):
     """The revision that serves production traffic.
 
-    ``taskDefinition``: the ARN of the revision. If rolling, that of most healthy nodes, or empty.
+    ``taskDefinition``: the ARN of the revision. If rolling, the newest on a healthy node, or empty.
     ``image``: its image.
     ``users``: where user traffic goes, as measured now; if rolling, which revisions run.
     """

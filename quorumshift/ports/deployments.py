@@ -161,7 +161,7 @@ class NodeByNode(Protocol):
         """Each service with its tasks."""
 
     def serving(self, healthy: Collection[str] | None = None) -> tuple[str, str]:
-        """The revision (ARN) that most healthy tasks run, or empty, and a sentence with all their
+        """A revision (ARN) that healthy tasks run, or empty, and a sentence with all their
         versions. ``healthy``: the tasks of the healthy nodes; ``None``: ECS's word counts."""
 
     def risks(self) -> list[str]:

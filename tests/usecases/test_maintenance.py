@@ -37,7 +37,7 @@ def started_after(*executions):
     )
     seen = cluster(at=NOW)
     nodes = [replace(node, zone=zone) for node, zone in zip(seen.nodes, "aab", strict=True)]
-    journal = SimpleNamespace(newest_first=lambda: iter(()), write=lambda _: None)
+    journal = SimpleNamespace(newest_first=lambda since=0: iter(()), write=lambda _: None)
     placements = [Placement(node.task, "sample", 0, unbalanced=True) for node in nodes]
     maintainer = Maintainer(
         name="sample",

@@ -269,7 +269,7 @@ def test_a_snapshot_that_fails_blocks_a_deployment_but_need_not_block_a_rollback
     def rollback(*more):
         options = parser("rollback").parse_args(["rollback", "--to", "sample:11", *more])
         alarms, settings = SimpleNamespace(describe=list), SimpleNamespace(services=())
-        service = SimpleNamespace(alarms=alarms, settings=settings)
+        service = SimpleNamespace(alarms=alarms, settings=settings, node_by_node=None)
         return run(rollback_request(options, service, None))
 
     world = run({})

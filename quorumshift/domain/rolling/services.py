@@ -198,6 +198,24 @@ def serving(services: Services, healthy: Collection[str] | None) -> list[Version
     return [task.version for task in tasks if healthy is None or task.arn in healthy]
 
 
+def serving_revision(services: Services, healthy: Collection[str] | None) -> str:
+    """Return the revision (ARN) that the first service heads for, once a task that is
+    :func:`serving` runs it or its new image. Before that, the one that most of them run."""
+    first, versions = services[0], serving(services, healthy)
+    wanted = first.version.images[:1]
+
+    def has_image(version: Version) -> bool:
+        return any(not a.differs(b) for a, b in zip(wanted, version.images, strict=False))
+
+    old = (one.version for one in first.tasks if one not in first.current and one.wanted)
+    is_new = bool(first.replaced) and not any(map(has_image, old))
+    if any(one.deployment == first.primary.id or (is_new and has_image(one)) for one in versions):
+        return first.primary.revision
+    counts = Counter(one.key_of_images for one in versions)
+    most = max(versions, key=lambda one: counts[one.key_of_images], default=None)
+    return most.revision if most else ""
+
+
 def running_text(services: Services, healthy: Collection[str] | None) -> str:
     """Say which versions are :func:`serving`. A revision that names a tag gets its digest."""
 

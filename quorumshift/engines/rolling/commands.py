@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import sys
-from collections import Counter
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
@@ -23,7 +22,7 @@ from quorumshift.domain.rolling.record import Record, Status, id_for
 from quorumshift.domain.rolling.services import (
     ServiceTasks,
     running_text,
-    serving,
+    serving_revision,
     unsettled,
     why_twins,
 )
@@ -123,10 +122,7 @@ class FleetReader:
 
     def serving(self, healthy: Collection[str] | None = None) -> tuple[str, str]:
         services = self._fleet.survey()
-        versions = serving(services, healthy)
-        counts = Counter(one.key_of_images for one in versions)
-        most = max(versions, key=lambda one: counts[one.key_of_images], default=None)
-        return most.revision if most else "", running_text(services, healthy)
+        return serving_revision(services, healthy), running_text(services, healthy)
 
     def risks(self) -> list[str]:
         settings, services = self._deployments.settings, self._fleet.services()

@@ -132,7 +132,7 @@ def test_a_rollback_whose_first_node_does_not_come_back_takes_no_second(cluster)
     assert not any(one.startswith("rolled back") for one in subjects(at))
 
 
-def test_a_hold_names_the_version_that_most_healthy_nodes_serve(cluster):
+def test_a_hold_does_not_name_a_version_that_no_healthy_node_runs(cluster):
     at = cluster("static,outside,hold", "bad:joins@0")
     deploys(at, "one")
     assert at.json(0, "status")["serving"]["taskDefinition"].endswith(":11")
